@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The Docker Engine client, and the conversion of inspect data to a run command.
+//! Converts inspect data to a run command, and re-creates containers.
 
-pub mod docker;
+mod fetch;
 pub mod inspect;
+pub mod recreate;

@@ -6,14 +6,13 @@
 mod exit;
 mod json;
 mod next;
-mod printable;
 mod progress;
 mod text;
 
 pub use etcd_files::{
-    Alarm, AlarmKind, BboltAge, BucketUse, CheckOptions, ConfState, DbError, DbReport,
-    EntryPosition, EtcdText, Fault, FaultKind, FileFault, FileFaultKind, FileSource, FilesKind,
-    FilesReport, HardState, HashKv, HashOutcome, HashWish, HeldState, Identity, InspectOptions,
+    Alarm, AlarmKind, BboltVersions, BucketUse, CheckOptions, ConfState, DbError, DbReport,
+    DbState, EntryPosition, EtcdMessage, Fault, FaultKind, FileFault, FileFaultKind, FileSource,
+    FilesKind, FilesReport, HardState, HashKv, HashOptions, HashOutcome, Identity, InspectOptions,
     KeyContent, LostData, LostResource, Member, Meta, MetaFault, MetaPage, OlderState, Part, Place,
     PrefixUse, Progress, RaftSnapshot, Resource, SegmentReport, Severity, Sizes, SnapshotError,
     SnapshotSum, SnapshotVerifier, Source, Step, Trailer, V2Content, Verdict, WalIdentity,
@@ -23,6 +22,5 @@ pub use etcd_files::{
 pub use exit::exit_code;
 pub use json::render_json;
 pub use next::next_steps;
-pub use printable::{printable, printable_json};
 pub use progress::follow;
 pub use text::render;

@@ -31,8 +31,8 @@ mod step_id;
 pub mod target;
 
 pub use backend::{Backend, Network};
+pub use base::stamp::stamp;
 pub use cluster::Cluster;
-pub use containers::docker::recreate::stamp;
 pub use context::{Context, Environment};
 pub use failure::{Failure, refuse};
 pub use kind::Kind;

@@ -1,32 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads etcd's files offline: the bbolt database or snapshot, the WAL, the raft snapshots.
+//! Checks etcd's files offline: the bbolt database or snapshot, the WAL and the raft snapshots.
 //!
-//! Everything here is read-only, bounded in memory, and takes any bytes: what is wrong becomes a
-//! fault with a place, never a panic. `docs/reference/db.md` says what is checked and what it means. What a
-//! person gets to see of it is made elsewhere (`shared::db`).
+//! The checks are read-only, use bounded memory and report invalid input as faults instead of
+//! panicking. `docs/reference/db.md` describes them, and the `db-report` crate prints the results.
 //!
-//! A crate of its own because it goes over every byte of a file: it is built for speed, the
-//! programs around it for size.
+//! This crate processes every byte of a file, so it is optimised for speed instead of size.
 
 mod check;
 mod database;
 mod error;
 mod fault;
 mod file;
-mod filefault;
 mod files;
 pub mod format;
+mod hex_id;
 #[cfg(feature = "hints")]
 mod hints;
 mod history;
 mod identity;
 mod layout;
+mod lost_data;
+mod meta_pages;
 mod mvcc;
 mod progress;
-mod raftsnap;
+mod raft_snapshot;
 mod report;
-mod salvage;
 mod snapshot;
 mod source;
 mod state;
@@ -37,19 +36,21 @@ mod window;
 
 pub use database::{CheckOptions, check_source};
 pub use error::DbError;
-pub use fault::{BboltAge, EtcdText, Fault, FaultKind, Place, Severity, Step};
+pub use fault::{
+    BboltVersions, EtcdMessage, Fault, FaultKind, FileFault, FileFaultKind, Place, Severity, Step,
+    Verdict,
+};
 pub use file::{check_file, check_streamed};
-pub use filefault::{FileFault, FileFaultKind};
 pub use files::{InspectOptions, inspect, inspect_bytes};
 pub use history::compare_with_log;
 pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member};
 pub use layout::{Meta, MetaFault};
-pub use mvcc::{HashKv, HashOutcome, HashWish, KeyContent, PrefixUse, Resource};
+pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{Part, Progress};
-pub use raftsnap::RaftSnapshot;
+pub use raft_snapshot::RaftSnapshot;
 pub use report::{
-    BucketUse, DbReport, FilesKind, FilesReport, HeldState, LostData, LostResource, MetaPage,
-    OlderState, Sizes, Trailer, Verdict,
+    BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, MetaPage,
+    OlderState, Sizes, Trailer,
 };
 pub use snapshot::{SnapshotError, SnapshotSum, SnapshotVerifier};
 pub use source::{FileSource, Source};

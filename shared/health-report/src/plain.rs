@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use diagnosis::model::Assessment;
 use diagnosis::rules::{Group, grouped};
 
@@ -78,19 +78,23 @@ fn one(out: &mut String, number: usize, count: usize, group: &Group<'_>, options
     }
     let _ = writeln!(out, "Cause: {}", finding.cause);
     if !finding.remedy.text.is_empty() {
-        let _ = writeln!(out, "Remedy: {}", in_own_words(&finding.remedy.text));
+        let _ = writeln!(out, "Remedy: {}", with_invoked_names(&finding.remedy.text));
     }
     let choices = &finding.remedy.choices;
     if !choices.is_empty() {
         let _ = writeln!(out, "Follow only one of these choices.");
     }
     for (letter, choice) in ('A'..).zip(choices) {
-        let _ = writeln!(out, "Choice {letter}: {}", in_own_words(&choice.text()));
+        let _ = writeln!(
+            out,
+            "Choice {letter}: {}",
+            with_invoked_names(&choice.text())
+        );
         for command in &choice.commands {
             let _ = writeln!(
                 out,
                 "Command for choice {letter}: {}",
-                in_own_words(command)
+                with_invoked_names(command)
             );
         }
     }
@@ -100,7 +104,7 @@ fn one(out: &mut String, number: usize, count: usize, group: &Group<'_>, options
         .iter()
         .filter(|_| choices.is_empty())
     {
-        let _ = writeln!(out, "Command: {}", in_own_words(command));
+        let _ = writeln!(out, "Command: {}", with_invoked_names(command));
     }
     if options.is_wide() && !finding.echoes.is_empty() {
         let _ = writeln!(out, "Related findings: {}.", finding.echoes.join(", "));

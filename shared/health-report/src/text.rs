@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use base::wrap::{Room, one_line};
-use cli::invocation::in_own_words;
+use cli::invocation::with_invoked_names;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Choice, Evidence, Finding, ListSource, Severity, Verdict};
 use diagnosis::rules::grouped;
@@ -66,7 +66,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         room,
     );
     let explain = format!("  kubectl etcd-health explain {}", top.id);
-    let _ = writeln!(out, "{}", Style::Dim.paint(in_own_words(&explain)));
+    let _ = writeln!(out, "{}", Style::Dim.paint(with_invoked_names(&explain)));
     out
 }
 
@@ -224,12 +224,22 @@ fn body(finding: &Finding, options: ReportOptions) -> String {
     ) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
     }
-    labelled(&mut out, "fix", &in_own_words(&finding.remedy.text), room);
+    labelled(
+        &mut out,
+        "fix",
+        &with_invoked_names(&finding.remedy.text),
+        room,
+    );
     if finding.remedy.choices.is_empty() {
         commands(&mut out, 3, &finding.remedy.commands);
     }
     for (heading, choice) in Choice::headed(&finding.remedy.choices) {
-        labelled(&mut out, &heading, &in_own_words(&choice.text()), room);
+        labelled(
+            &mut out,
+            &heading,
+            &with_invoked_names(&choice.text()),
+            room,
+        );
         commands(&mut out, 5, &choice.commands);
     }
     if options.is_wide() {
@@ -246,7 +256,7 @@ fn commands(out: &mut String, indentation: usize, commands: &[String]) {
             out,
             "{:indentation$}$ {}",
             "",
-            Style::Heading.paint(indented(&in_own_words(command), indentation + 2))
+            Style::Heading.paint(indented(&with_invoked_names(command), indentation + 2))
         );
     }
 }

@@ -6,34 +6,31 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use cluster::access::args::{AccessArgs, DockerHostArg};
-use cluster::access::{Disposable, Environment, Login, Origin, Settings};
-use containers::docker::Engine;
+use cluster::access::{DisposableCluster, Environment, Login, Origin, Settings};
 use diagnosis::model::Via;
+use docker_client::Engine;
 
 use super::error::RehearsalError;
 use super::{names, request};
 use engine::Cluster;
 
-/// How long the members may take to form a cluster; a large restored one reads its database first.
-const PATIENCE: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(300);
+/// How long the members may take to form a cluster, including reading a large restored database.
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Ports of 127.0.0.1 that nothing listens on now.
+/// Returns unused ports on 127.0.0.1.
 pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))
         .collect::<Result<_, _>>()?;
-    // All are held until the last is known: no two are the same.
+    // The listeners are all still open, so the ports are distinct.
     listeners
         .iter()
         .map(|listener| listener.local_addr().map(|address| address.port()))
         .collect()
 }
 
-/// How the members are reached.
-///
-/// # Errors
-/// Never in practice: there is nothing to merge.
+/// Returns the access settings for the rehearsal's members.
 pub fn settings(
     id: &str,
     engine: DockerHostArg,
@@ -56,7 +53,7 @@ pub fn settings(
         docker_origin: Origin::Flag,
         login,
         via: Some(Via::Endpoints),
-        disposable: Some(Disposable {
+        disposable: Some(DisposableCluster {
             label: names::label(id),
             ports: by_host,
         }),
@@ -64,8 +61,7 @@ pub fn settings(
     })
 }
 
-/// Makes the network and the members' volumes.
-pub(crate) async fn make_room(
+pub(crate) async fn create_network_and_volumes(
     engine: &Engine,
     id: &str,
     members: usize,
@@ -80,7 +76,7 @@ pub(crate) async fn make_room(
     Ok(())
 }
 
-/// Makes and starts the members.
+/// Creates and starts the members' containers.
 pub async fn start(
     engine: &Engine,
     id: &str,
@@ -124,23 +120,23 @@ pub async fn wait_healthy(
                     member.linearizable_read.value().is_some() && member.status.value().is_some()
                 })
                 .count(),
-            // Nobody answers yet.
+            // No member responds yet.
             Err(_) => 0,
         };
         if healthy == members {
             return Ok(());
         }
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > TIMEOUT {
             return Err(RehearsalError::NotUp {
-                seconds: PATIENCE.as_secs(),
-                why: last_words(engine, id, healthy, members).await,
+                seconds: TIMEOUT.as_secs(),
+                why: describe_failure(engine, id, healthy, members).await,
             });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn last_words(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
+async fn describe_failure(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
     let mut why = format!("{healthy} of {members} members answer");
     for number in 1..=members {
         let name = names::member(id, number);

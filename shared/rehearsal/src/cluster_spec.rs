@@ -5,30 +5,28 @@ use diagnosis::model::{EtcdConfig, Observation, Version};
 
 use engine::target;
 
-/// Members of a cluster that nothing else is said of.
-const USUAL_MEMBERS: usize = 3;
+const DEFAULT_MEMBERS: usize = 3;
 
-/// What the disposable cluster is to be like.
+/// Describes the disposable cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterSpec {
-    /// How many members.
     pub members: usize,
-    /// Which of them is replaced, from 0.
+    /// The zero-based index of the member to replace.
     pub target: usize,
-    /// The real member that it stands for.
+    /// The name of the real member that the target represents.
     pub stands_for: Option<String>,
     /// The real cluster's etcd version.
     pub version: Option<Version>,
     /// The image that the real member runs.
     pub image: Option<String>,
-    /// etcd's flags of the real member that say how it works, and not who or where it is.
+    /// The real member's values of the flags in [`COPIED_FLAGS`].
     pub flags: Vec<(String, String)>,
 }
 
 impl Default for ClusterSpec {
     fn default() -> Self {
         Self {
-            members: USUAL_MEMBERS,
+            members: DEFAULT_MEMBERS,
             target: 1,
             stands_for: None,
             version: None,
@@ -38,9 +36,9 @@ impl Default for ClusterSpec {
     }
 }
 
-/// The flags that come along: timing, sizes, compaction, checks, logs. Names, addresses, files and
-/// certificates are the disposable cluster's own.
-const LIKE: &[&str] = &[
+/// The flags for timing, sizes, compaction, checks and logging. Names, addresses, paths and
+/// certificates are not copied from the real cluster.
+const COPIED_FLAGS: &[&str] = &[
     "heartbeat-interval",
     "election-timeout",
     "initial-election-tick-advance",
@@ -80,10 +78,7 @@ const LIKE: &[&str] = &[
 ];
 
 impl ClusterSpec {
-    /// Like the cluster that was observed; `name` is the member that is to be replaced there.
-    ///
-    /// # Errors
-    /// `name` means no member.
+    /// Models the cluster on an observed one. Fails if `name`, the member to replace, is unknown.
     pub fn of(observation: &Observation, name: Option<&str>) -> Result<Self, ShownError> {
         let voters: Vec<_> = observation
             .members
@@ -131,13 +126,14 @@ impl ClusterSpec {
                 .filter_map(|member| member.status.value()?.version.parse().ok())
                 .max(),
             image: process.and_then(|process| process.image.clone()),
-            flags: process.map(|p| like(&p.config)).unwrap_or_default(),
+            flags: process.map(|p| copied_flags(&p.config)).unwrap_or_default(),
         })
     }
 }
 
-fn like(config: &EtcdConfig) -> Vec<(String, String)> {
-    LIKE.iter()
+fn copied_flags(config: &EtcdConfig) -> Vec<(String, String)> {
+    COPIED_FLAGS
+        .iter()
         .filter_map(|flag| Some(((*flag).to_owned(), config.get(flag)?.to_owned())))
         .collect()
 }
@@ -162,7 +158,7 @@ mod tests {
         );
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         assert_eq!(
-            like(&config),
+            copied_flags(&config),
             [
                 pair("election-timeout", "5000"),
                 pair("quota-backend-bytes", "6442450944")

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The incident's damage: two places of the database's "key" bucket refer to one page, and one page
-//! is referred to by nobody. etcd panics on it at every start ("multiple references").
+//! Corrupts a database so that the "key" bucket references one page twice and loses another. etcd
+//! then panics with "multiple references" at every start.
 //!
-//! bbolt's format: etcd-io/bbolt `internal/common` (page.go, meta.go, bucket.go).
+//! The format is defined in etcd-io/bbolt, `internal/common` (page.go, meta.go, bucket.go).
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -14,23 +14,20 @@ const ELEMENT: u64 = 16;
 const META_MAGIC: u32 = 0xED0C_DAED;
 const IS_BRANCH: u16 = 1;
 const IS_LEAF: u16 = 2;
-/// Where the page ids stand in a branch element: after `pos` and `ksize`.
+/// The offset of the page id in a branch element, after `pos` and `ksize`.
 const ID_IN_ELEMENT: u64 = 8;
-/// A page cannot be larger (bbolt: 64 KiB pages are the largest in use).
+/// The largest page size that bbolt uses in practice.
 const LARGEST_PAGE: u32 = 1 << 16;
 
-/// Lets the second place in the root of the bucket "key" refer to the same page as the first.
-/// `offset` is where the database begins in the file.
-///
-/// # Errors
-/// It cannot be read or written, or it is none in which this can be done.
-pub(crate) fn refer_twice(path: &Path, offset: u64) -> io::Result<()> {
+/// Points the second element of the "key" bucket's root at the first element's page. The database
+/// starts at `offset` in the file.
+pub(crate) fn duplicate_page_reference(path: &Path, offset: u64) -> io::Result<()> {
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let database = Database::open(file, offset)?;
     let root = database.bucket(b"key")?;
     let (flags, count) = database.page_head(root)?;
     if flags & IS_BRANCH == 0 || count < 2 {
-        return Err(unfit(
+        return Err(cannot_corrupt(
             "its bucket \"key\" is too small to have a branch page",
         ));
     }
@@ -51,7 +48,7 @@ struct Database {
 }
 
 impl Database {
-    /// By the newer of the two metas.
+    /// Opens the database at the newer of its two meta pages.
     fn open(file: File, offset: u64) -> io::Result<Self> {
         let mut database = Self {
             file,
@@ -61,7 +58,7 @@ impl Database {
         };
         let page_size = database.u32_at(PAGE_HEADER + 8)?;
         if !page_size.is_power_of_two() || page_size > LARGEST_PAGE {
-            return Err(unfit("it does not begin with a meta page"));
+            return Err(cannot_corrupt("it does not begin with a meta page"));
         }
         database.page_size = page_size.into();
         let mut newest = None;
@@ -73,7 +70,9 @@ impl Database {
                 newest = Some((txid, database.u64_at(meta + 16)?));
             }
         }
-        database.root = newest.ok_or_else(|| unfit("it has no meta page"))?.1;
+        database.root = newest
+            .ok_or_else(|| cannot_corrupt("it has no meta page"))?
+            .1;
         Ok(database)
     }
 
@@ -81,7 +80,7 @@ impl Database {
     fn bucket(&self, name: &[u8]) -> io::Result<u64> {
         let (flags, count) = self.page_head(self.root)?;
         if flags & IS_LEAF == 0 {
-            return Err(unfit("its list of buckets is not a leaf page"));
+            return Err(cannot_corrupt("its list of buckets is not a leaf page"));
         }
         for index in 0..u64::from(count) {
             // flags u32, pos u32, ksize u32, vsize u32
@@ -93,20 +92,22 @@ impl Database {
             }
             let mut found = vec![0; name.len()];
             self.read(&mut found, key)?;
-            // A bucket inside its parent's page has no page of its own.
+            // An inline bucket has the root page 0.
             let root = self.u64_at(key + u64::from(length))?;
             if found == name && root != 0 {
                 return Ok(root);
             }
         }
-        Err(unfit("it has no bucket \"key\" with pages of its own"))
+        Err(cannot_corrupt(
+            "it has no bucket \"key\" with pages of its own",
+        ))
     }
 
     fn page_at(&self, page: u64) -> u64 {
         page.saturating_mul(self.page_size)
     }
 
-    /// Flags and number of elements.
+    /// Returns a page's flags and its number of elements.
     fn page_head(&self, page: u64) -> io::Result<(u16, u16)> {
         let at = self.page_at(page);
         let number = |at| self.array(at).map(u16::from_le_bytes);
@@ -134,7 +135,7 @@ impl Database {
     }
 }
 
-fn unfit(why: &str) -> io::Error {
+fn cannot_corrupt(why: &str) -> io::Error {
     io::Error::other(format!("the database cannot be broken this way: {why}"))
 }
 
@@ -144,11 +145,11 @@ mod tests {
 
     #[test]
     fn what_is_no_database_is_left_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("db");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("db");
         for content in [Vec::new(), vec![0; 9000], vec![0xFF; 9000]] {
             std::fs::write(&path, &content).unwrap();
-            assert!(refer_twice(&path, 0).is_err());
+            assert!(duplicate_page_reference(&path, 0).is_err());
             assert_eq!(std::fs::read(&path).unwrap(), content);
         }
     }

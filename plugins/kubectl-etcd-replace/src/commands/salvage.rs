@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use base::error::{Kind, ShownError};
 use clap::Args;
 use cli::output::Printer;
-use cli::system::sync_folder;
+use cli::system::sync_dir;
 use diagnosis::distributions::restore_snapshot;
 use diagnosis::model::{Distribution, Remedy};
 use diagnosis::recovery::REVISION_BUMP;
@@ -152,7 +152,7 @@ async fn rebuild<'a>(
         salvage.write_review(review_file.insert(PathBuf::from(name)))?;
     }
     if is_agreed(&summary) {
-        let renamed = std::fs::rename(&draft, &target).and_then(|()| sync_folder(parent));
+        let renamed = std::fs::rename(&draft, &target).and_then(|()| sync_dir(parent));
         renamed.map_err(cannot_write(&args.file))?;
     }
     Ok(Report {

@@ -8,11 +8,8 @@ use base::error::ShownError;
 
 use crate::system::link_program;
 
-/// Puts the helper that kubectl asks for completion beside the plugin found on PATH, and says
-/// where. `program` is what people call the same program by without kubectl.
-///
-/// # Errors
-/// When the plugin is not on PATH, and those of [`link_helper`].
+/// Installs kubectl's completion helper beside the plugin on PATH, and returns its path. `program`
+/// is the plugin's name when it runs without kubectl.
 pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError> {
     let found = which::which(plugin).map_err(|error| {
         ShownError::usage(format!("{plugin:?} is not on your PATH"))
@@ -26,17 +23,14 @@ pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError
     link_helper(&found)
 }
 
-/// Puts the helper beside the file of a plugin. It is a link to the plugin's own name, so that it
-/// stays right when krew moves on.
-///
-/// # Errors
-/// When something else has the helper's name, or the folder cannot be written.
+/// Creates the helper as a relative link to `plugin`, so that it survives an upgrade by krew. Fails
+/// if an unrelated file has the helper's name.
 pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     let name = plugin.file_name().unwrap_or_default();
     let text = name.to_string_lossy();
     let own = text.strip_prefix("kubectl-").unwrap_or(&text);
     let helper = plugin.with_file_name(format!("kubectl_complete-{own}"));
-    if !may_go(&helper, name) {
+    if !is_replaceable(&helper, name) {
         return Err(ShownError::usage(format!(
             "{:?} already exists and is not this plugin's completion helper",
             helper.display()
@@ -56,9 +50,9 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     Ok(helper)
 }
 
-/// Whether what has the helper's name is nobody else's: a link to the plugin, one that leads
-/// nowhere, the script of a release's archive, or on Windows an earlier copy.
-fn may_go(helper: &Path, plugin: &OsStr) -> bool {
+/// Returns whether `helper` is absent, a link to the plugin, a dangling link, a release's script
+/// or, on Windows, an earlier copy.
+fn is_replaceable(helper: &Path, plugin: &OsStr) -> bool {
     let Ok(there) = fs::symlink_metadata(helper) else {
         return true;
     };
@@ -113,9 +107,9 @@ mod tests {
             ),
         ];
         for (what, prepare, goes) in cases {
-            let folder = tempfile::tempdir().unwrap();
-            let plugin = folder.path().join("kubectl-x_y");
-            let helper = folder.path().join(HELPER);
+            let directory = tempfile::tempdir().unwrap();
+            let plugin = directory.path().join("kubectl-x_y");
+            let helper = directory.path().join(HELPER);
             prepare(&helper);
             let linked = link_helper(&plugin);
             assert_eq!(linked.is_ok(), goes, "{what}: {linked:?}");

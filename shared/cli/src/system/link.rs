@@ -4,18 +4,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// Makes a program known under another name, in one step and in place of what has that name: by a
-/// link, on Windows, where a link is not everybody's to make, by a copy. A relative `target` counts
-/// from the folder of `link`.
-///
-/// # Errors
-/// The folder cannot be written, or another folder has the name.
+/// Atomically creates or replaces `link` as a symbolic link to a binary. On Windows it makes a
+/// copy, because links need privileges. A relative `target` is relative to the link's directory.
 pub fn link_program(target: &Path, link: &Path) -> io::Result<()> {
     let name = link.file_name().unwrap_or_default().to_string_lossy();
     let beside = link.with_file_name(format!(".{name}.{}", std::process::id()));
     let made = make(target, &beside).and_then(|()| fs::rename(&beside, link));
     if made.is_err() {
-        // Nobody needs what was begun.
         let _ = fs::remove_file(&beside);
     }
     made
@@ -28,8 +23,8 @@ fn make(target: &Path, link: &Path) -> io::Result<()> {
 
 #[cfg(not(unix))]
 fn make(target: &Path, link: &Path) -> io::Result<()> {
-    let folder = link.parent().unwrap_or(Path::new(""));
-    fs::copy(folder.join(target), link).map(drop)
+    let directory = link.parent().unwrap_or(Path::new(""));
+    fs::copy(directory.join(target), link).map(drop)
 }
 
 #[cfg(all(test, unix))]
@@ -38,15 +33,15 @@ mod tests {
 
     #[test]
     fn the_name_is_taken_over_in_one_step_and_nothing_else_is_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let link = folder.path().join("link");
+        let directory = tempfile::tempdir().unwrap();
+        let link = directory.path().join("link");
         for target in ["one", "two"] {
             link_program(Path::new(target), &link).unwrap();
             assert_eq!(fs::read_link(&link).unwrap(), Path::new(target));
         }
-        let taken = folder.path().join("taken");
+        let taken = directory.path().join("taken");
         fs::create_dir(&taken).unwrap();
         assert!(link_program(Path::new("one"), &taken).is_err());
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2);
     }
 }

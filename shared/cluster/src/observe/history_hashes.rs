@@ -8,10 +8,14 @@ use std::sync::Arc;
 use diagnosis::model::Observation;
 use diagnosis::view::ClusterView;
 
-use super::{Asker, Reached};
+use super::{FirstResponse, Prober};
 
 /// The calls are made one at a time, because each reads a whole database.
-pub(super) async fn add(observation: &mut Observation, asker: &Asker, reached: &[Arc<Reached>]) {
+pub(super) async fn add(
+    observation: &mut Observation,
+    prober: &Prober,
+    reached: &[Arc<FirstResponse>],
+) {
     for (endpoint, revision) in ClusterView::new(observation).hashes_to_request() {
         let connection = reached
             .iter()
@@ -23,7 +27,7 @@ pub(super) async fn add(observation: &mut Observation, asker: &Asker, reached: &
         };
         let hash = match member.hash_kv.value() {
             Some(known) if known.revision == revision => Some(*known),
-            _ => asker.hash(connection, revision).await.value().copied(),
+            _ => prober.hash(connection, revision).await.value().copied(),
         };
         member.history_hashes.extend(hash);
     }

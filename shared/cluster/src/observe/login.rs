@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use diagnosis::model::ProbeErrorKind;
+use etcd_api::{EtcdClient, EtcdError};
 use tokio::sync::watch;
 
-use super::patient_read::{PATIENCE, first_answer};
+use super::hedged_read::{HEDGE_DELAY, first_answer};
 use crate::access::Login;
-use crate::etcd::{EtcdClient, EtcdError};
 
 #[derive(Clone)]
 pub struct SharedLogin {
@@ -35,7 +35,7 @@ impl SharedLogin {
             client.authenticate(&login.name, &login.password).await?;
             Ok(client.with_timeout(timeout))
         };
-        match first_answer(timeout, PATIENCE, attempt).await {
+        match first_answer(timeout, HEDGE_DELAY, attempt).await {
             Ok((client, _)) => {
                 self.voter.send_replace(Some(client.clone()));
                 Ok(client)

@@ -8,11 +8,11 @@
 use std::time::{Duration, Instant};
 
 use diagnosis::model::{MemberId, MemberObservation};
+use etcd_api::Endpoint;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::http_listener::HttpListeners;
-use crate::etcd::Endpoint;
 
 /// A member that has no contact with the leader starts an election within 2 s by default.
 const WATCH: Duration = Duration::from_secs(3);
@@ -69,7 +69,7 @@ async fn is_heard(
     }
 }
 
-/// The bytes that `peer` has received from a member.
+/// Returns the number of bytes that `peer` has received from a member.
 fn received(peer: &MemberObservation, from: MemberId) -> Option<f64> {
     let series = format!("etcd_network_peer_received_bytes_total{{From=\"{from}\"}}");
     Some(
@@ -90,7 +90,7 @@ async fn received_now(
 ) -> Option<f64> {
     let endpoint = Endpoint::parse(peer.endpoint.as_ref()?, true).ok()?;
     let mut peer = peer.clone();
-    peer.metrics = listeners.asker.http(&endpoint).await.metrics;
+    peer.metrics = listeners.prober.http(&endpoint).await.metrics;
     listeners.complete(&mut peer).await;
     received(&peer, from)
 }

@@ -17,7 +17,7 @@ const LOG: &str = "2026-12-01 10:00:00.000000 I | etcdmain: etcd Version: 3.4.23
     panic: freepages: failed to get all reachable pages (page 5: multiple references)\n\n\
     goroutine 99 [running]:\n";
 
-/// One member of this machine that ended with this log.
+/// Returns the assessment of one local member with this state and log.
 fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
     let identity = db_report::wal_identity(&data_dir.join("member/wal"));
     let member = ListedMember {
@@ -81,7 +81,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
     })
 }
 
-/// A data directory with the fixtures' log and the database that belongs to it, changed.
+/// Creates a data directory from the fixtures, and applies `change` to the database.
 fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/db");
@@ -96,7 +96,7 @@ fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     dir
 }
 
-/// All evidence after the files were read.
+/// Checks the files and returns all evidence.
 fn evidence(mut assessment: Assessment) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -104,7 +104,7 @@ fn evidence(mut assessment: Assessment) -> Vec<String> {
         .unwrap();
     let options = PostmortemOptions::default();
     options.nodes.set(vec![crate::access::DiscoveredNode {
-        machine: Ok(crate::machine::local(&Default::default()).unwrap()),
+        machine: Ok(machine::local(&Default::default()).unwrap()),
         installation: None,
         names: Vec::new(),
         is_from_member_list: false,
@@ -118,7 +118,7 @@ fn evidence(mut assessment: Assessment) -> Vec<String> {
 }
 
 #[test]
-fn the_broken_page_of_a_dead_member_stands_beside_its_last_words() {
+fn the_damaged_page_is_reported_with_the_panic() {
     // The leaf of the bucket `key`: the one with the most elements.
     let mut page = 0;
     let dir = data_dir(|bytes| {
@@ -136,7 +136,7 @@ fn the_broken_page_of_a_dead_member_stands_beside_its_last_words() {
 }
 
 #[test]
-fn sound_files_are_said_to_be_so() {
+fn sound_files_are_reported_as_sound() {
     let dir = data_dir(|_| ());
     let found = evidence(assessment(dir.path(), ProcessState::Exited, LOG)).join("\n");
     assert!(
@@ -146,7 +146,7 @@ fn sound_files_are_said_to_be_so() {
 }
 
 #[test]
-fn files_that_nobody_blames_are_left_alone() {
+fn files_are_read_only_after_a_crash_that_concerns_them() {
     let dir = data_dir(|bytes| bytes.truncate(5000));
     let log = LOG.replace("panic: freepages", "etcdmain: something");
     let log = log.replace("multiple references", "else");
@@ -164,7 +164,7 @@ async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
     let dir = data_dir(|_| ());
     let data = dir.path().display().to_string();
     let wal = format!("{data}/member/wal");
-    let machine = crate::machine::local(&Default::default()).unwrap();
+    let machine = machine::local(&Default::default()).unwrap();
     let check = |limit| super::read::read_remote(machine.as_ref(), &data, &wal, Some(limit));
     assert!(check(u64::MAX).await.unwrap()[0].contains("every page"));
     assert!(
@@ -193,7 +193,7 @@ async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk
     });
     let data = dir.path().display().to_string();
     let wal = format!("{data}/member/wal");
-    let machine = crate::machine::local(&Default::default()).unwrap();
+    let machine = machine::local(&Default::default()).unwrap();
     let in_memory = super::read::read_remote(machine.as_ref(), &data, &wal, None).await;
     let dead = assessment(dir.path(), ProcessState::Exited, LOG);
     let on_disk = std::thread::spawn(|| evidence(dead)).join().unwrap();

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The engine's merge of what the user asks for with what the image gives (moby
-//! `daemon/commit.go`, `merge`), undone: from the result back to what was asked for.
+//! Reverses the engine's merge of a request with an image's defaults (moby `daemon/commit.go`,
+//! `merge`), to recover what the user requested.
 
 use serde_json::Value;
 
-/// What a client sends for entrypoint and command; `None` is null.
+/// An entrypoint and a command, in which `None` means JSON null.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Words {
+pub(super) struct CommandLine {
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) cmd: Option<Vec<String>>,
 }
 
-/// A JSON list of strings; null and anything else are `None`.
+/// Returns the strings of a JSON array, or `None` for any other value.
 pub(super) fn strings(value: &Value) -> Option<Vec<String>> {
     let list = value.as_array()?;
     Some(
@@ -27,8 +27,8 @@ fn is_none_or_empty(list: &Option<Vec<String>>) -> bool {
     list.as_ref().is_none_or(Vec::is_empty)
 }
 
-/// What the engine stores for `asked` on an image.
-pub(super) fn merged(asked: &Words, image: &Words) -> Words {
+/// Merges a request with an image's defaults, as the engine does.
+pub(super) fn merge_command(asked: &CommandLine, image: &CommandLine) -> CommandLine {
     let mut result = asked.clone();
     if is_none_or_empty(&result.entrypoint) {
         if is_none_or_empty(&result.cmd) {
@@ -44,9 +44,11 @@ pub(super) fn merged(asked: &Words, image: &Words) -> Words {
     result
 }
 
-/// The least that must be asked for to get `result` on `image`.
-/// `Err` with the nearest where nothing gives exactly that.
-pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Words> {
+/// Returns the smallest request that produces `result` on `image`, or `Err` with the closest one.
+pub(super) fn requested_command(
+    result: &CommandLine,
+    image: &CommandLine,
+) -> Result<CommandLine, CommandLine> {
     let reset = Some(vec![String::new()]);
     let given = if is_none_or_empty(&result.entrypoint) {
         reset
@@ -54,31 +56,31 @@ pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Wo
         result.entrypoint.clone()
     };
     let candidates = [
-        Words {
+        CommandLine {
             entrypoint: None,
             cmd: None,
         },
-        Words {
+        CommandLine {
             entrypoint: None,
             cmd: result.cmd.clone(),
         },
-        Words {
+        CommandLine {
             entrypoint: given.clone(),
             cmd: None,
         },
-        Words {
+        CommandLine {
             entrypoint: given.clone(),
             cmd: result.cmd.clone(),
         },
     ];
     if let Some(exact) = candidates
         .iter()
-        .find(|asked| merged(asked, image) == *result)
+        .find(|asked| merge_command(asked, image) == *result)
     {
         return Ok(exact.clone());
     }
-    // A list that is empty and none at all run the same.
-    let same = |a: &Words, b: &Words| {
+    // An empty list and null start the same process.
+    let same = |a: &CommandLine, b: &CommandLine| {
         let eq = |x: &Option<Vec<String>>, y: &Option<Vec<String>>| {
             x == y || (is_none_or_empty(x) && is_none_or_empty(y))
         };
@@ -86,18 +88,18 @@ pub(super) fn words_asked_for(result: &Words, image: &Words) -> Result<Words, Wo
     };
     match candidates
         .iter()
-        .find(|asked| same(&merged(asked, image), result))
+        .find(|asked| same(&merge_command(asked, image), result))
     {
         Some(same) => Ok(same.clone()),
-        None => Err(Words {
+        None => Err(CommandLine {
             entrypoint: given,
             cmd: result.cmd.clone(),
         }),
     }
 }
 
-/// `asked` completed with the variables of `image` that it does not name.
-pub(super) fn completed(asked: &[String], image: &[String]) -> Vec<String> {
+/// Appends the variables of `image` that `asked` does not set.
+pub(super) fn merge_env(asked: &[String], image: &[String]) -> Vec<String> {
     let inherited = image
         .iter()
         .filter(|entry| !asked.iter().any(|own| key(own) == key(entry)));
@@ -108,15 +110,14 @@ fn key(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(key, _)| key)
 }
 
-/// The user's part of an environment: the shortest beginning of `result` that the engine
-/// completes from `image` to `result`. The second list has the image's variables that the
-/// container does not have and that nothing can take away.
-pub(super) fn env_asked_for(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
+/// Returns the user's variables, which are the shortest prefix of `result` that merges with `image`
+/// to give `result`. Also returns the image's variables that the container lacks.
+pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
     for length in 0..=result.len() {
         let Some(asked) = result.get(..length) else {
             break;
         };
-        if completed(asked, image) == result {
+        if merge_env(asked, image) == result {
             return (asked.to_vec(), Vec::new());
         }
     }
@@ -137,13 +138,13 @@ mod tests {
     fn ask(
         image: (Option<Vec<String>>, Option<Vec<String>>),
         result: (Option<Vec<String>>, Option<Vec<String>>),
-    ) -> Result<Words, Words> {
-        words_asked_for(
-            &Words {
+    ) -> Result<CommandLine, CommandLine> {
+        requested_command(
+            &CommandLine {
                 entrypoint: result.0,
                 cmd: result.1,
             },
-            &Words {
+            &CommandLine {
                 entrypoint: image.0,
                 cmd: image.1,
             },
@@ -153,7 +154,7 @@ mod tests {
     #[test]
     fn only_what_the_image_does_not_give_is_asked_for() {
         let image = || (list(&["/e"]), list(&["c"]));
-        let asked = |entrypoint, cmd| Ok(Words { entrypoint, cmd });
+        let asked = |entrypoint, cmd| Ok(CommandLine { entrypoint, cmd });
         assert_eq!(
             ask(image(), (list(&["/e"]), list(&["c"]))),
             asked(None, None)
@@ -162,7 +163,7 @@ mod tests {
             ask(image(), (list(&["/e"]), list(&["d"]))),
             asked(None, list(&["d"]))
         );
-        // The image's own entrypoint, asked for, drops the image's command.
+        // Requesting any entrypoint, even the image's own, drops the image's command.
         assert_eq!(
             ask(image(), (list(&["/e"]), None)),
             asked(list(&["/e"]), None)
@@ -185,7 +186,7 @@ mod tests {
     fn inherited_variables_are_left_out_also_among_equal_ones() {
         let own = |words: &[&str]| list(words).unwrap_or_default();
         let image = own(&["PATH=/bin", "A=1"]);
-        let env = |result: &[&str]| env_asked_for(&own(result), &image);
+        let env = |result: &[&str]| requested_env(&own(result), &image);
         assert_eq!(env(&["PATH=/bin", "A=1"]), (vec![], vec![]));
         assert_eq!(env(&["B=2", "PATH=/bin", "A=1"]), (own(&["B=2"]), vec![]));
         assert_eq!(env(&["A=1", "PATH=/bin"]), (own(&["A=1"]), vec![]));

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! From `docker inspect` back to the command that made the container. Pure: no I/O in here.
+//! Converts `docker inspect` data to the command that creates the container, without I/O.
 //!
-//! `Source` (raw inspect data) → [`Request`] (what was asked for, as the Engine API takes it) →
-//! [`RunSpec`] (the command's options as data) → text. `docs/reference/inspect-run.md` has the rules.
+//! A [`Source`] holds the raw data. It becomes a [`Request`] for the Engine API, then a [`RunSpec`]
+//! of command-line options, and finally text. `docs/reference/inspect-run.md` has the rules.
 
 mod build;
 mod change;
@@ -13,11 +13,11 @@ mod edit;
 mod endpoints;
 mod error;
 mod json;
-mod made;
 mod merge;
 mod options;
 mod paths;
 mod podman;
+mod podman_saved;
 mod redact;
 mod references;
 mod render;
@@ -27,24 +27,26 @@ mod saved_types;
 mod source;
 mod spec;
 mod system_paths;
+mod verify;
 
+pub(crate) use build::one_line_command;
 pub use build::run_spec;
-pub(crate) use build::typed_command;
 pub(crate) use change::change_source;
 pub use change::{
-    Changed, Changes, StartWords, parse_name, parse_pair, set_start_words, start_words, with_image,
+    Changed, Changes, ProcessConfig, parse_name, parse_pair, process_config, set_process_config,
+    with_image,
 };
 pub use diff::{Difference, diff};
 pub use edit::{EditedContainer, prepare};
 pub use endpoints::Endpoint;
 pub use error::InspectError;
-pub(crate) use made::differing_fields;
 use redact::mask_field;
 pub use redact::{mask_entry, mask_text, redact};
 pub(crate) use references::referred_ids;
-pub use render::{ShellStyle, Verb, argv, compose, shell, visible, visible_json};
+pub use render::{ShellStyle, Verb, argv, compose, shell};
 pub use request::Request;
 pub(crate) use request::names_image;
 pub use saved::{MAX_SAVED_BYTES, parse_containers, parse_images};
 pub use source::{EngineFacts, Source};
 pub use spec::{Loss, RunSpec};
+pub(crate) use verify::differing_fields;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What podman's docker API shows differently: its own defaults stand where docker has none.
+//! Adapts Podman's inspect data, which reports defaults in fields that Docker leaves empty.
 
 use serde_json::{Map, Value, json};
 
@@ -8,13 +8,13 @@ use super::json::{at, flag, int, list, of, text, texts};
 use super::merge::strings;
 use super::{Endpoint, Source};
 
-/// podman's defaults of these (containers.conf(5)).
+/// Podman's defaults, from containers.conf(5).
 const SHM_BYTES: i64 = 65_536_000;
 const ULIMITS: [(&str, i64); 2] = [("nofile", 1_048_576), ("nproc", 32_768)];
-/// What docker allows by default and podman does not: it shows them as dropped.
-const NOT_ALLOWED: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
+/// The capabilities that Docker grants by default and Podman does not.
+const DOCKER_ONLY_CAPABILITIES: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
 
-/// Leaves out of a request what podman adds by itself, and puts its words into docker's.
+/// Removes Podman's defaults from a request, and converts its values to Docker's.
 pub(super) fn subtract(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,
@@ -38,12 +38,12 @@ pub(super) fn subtract(
         host.insert("ShmSize".to_owned(), json!(0));
     }
     if int(of(host, "NanoCpus")) != 0 {
-        // It shows what follows from --cpus beside it, and refuses both together.
+        // Podman also reports the values derived from --cpus, but rejects both together.
         for key in ["CpuPeriod", "CpuQuota"] {
             host.insert(key.to_owned(), json!(0));
         }
     }
-    capabilities(host);
+    capabilities(host, source);
     let ulimits: Vec<Value> = list(of(host, "Ulimits"))
         .iter()
         .filter_map(|one| {
@@ -66,24 +66,27 @@ pub(super) fn subtract(
     }
 }
 
-/// What it shows of a container that asked for nothing.
+/// Removes the default working directory, stop signal and swappiness.
 fn defaults(config: &mut Map<String, Value>, host: &mut Map<String, Value>, source: &Source) {
     let image = source.image.as_ref().map(|image| at(image, "Config"));
     let given = |key: &str| image.map_or("", |image| text(at(image, key)));
-    for (key, own) in [("WorkingDir", "/"), ("StopSignal", "15")] {
+    for (key, own) in [
+        ("WorkingDir", "/"),
+        ("StopSignal", "15"),
+        ("StopSignal", "SIGTERM"),
+    ] {
         if given(key).is_empty() && text(of(config, key)) == own {
             config.shift_remove(key);
         }
     }
-    // Without any limit of memory it shows 0 for what nobody asked for, which would be a value of
-    // its own; beside one it shows -1.
+    // Podman reports unset swappiness as -1 with a memory limit, and as 0 without one.
     let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
     if limits.iter().all(|key| int(of(host, key)) == 0) && int(of(host, "MemorySwappiness")) == 0 {
         host.insert("MemorySwappiness".to_owned(), Value::Null);
     }
 }
 
-/// It calls every network that users made "bridge": the first one is the one that was named.
+/// Podman reports the mode "bridge" for any user-defined network, so use the first network's name.
 fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     let mode = text(of(host, "NetworkMode"));
     let own = endpoints.iter().any(|endpoint| endpoint.network == mode);
@@ -96,32 +99,39 @@ fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     }
 }
 
-/// docker allows three capabilities by default that podman does not: podman shows them as dropped,
-/// and shows nothing where they were asked for.
-fn capabilities(host: &mut Map<String, Value>) {
+/// Podman 4.3 reports capabilities relative to Docker's defaults, so those in
+/// [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not at all if the user added them.
+/// Newer versions omit them by default, so their absence alone does not show that they were added.
+fn capabilities(host: &mut Map<String, Value>, source: &Source) {
     let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
     let all: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(bare).collect();
     let mut added: Vec<String> = texts(of(host, "CapAdd"))
         .into_iter()
         .map(str::to_owned)
         .collect();
+    let may_have = |name: &str| match source.container.get("BoundingCaps") {
+        Some(granted) => texts(granted).into_iter().any(|one| bare(one) == name),
+        None => all
+            .iter()
+            .any(|one| DOCKER_ONLY_CAPABILITIES.contains(&one.as_str())),
+    };
     if !flag(of(host, "Privileged")) {
-        for name in NOT_ALLOWED {
-            if !all.iter().chain(&added).any(|one| bare(one) == name) {
+        for name in DOCKER_ONLY_CAPABILITIES {
+            if may_have(name) && !all.iter().chain(&added).any(|one| bare(one) == name) {
                 added.push(name.to_owned());
             }
         }
     }
     let dropped: Vec<&str> = texts(of(host, "CapDrop"))
         .into_iter()
-        .filter(|name| !NOT_ALLOWED.contains(&bare(name).as_str()))
+        .filter(|name| !DOCKER_ONLY_CAPABILITIES.contains(&bare(name).as_str()))
         .collect();
     let dropped = json!(dropped);
     host.insert("CapDrop".to_owned(), dropped);
     host.insert("CapAdd".to_owned(), json!(added));
 }
 
-/// podman puts its own variables among the user's, which it does not keep in order.
+/// Returns the user's variables. Podman mixes its own among them, in no fixed order.
 fn environment(source: &Source) -> Value {
     let config = at(&source.container, "Config");
     let image = source
@@ -130,7 +140,7 @@ fn environment(source: &Source) -> Value {
         .map(|image| at(at(image, "Config"), "Env"));
     let image = image.and_then(strings).unwrap_or_default();
     let hostname = format!("HOSTNAME={}", text(at(config, "Hostname")));
-    // With --uts host.
+    // HOSTNAME has this value with --uts host.
     let of_host = source.engine.host_name.as_deref().unwrap_or_default();
     let of_host = format!("HOSTNAME={of_host}");
     let own = [
@@ -148,13 +158,13 @@ fn environment(source: &Source) -> Value {
     json!(asked)
 }
 
-/// Anonymous volumes stand among the binds, under the names that podman made up: gives them anew.
+/// Requests new anonymous volumes. Podman lists the old ones in `Binds` under generated names.
 pub(super) fn fresh_volumes(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,
     source: &Source,
 ) {
-    let made_up = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
+    let is_generated = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     let image = source
         .image
         .as_ref()
@@ -166,7 +176,7 @@ pub(super) fn fresh_volumes(
             parts.next().unwrap_or_default(),
             parts.next().unwrap_or_default(),
         );
-        if !made_up(name) {
+        if !is_generated(name) {
             kept.push(bind.to_owned());
             continue;
         }
@@ -184,4 +194,34 @@ pub(super) fn fresh_volumes(
         }
     }
     host.insert("Binds".to_owned(), json!(kept));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_capability_is_added_only_with_evidence() {
+        for (container, dropped, added) in [
+            (json!({}), json!([]), json!([])),
+            (
+                json!({}),
+                json!(["AUDIT_WRITE", "MKNOD"]),
+                json!(["NET_RAW"]),
+            ),
+            (
+                json!({"BoundingCaps": ["CAP_MKNOD"]}),
+                json!([]),
+                json!(["MKNOD"]),
+            ),
+        ] {
+            let source = Source {
+                container,
+                ..Source::default()
+            };
+            let mut host = Map::from_iter([("CapDrop".to_owned(), dropped)]);
+            capabilities(&mut host, &source);
+            assert_eq!(host["CapAdd"], added);
+        }
+    }
 }

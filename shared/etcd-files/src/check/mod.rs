@@ -1,30 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The walk over every page a bbolt file says it uses.
+//! Walks and checks every reachable page of a bbolt file.
 //!
-//! Buckets are cut into units (subtrees just above the leaves) which threads take in turn; every
-//! fault carries its place in the order etcd itself walks, so the report does not depend on
-//! which thread found it. Memory: one bit per page, one small record per unit, a capped list of
-//! faults.
+//! Buckets are split into subtrees, called units, that threads walk in parallel. Faults are sorted
+//! in the order of etcd's own walk, so the report does not depend on the threads. A walk needs one
+//! bit per page, a small record per unit and a capped list of faults.
 
 mod bitmap;
 mod branch;
 mod bucket;
 mod claim;
+mod context;
 mod crc;
-mod cut_page;
 mod freelist;
-mod ground;
 mod leaf;
-mod run;
+mod parallel;
+mod truncated_page;
 mod unit;
 mod walker;
 
-pub(crate) use bucket::{BucketTree, Forest, walk_forest};
+pub(crate) use bucket::{BucketTree, RootBucket, walk_root_bucket};
+pub(crate) use context::{LostRange, WalkContext, format_key, place};
 pub(crate) use crc::append_crc;
 pub(crate) use freelist::check_freelist;
-pub(crate) use ground::{Ground, Lost, place, show_key};
-pub(crate) use leaf::{CountingSink, Sink};
-pub(crate) use run::run_units;
+pub(crate) use leaf::{DiscardSink, Sink};
+pub(crate) use parallel::run_units;
 pub(crate) use unit::{Unit, UnitTally};
 pub(crate) use walker::{Mode, Walker};

@@ -2,26 +2,25 @@
 
 //! The write-ahead log: segments of framed, checksummed records.
 
-mod behind;
-mod chain;
+mod checker;
 mod directory;
 mod frame;
 mod history;
 mod identity;
 pub mod messages;
 mod record;
+mod record_search;
 mod replay;
 mod report;
 mod requests;
 mod scan;
 mod segment;
 
-pub(crate) use chain::Chain;
+pub(crate) use checker::WalChecker;
 pub use directory::check_wal;
 pub use frame::{Frame, encode_frame, frame_at};
 pub use history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChange, WalHistory};
 pub use identity::{WalIdentity, WalIdentityError, wal_identity, wal_identity_of};
-pub(crate) use record::ConfStateMessage;
 pub use record::{FullEntry, Metadata, RecordKind, SnapshotRecord, State};
 pub use replay::{ReplayStart, WalReplay};
 pub use report::{EntryPosition, HardState, SegmentReport, WalReport};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What it takes to replay a whole log, including the entries that its member had stored but did
-//! not yet know to be committed.
+//! Prepares the replay of a whole log, including the entries that its member had stored but did not
+//! yet know to be committed.
 
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use super::record::{RecordKind, State};
 use super::report::{EntryPosition, WalReport};
 use super::scan::WalScan;
 use super::segment::segment_name;
-use crate::raftsnap::RaftSnapshot;
+use crate::raft_snapshot::RaftSnapshot;
 
 /// How a copy of a log can be replayed to its last entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

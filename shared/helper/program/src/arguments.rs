@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The command line, read in place.
+//! Reads the command line without allocating.
 
 use core::ffi::CStr;
 
@@ -32,45 +32,44 @@ impl Arguments {
         Self { words }
     }
 
-    /// The commands between the `--` words.
-    pub fn commands(self) -> impl Iterator<Item = Words> {
+    /// Splits the arguments into commands at each `--`.
+    pub fn commands(self) -> impl Iterator<Item = Command> {
         self.words
             .split(|word| text(*word) == c"--")
-            .map(|words| Words { words })
+            .map(|words| Command { words })
             .filter(|words| !words.words.is_empty())
     }
 }
 
 /// One command: its name and arguments.
 #[derive(Clone, Copy)]
-pub struct Words {
+pub struct Command {
     words: &'static [*const core::ffi::c_char],
 }
 
-impl Words {
+impl Command {
     /// The word at `index`; 0 is the command's name.
     pub fn get(self, index: usize) -> Option<&'static CStr> {
         self.words.get(index).map(|word| text(*word))
     }
 
-    /// How many words, the name included.
+    /// Returns the number of words, including the name.
     pub fn len(self) -> usize {
         self.words.len()
     }
 
-    /// The value after the word `name`, wherever it stands.
+    /// Returns the word that follows `name`.
     pub fn option(self, name: &CStr) -> Option<&'static CStr> {
         let at = self.words.iter().position(|word| text(*word) == name)?;
         self.get(at + 1)
     }
 
-    /// Whether the word `name` is there.
     pub fn flag(self, name: &CStr) -> bool {
         self.words.iter().any(|word| text(*word) == name)
     }
 
-    /// The pointers from `index` on: what execve wants (argv ends with NULL in the kernel's block,
-    /// so this is only for the last command).
+    /// Returns the words from `index` as an argv for execve. This is valid only for the last
+    /// command, because only that one is followed by NULL.
     pub fn pointers(self, index: usize) -> Option<*const *const u8> {
         self.words.get(index..).map(|words| words.as_ptr().cast())
     }

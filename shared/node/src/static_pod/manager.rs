@@ -4,8 +4,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use cluster::machine::HELPER_INPUT;
+use base::stop_flag::StopFlag;
 use diagnosis::model::RefusalId;
+use machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome};
 use serde_json::json;
 
@@ -22,7 +23,6 @@ use crate::{
     DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
     NodeError, NodeStep,
 };
-use base::stop_flag::StopFlag;
 
 /// A kubelet that cannot watch its directory polls it every 20 s, and the pod then has 30 s to exit.
 const STOP_DEADLINE: Duration = Duration::from_secs(150);
@@ -206,7 +206,7 @@ impl MemberManager for StaticPodNode {
             manifests.staged.map(|_| names::staged()),
         ];
         if let Some(new) = new.into_iter().flatten().next() {
-            let now = containers::docker::recreate::stamp(jiff::Timestamp::now());
+            let now = base::stamp::stamp(jiff::Timestamp::now());
             self.run_helper(&["rename", &new, &names::kept(&now)])
                 .await?;
         }
@@ -381,7 +381,7 @@ impl StaticPodNode {
         }
         let mut to = names::kept(stamp);
         if manifests.kept.contains(&to) {
-            to = names::kept(&containers::docker::recreate::stamp(jiff::Timestamp::now()));
+            to = names::kept(&base::stamp::stamp(jiff::Timestamp::now()));
         }
         self.run_helper(&["rename", &names::stopped(), &to]).await
     }

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::{Explain as _, ShownError};
-use cluster::kubernetes::KubeTarget;
-use cluster::kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
-use cluster::machine::CommandOutput;
 use diagnosis::model::Refusal;
 use jiff::Timestamp;
+use kubernetes::KubeTarget;
+use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
+use machine::CommandOutput;
 use node_helper::Outcome;
 
 use super::machine::{DEADLINE, REQUEST_AGENT};
@@ -178,7 +178,7 @@ impl HelperRunner for PodRunner {
             Ok(pod) => {
                 // The pod outlives this process, and a later one finds it by name.
                 pod.keep();
-                Ok(pod.first_words().await?)
+                Ok(pod.first_outcomes().await?)
             }
             // The holder failed and exited. Repeating the attempt in the other pod gives the reason.
             Err(HelperPodError::Ended { .. }) => {

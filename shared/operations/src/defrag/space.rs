@@ -5,10 +5,10 @@
 
 use std::net::{IpAddr, UdpSocket};
 
-use cluster::etcd::Endpoint;
 use diagnosis::model::{Observation, Refusal, RefusalId, Via};
 use diagnosis::view::MemberView;
 use engine::Context;
+use etcd_api::Endpoint;
 
 use super::report::size;
 use crate::nodes;

@@ -3,8 +3,9 @@
 //! Distributions that would undo a recovery from outside, and their own procedures.
 
 use cluster::access::DiscoveredNode;
-use cluster::etcd::Endpoint;
-use cluster::systemd::{RancherServer, Source, Unit};
+use etcd_api::Endpoint;
+use machine::systemd::{RancherServer, Source, Unit};
+
 pub(crate) use diagnosis::distributions::rancher::reset::Server;
 use diagnosis::distributions::rancher::reset::{self, DATA, JOIN_CONFIG, MANIFEST};
 use diagnosis::model::{Observation, Refusal, RefusalId, Remedy};

@@ -2,10 +2,10 @@
 
 //! Finds the API servers that use the member, and whether the whole Kubernetes API depends on it.
 
-use cluster::etcd::Endpoint;
-use cluster::etcd::wire::RangeRequest;
 use diagnosis::model::{ApiServer, EtcdConfig, NodeObservation, Observation, Refusal, RefusalId};
 use engine::Context;
+use etcd_api::Endpoint;
+use etcd_api::wire::RangeRequest;
 
 use super::Removal;
 use crate::steps::OnCluster as _;

@@ -11,11 +11,11 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
-use cluster::access::{self, Access, Arrival, Settings};
-use cluster::etcd::Endpoint;
+use cluster::access::{self, Access, Settings, SourceResult};
 use diagnosis::model::{AccessReport, ProcessObservation, ProcessState, Via};
 use engine::journal::JOURNAL;
 use engine::{Backend, Environment, Options};
+use etcd_api::Endpoint;
 use node::{MemberManager, NodeRequest, Opened};
 use tokio::sync::Notify;
 
@@ -162,7 +162,7 @@ impl Backend for Simulator {
                 },
                 ..diagnosis::testing::process(node.number)
             };
-            sender.send(Arrival::Found(process)).unwrap();
+            sender.send(SourceResult::Found(process)).unwrap();
         }
         let endpoint =
             |node: &super::world::Node| Endpoint::parse(&node.client_url(), false).unwrap();

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::machine::ssh::Destination;
+use machine::ssh::Destination;
 
 /// One `--ssh [NODE=]DESTINATION`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ impl SshArg {
         self.destination.contains('{')
     }
 
-    /// The destination for one node.
+    /// Returns the destination for one node.
     pub(crate) fn expand(&self, node: &str, address: &str) -> Result<Destination, String> {
         let host = match address.contains(':') {
             true => format!("[{address}]"),

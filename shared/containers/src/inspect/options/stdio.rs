@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Standard streams and terminal: what `-a`, `-d`, `-i` and `-t` set together.
+//! The options for the standard streams and the terminal: `-a`, `-d`, `-i` and `-t`.
 
 use super::view::{Family, View};
 use crate::inspect::json::flag;
@@ -37,8 +37,9 @@ const ATTACH: [&[&str]; 7] = [
     &["stdin", "stdout", "stderr"],
 ];
 
-/// What docker's client makes of the options (docker/cli `cli/command/container/opts.go`).
-fn made_of(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
+/// Returns the flags that the docker CLI sets for these options (docker/cli
+/// `cli/command/container/opts.go`).
+fn streams_for(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
     if detach {
         return Streams {
             stdin: false,
@@ -71,26 +72,26 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     if flag(view.config("Tty")) {
         spec.switch("--tty", "Config.Tty");
     }
-    if made_of(interactive, false, &[]) == asked {
+    if streams_for(interactive, false, &[]) == asked {
         return;
     }
-    if made_of(interactive, true, &[]) == asked {
+    if streams_for(interactive, true, &[]) == asked {
         spec.detach = true;
         spec.streams_unknown = view.facts.podman;
         return;
     }
     if let Some(attach) = ATTACH
         .iter()
-        .find(|attach| made_of(interactive, false, attach) == asked)
+        .find(|attach| streams_for(interactive, false, attach) == asked)
     {
         for stream in *attach {
             spec.option("--attach", *stream, "Config.AttachStdin");
         }
         return;
     }
-    // Only another client makes such; none of it changes how the process runs but StdinOnce.
+    // Another API client set this combination. Only StdinOnce affects how the process runs.
     spec.detach = !(asked.stdout || asked.stderr || asked.stdin);
-    let made = made_of(interactive, spec.detach, &[]);
+    let made = streams_for(interactive, spec.detach, &[]);
     for (field, asked, made) in [
         ("Config.AttachStdin", asked.stdin, made.stdin),
         ("Config.AttachStdout", asked.stdout, made.stdout),

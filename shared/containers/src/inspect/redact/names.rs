@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/// Parts of names whose values are not for others.
+/// Substrings that mark a name's value as a secret.
 const SECRET: &[&str] = &[
     "password",
     "passwd",
@@ -28,7 +28,7 @@ const SECRET: &[&str] = &[
     "masterauth",
 ];
 
-/// The same as whole words of a name: inside others they mean nothing (`author`, `compass`).
+/// Markers that count only as whole words, so that `auth` does not match `author`.
 const SECRET_WORDS: &[&str] = &[
     "pat",
     "pin",
@@ -46,12 +46,12 @@ const SECRET_WORDS: &[&str] = &[
 /// Words that end in "pass" and are not a password, unlike `dbpass` and `storepass`.
 const NOT_PASSWORDS: &[&str] = &["askpass", "bypass", "compass", "multipass", "overpass"];
 
-/// Last words of names whose values only say where something is.
-const PLACES: &[&str] = &["file", "path", "dir", "folder"];
+/// A name that ends with one of these words holds a location instead of a secret.
+const LOCATION_WORDS: &[&str] = &["file", "path", "dir", "folder"];
 
 /// Whether a name says that its value is a secret.
 pub(super) fn is_secret(name: &str) -> bool {
-    let apart = words_apart(name);
+    let apart = split_camel_case(name);
     let words: Vec<&str> = apart
         .split(|c: char| !c.is_alphabetic())
         .filter(|word| !word.is_empty())
@@ -59,7 +59,7 @@ pub(super) fn is_secret(name: &str) -> bool {
     let last = words.last().copied().unwrap_or_default();
     let name = name.to_lowercase();
     // The shell's own variables.
-    if PLACES.contains(&last) || matches!(name.as_str(), "pwd" | "oldpwd") {
+    if LOCATION_WORDS.contains(&last) || matches!(name.as_str(), "pwd" | "oldpwd") {
         return false;
     }
     SECRET.iter().any(|part| name.contains(part))
@@ -70,8 +70,8 @@ pub(super) fn is_secret(name: &str) -> bool {
         || last == "key"
 }
 
-/// `AccountKey` as `account key`.
-fn words_apart(name: &str) -> String {
+/// Splits camel case, so that `AccountKey` becomes `account key`.
+fn split_camel_case(name: &str) -> String {
     let mut apart = String::with_capacity(name.len() + 4);
     let mut was_lower = false;
     for c in name.chars() {

@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Secrets inside free text: shell commands, lists of options, URLs, JSON.
+//! Masks secrets in free text, such as shell commands, option lists, URLs and JSON.
 
 use serde_json::Value;
 
 use super::MASK;
+use super::arguments::{ArgumentScanner, Expected, expected_after};
 use super::names::is_secret;
 use super::value::mask_json;
-use super::words::{Next, Words, next_of};
 
-/// Text within text within text: nobody writes deeper, and no input may take the stack.
-const DEEPEST: usize = 16;
+/// Limits recursion into nested text, so that no input can overflow the stack.
+const MAX_DEPTH: usize = 16;
 
-/// `text` with the values of `name=value`, `--name value`, `"name": value` and the passwords in
-/// URLs masked where the names look secret. Rather too much than too little.
+/// Masks passwords in URLs, and the values in `name=value`, `--name value` and `"name": value` if
+/// the name suggests a secret. It prefers masking too much to masking too little.
 pub fn mask_text(text: &str) -> String {
     masked(text, 0)
 }
 
 pub(super) fn masked(text: &str, depth: usize) -> String {
-    if depth > DEEPEST || text.contains("PRIVATE KEY-----") {
+    if depth > MAX_DEPTH || text.contains("PRIVATE KEY-----") {
         return MASK.to_owned();
     }
     let trimmed = text.trim_start();
@@ -35,29 +35,29 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
     }
     let text = mask_urls(text);
     let mut out = String::with_capacity(text.len());
-    let mut line = Words::default();
+    let mut line = ArgumentScanner::default();
     for piece in pieces(&text) {
         let (word, gap) = piece;
         let (open, bare, close) = unquoted(word);
         if word.is_empty() {
             // Two separators in a row.
-        } else if line.next == Next::Secret && !bare.starts_with('-') {
+        } else if line.next == Expected::Secret && !bare.starts_with('-') {
             // `Authorization: Bearer …`
             let goes_on = ["bearer", "basic", "token"].contains(&bare.to_lowercase().as_str());
             let shown = if goes_on { bare } else { MASK };
             out.extend([open, shown, close]);
             if !goes_on {
-                line.next = Next::Plain;
+                line.next = Expected::Plain;
             }
-        } else if line.next == Next::Login && !bare.starts_with('-') {
+        } else if line.next == Expected::Login && !bare.starts_with('-') {
             out.extend([open, &mask_user(bare), close]);
-            line.next = Next::Plain;
-        } else if let Some(masked) = line.glued(bare) {
+            line.next = Expected::Plain;
+        } else if let Some(masked) = line.mask_attached(bare) {
             out.extend([open, &masked, close]);
         } else {
             line.read(bare);
             if bare.strip_suffix(':').is_some_and(is_secret) {
-                line.next = Next::Secret;
+                line.next = Expected::Secret;
             }
             out.push_str(open);
             match bare.split_once('=') {
@@ -65,7 +65,7 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
                 Some((name, value)) if !value.is_empty() && is_secret(name) => {
                     out.extend([name, "=", MASK]);
                 }
-                Some((name, value)) if next_of(name) == Next::Login => {
+                Some((name, value)) if expected_after(name) == Expected::Login => {
                     out.extend([name, "=", &mask_user(value)]);
                 }
                 Some((name, value)) => {
@@ -83,7 +83,7 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
     out
 }
 
-/// Words with the separator behind each; a quoted piece is within its word.
+/// Splits text into pairs of a word and its following separator. Quoted text is not split.
 fn pieces(text: &str) -> Vec<(&str, &str)> {
     let is_gap = |c: char| c.is_whitespace() || ",;&|?()".contains(c);
     let mut found = Vec::new();
@@ -113,7 +113,7 @@ fn pieces(text: &str) -> Vec<(&str, &str)> {
     found
 }
 
-/// The quotes around a word, and the word.
+/// Splits a word into its opening quote, content and closing quote.
 fn unquoted(word: &str) -> (&str, &str, &str) {
     for quote in ['\'', '"'] {
         let inner = word
@@ -131,7 +131,7 @@ fn unquoted(word: &str) -> (&str, &str, &str) {
     ("", word, "")
 }
 
-/// `scheme://user:password@host` with the password masked, wherever it stands.
+/// Masks the password in every `scheme://user:password@host`.
 fn mask_urls(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -147,10 +147,9 @@ fn mask_urls(text: &str) -> String {
     out
 }
 
-/// What stands before the `@` of a URL, where there is one. A password may have a slash in it that
-/// should have been escaped.
+/// Returns the part of a URL between `://` and `@`. Allows an unescaped slash in the password.
 fn login_of(after: &str) -> Option<&str> {
-    // Up to the next URL: each part of a text is looked at once.
+    // Stop at the next URL, to keep the scan linear.
     let own = after.split_once("://").map_or(after, |(own, _)| own);
     let ends = |c: char| c.is_whitespace() || "'\"<>".contains(c);
     let own = own.split(ends).next()?;
@@ -165,20 +164,20 @@ fn login_of(after: &str) -> Option<&str> {
         .map(|(login, _)| login)
 }
 
-/// The shortest user's name that is taken for a token: `https://ghp_…@github.com`.
-const TOKEN: usize = 20;
+/// A user name of at least this length is treated as a token, as in `https://ghp_…@github.com`.
+const MIN_TOKEN_LENGTH: usize = 20;
 
-/// `user:password` with the password masked.
+/// Masks the password in `user:password`.
 fn mask_login(login: &str) -> String {
     match login.split_once(':') {
         Some((_, "")) => login.to_owned(),
         Some((name, _)) => format!("{name}:{MASK}"),
-        None if login.len() >= TOKEN => MASK.to_owned(),
+        None if login.len() >= MIN_TOKEN_LENGTH => MASK.to_owned(),
         None => login.to_owned(),
     }
 }
 
-/// The same behind `-u`, where two numbers are a user and a group.
+/// Masks the password in the value of `-u`, unless the value is a numeric `uid:gid`.
 pub(super) fn mask_user(user: &str) -> String {
     let is_number = |text: &str| text.bytes().all(|b| b.is_ascii_digit());
     match user.split_once(':') {
@@ -187,8 +186,7 @@ pub(super) fn mask_user(user: &str) -> String {
     }
 }
 
-/// `user:password@tcp`, as Go's database drivers take it, without a scheme. `image:tag@sha256:…` is no
-/// such thing.
+/// Masks `user:password@tcp`, which Go's database drivers use, but not `image:tag@sha256:…`.
 fn mask_address(word: &str) -> String {
     match word.rsplit_once('@') {
         Some((login, host)) if !word.contains("://") && !host.starts_with("sha256:") => {

@@ -6,23 +6,21 @@ use rustix::fd::AsFd;
 use rustix::fs::{Mode, OFlags, RawDir};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-/// As much as is shown of a file.
 const LIMIT: usize = 64 << 10;
 
-/// `head FOLDER SUFFIX`: the first 64 KiB of the first file by name that ends in SUFFIX, as `read`
-/// shows them; the last line says which file. Without such a file it says `"absent":true`. A
-/// failure is told and does not keep the commands after it from running: what is damaged is what
-/// is looked at.
-pub fn run(words: Words) -> i32 {
-    let (Some(folder), Some(suffix)) = (words.get(1), words.get(2)) else {
+/// `head DIRECTORY SUFFIX`: prints the first 64 KiB of the first file, by name, that ends in
+/// SUFFIX. The format is that of `read`, with `"absent":true` if there is no such file. A failure
+/// is reported but does not stop later commands, because the files are expected to be damaged.
+pub fn run(words: Command) -> i32 {
+    let (Some(directory), Some(suffix)) = (words.get(1), words.get(2)) else {
         return super::usage(b"head");
     };
-    let line = Line::new("head").text("path", folder.to_bytes());
-    match head(folder.to_bytes(), suffix.to_bytes()) {
+    let line = Line::new("head").text("path", directory.to_bytes());
+    match head(directory.to_bytes(), suffix.to_bytes()) {
         Ok(Some(bytes)) => line.flag("ok", true).number("bytes", bytes as u64).print(),
         Ok(None) => line
             .flag("ok", true)
@@ -31,12 +29,12 @@ pub fn run(words: Words) -> i32 {
             .print(),
         Err((tried, error)) => line.failure(tried, error).print(),
     }
-    crate::DONE
+    crate::SUCCESS
 }
 
-fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Errno)> {
-    let mut path = Path::new(folder).map_err(|error| ("path", error))?;
-    let opened = match files::open_folder(rustix::fs::CWD, path.as_c_str()) {
+fn head(directory: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Errno)> {
+    let mut path = Path::new(directory).map_err(|error| ("path", error))?;
+    let opened = match files::open_directory(rustix::fs::CWD, path.as_c_str()) {
         Ok(opened) => opened,
         Err(Errno::NOENT) => return Ok(None),
         Err(error) => return Err(("open directory", error)),
@@ -62,20 +60,20 @@ fn head(folder: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Er
             break;
         }
         total += read;
-        // Under the folder's name, as the closing line has it.
+        // Use the directory's path, to match the final line.
         Line::new("part")
-            .text("path", folder)
+            .text("path", directory)
             .hex("hex", bytes)
             .print();
     }
     Ok(Some(total))
 }
 
-/// The first name by its bytes.
-fn first(folder: impl AsFd, suffix: &[u8]) -> rustix::io::Result<Option<Path>> {
+/// Returns the lowest name, in byte order, that ends in `suffix`.
+fn first(directory: impl AsFd, suffix: &[u8]) -> rustix::io::Result<Option<Path>> {
     let mut least: Option<Path> = None;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
-    let mut entries = RawDir::new(folder, &mut buffer);
+    let mut entries = RawDir::new(directory, &mut buffer);
     while let Some(entry) = entries.next() {
         let entry = entry?;
         let name = entry.file_name().to_bytes();

@@ -3,15 +3,15 @@
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::line::Line;
 
-/// The most that one line carries; longer files are refused rather than cut.
+/// Larger files are refused instead of truncated.
 const LIMIT: usize = 1 << 20;
 
-/// `read FILE [--if-there]`: its bytes in hex, in lines of 1 KiB each, then a line with the total;
-/// with `--if-there` a missing file is an answer (`"absent":true`) and not a failure.
-pub fn run(words: Words) -> i32 {
+/// `read FILE [--if-there]`: prints the file in hex, 1 KiB per line, and then its size. With
+/// `--if-there`, a missing file gives `"absent":true` instead of a failure.
+pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"read");
     };
@@ -31,7 +31,7 @@ pub fn run(words: Words) -> i32 {
                 .number("bytes", 0)
                 .flag("absent", true)
                 .print();
-            return crate::DONE;
+            return crate::SUCCESS;
         }
         Err(error) => return failed("open", error),
     };
@@ -60,5 +60,5 @@ pub fn run(words: Words) -> i32 {
         .flag("ok", true)
         .number("bytes", total as u64)
         .print();
-    crate::DONE
+    crate::SUCCESS
 }

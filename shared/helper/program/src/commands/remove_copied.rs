@@ -7,19 +7,19 @@ use rustix::io::Errno;
 
 use super::Fault;
 use super::remove_aside::is_aside;
-use crate::arguments::Words;
+use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `remove-copied PATH COPY`: removes a file, or a folder that is empty by now, out of what the tool set
-/// aside (`NAME.before-YYYYMMDDTHHMMSSZ`), and only where COPY is another one of the same kind and size.
-/// One that is gone is fine.
-pub fn run(words: Words) -> i32 {
+/// `remove-copied PATH COPY`: removes a file or empty directory from data that was set aside
+/// (`NAME.before-YYYYMMDDTHHMMSSZ`). COPY must be a different inode of the same kind and, for a
+/// file, the same size. A missing PATH is not an error.
+pub fn run(words: Command) -> i32 {
     let (Some(path), Some(copy)) = (words.get(1), words.get(2)) else {
         return super::usage(b"remove-copied");
     };
     let line = Line::new("remove-copied").text("path", path.to_bytes());
-    super::told(line, remove(path, copy))
+    super::report_result(line, remove(path, copy))
 }
 
 fn remove(path: &'static CStr, copy: &'static CStr) -> Result<(), Fault> {
@@ -51,7 +51,7 @@ fn remove(path: &'static CStr, copy: &'static CStr) -> Result<(), Fault> {
         Ok(()) | Err(Errno::NOENT) => {}
         Err(error) => return Err((path, "remove", error)),
     }
-    // What comes back after a power cut is removed again.
+    // If a power failure undoes the removal, the resumed run repeats it.
     let _ = files::sync_parent(path.to_bytes());
     Ok(())
 }

@@ -1,43 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcdctl's JSON output into the types that the gRPC client returns.
+
 use diagnosis::model::{
     Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
 };
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 
-/// Whole numbers as etcdctl writes them: bare decimals (ids above 2^53 among them, which must not
-/// pass through a float), quoted where protobuf's own JSON is used. Absent is zero.
+/// An integer in etcdctl's JSON, which is quoted if protobuf's JSON encoding is used. Ids can exceed
+/// 2^53, so they must not pass through a float. A missing value is zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Whole(i128);
+struct Integer(i128);
 
-impl<'de> Deserialize<'de> for Whole {
+impl<'de> Deserialize<'de> for Integer {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Either;
-        impl Visitor<'_> for Either {
-            type Value = Whole;
+        struct IntegerVisitor;
+        impl Visitor<'_> for IntegerVisitor {
+            type Value = Integer;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("a whole number")
             }
 
-            fn visit_u64<E>(self, value: u64) -> Result<Whole, E> {
-                Ok(Whole(i128::from(value)))
+            fn visit_u64<E>(self, value: u64) -> Result<Integer, E> {
+                Ok(Integer(i128::from(value)))
             }
 
-            fn visit_i64<E>(self, value: i64) -> Result<Whole, E> {
-                Ok(Whole(i128::from(value)))
+            fn visit_i64<E>(self, value: i64) -> Result<Integer, E> {
+                Ok(Integer(i128::from(value)))
             }
 
-            fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<Whole, E> {
-                value.parse().map(Whole).map_err(E::custom)
+            fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<Integer, E> {
+                value.parse().map(Integer).map_err(E::custom)
             }
         }
-        deserializer.deserialize_any(Either)
+        deserializer.deserialize_any(IntegerVisitor)
     }
 }
 
-impl Whole {
+impl Integer {
     fn id(self) -> u64 {
         u64::try_from(self.0).unwrap_or_default()
     }
@@ -51,12 +53,12 @@ impl Whole {
 #[serde(default)]
 struct Header {
     #[serde(alias = "clusterId")]
-    cluster_id: Whole,
+    cluster_id: Integer,
     #[serde(alias = "memberId")]
-    member_id: Whole,
-    revision: Whole,
+    member_id: Integer,
+    revision: Integer,
     #[serde(alias = "raftTerm")]
-    raft_term: Whole,
+    raft_term: Integer,
 }
 
 impl From<Header> for ResponseHeader {
@@ -71,16 +73,16 @@ impl From<Header> for ResponseHeader {
 }
 
 #[derive(Deserialize)]
-struct Of<T> {
+struct EndpointEntry<T> {
     #[serde(rename = "Endpoint", default)]
     endpoint: String,
     #[serde(alias = "Status", alias = "HashKV")]
     value: T,
 }
 
-/// The entry of one endpoint in a list of several.
-fn of_endpoint<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
-    let all: Vec<Of<T>> = read(text)?;
+/// Parses a list of results and returns the entry for one endpoint.
+fn entry_for<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
+    let all: Vec<EndpointEntry<T>> = read(text)?;
     let alone = all.len() == 1;
     all.into_iter()
         .find(|entry| alone || entry.endpoint.trim_end_matches('/') == endpoint)
@@ -89,7 +91,7 @@ fn of_endpoint<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Resu
 }
 
 /// Whether the output of `endpoint status` or `endpoint hashkv` has an entry for exactly this endpoint.
-pub fn lists(text: &str, endpoint: &str) -> bool {
+pub fn has_entry(text: &str, endpoint: &str) -> bool {
     read::<Vec<serde_json::Value>>(text)
         .is_ok_and(|all| all.iter().any(|entry| entry["Endpoint"] == endpoint))
 }
@@ -103,7 +105,7 @@ pub fn is_healthy(text: &str, endpoint: &str) -> bool {
 }
 
 fn read<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
-    // Some versions say a word before the JSON.
+    // Some versions print a message before the JSON.
     let from = text.find(['{', '[']).unwrap_or(0);
     let mut stream = serde_json::Deserializer::from_str(&text[from..]).into_iter::<T>();
     match stream.next() {
@@ -121,24 +123,21 @@ fn read<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
 struct StatusJson {
     header: Header,
     version: String,
-    db_size: Whole,
-    db_size_in_use: Whole,
-    db_size_quota: Whole,
-    leader: Whole,
-    raft_index: Whole,
-    raft_term: Whole,
-    raft_applied_index: Whole,
+    db_size: Integer,
+    db_size_in_use: Integer,
+    db_size_quota: Integer,
+    leader: Integer,
+    raft_index: Integer,
+    raft_term: Integer,
+    raft_applied_index: Integer,
     errors: Option<Vec<String>>,
     is_learner: Option<bool>,
     storage_version: String,
 }
 
-/// `endpoint status -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `endpoint status -w json`.
 pub fn parse_status(text: &str, endpoint: &str) -> Result<Status, String> {
-    let status: StatusJson = of_endpoint(text, endpoint)?;
+    let status: StatusJson = entry_for(text, endpoint)?;
     Ok(Status {
         header: status.header.into(),
         version: status.version,
@@ -159,7 +158,7 @@ pub fn parse_status(text: &str, endpoint: &str) -> Result<Status, String> {
 #[serde(default)]
 struct MemberJson {
     #[serde(rename = "ID", alias = "id")]
-    id: Whole,
+    id: Integer,
     name: Option<String>,
     #[serde(rename = "peerURLs", alias = "peer_urls")]
     peer_urls: Option<Vec<String>>,
@@ -176,10 +175,7 @@ struct ListJson {
     members: Vec<MemberJson>,
 }
 
-/// `member list -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `member list -w json`.
 pub fn parse_member_list(text: &str) -> Result<(ResponseHeader, Vec<ListedMember>), String> {
     let list: ListJson = read(text)?;
     let members = list.members.into_iter().map(|member| ListedMember {
@@ -197,10 +193,7 @@ struct ReadJson {
     header: Header,
 }
 
-/// `get KEY -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `get KEY -w json`.
 pub fn parse_read(text: &str) -> Result<ReadProbe, String> {
     let answer: ReadJson = read(text)?;
     Ok(ReadProbe {
@@ -212,7 +205,7 @@ pub fn parse_read(text: &str) -> Result<ReadProbe, String> {
 #[serde(default)]
 struct AlarmJson {
     #[serde(rename = "memberID", alias = "member_id")]
-    member_id: Whole,
+    member_id: Integer,
     alarm: serde_json::Value,
 }
 
@@ -222,10 +215,7 @@ struct AlarmsJson {
     alarms: Option<Vec<AlarmJson>>,
 }
 
-/// `alarm list -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `alarm list -w json`.
 pub fn parse_alarms(text: &str) -> Result<Vec<Alarm>, String> {
     let answer: AlarmsJson = read(text)?;
     let alarms = answer.alarms.unwrap_or_default().into_iter();
@@ -246,17 +236,14 @@ pub fn parse_alarms(text: &str) -> Result<Vec<Alarm>, String> {
 #[serde(default)]
 struct HashJson {
     header: Header,
-    hash: Whole,
+    hash: Integer,
     #[serde(alias = "compactRevision")]
-    compact_revision: Whole,
+    compact_revision: Integer,
 }
 
-/// `endpoint hashkv --rev REVISION -w json`.
-///
-/// # Errors
-/// One sentence.
+/// Parses the output of `endpoint hashkv --rev REVISION -w json`.
 pub fn parse_hash_kv(text: &str, endpoint: &str, revision: i64) -> Result<HashKv, String> {
-    let hash: HashJson = of_endpoint(text, endpoint)?;
+    let hash: HashJson = entry_for(text, endpoint)?;
     Ok(HashKv {
         header: hash.header.into(),
         revision,
@@ -277,11 +264,14 @@ mod tests {
             [true, false, false]
         );
         let status = r#"[{"Endpoint":"a","Status":{}}]"#;
-        assert_eq!(["a", "b"].map(|name| lists(status, name)), [true, false]);
-        assert!(!lists("", "a") && !is_healthy("null", "a"));
+        assert_eq!(
+            ["a", "b"].map(|name| has_entry(status, name)),
+            [true, false]
+        );
+        assert!(!has_entry("", "a") && !is_healthy("null", "a"));
     }
 
-    // Ids above 2^53, as 3.4 and 3.5 write them; the same quoted.
+    // The ids exceed 2^53, and are unquoted as in 3.4 and 3.5.
     const LIST: &str = r#"{"header":{"cluster_id":14841639068965178418,"member_id":18446744073709551615,"raft_term":4},
         "members":[{"ID":18446744073709551615,"name":"a","peerURLs":["https://a:2380"],"clientURLs":["https://a:2379"]},
         {"ID":10276657743932975437,"peerURLs":["https://b:2380"],"isLearner":true}]}"#;
@@ -316,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn alarms_and_hashes_are_read_and_rubbish_is_an_error() {
+    fn alarms_and_hashes_are_parsed_and_invalid_output_is_an_error() {
         let alarms = r#"{"header":{},"alarms":[{"memberID":18446744073709551614,"alarm":2},{"memberID":3,"alarm":"NOSPACE"}]}"#;
         let read = parse_alarms(alarms).unwrap();
         assert_eq!(read[0].member_id, MemberId(u64::MAX - 1));

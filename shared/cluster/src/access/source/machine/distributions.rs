@@ -3,16 +3,15 @@
 //! Where each distribution keeps etcd's configuration and client certificates.
 
 use diagnosis::model::{Distribution, EtcdConfig};
+use etcd_api::config::{certificate_paths, in_target_cluster, may_share_cluster};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use machine::systemd::{EtcdService, RancherServer, Unit};
+use machine::{Machine, systemd};
 
-use super::installation::Installation;
 use super::manifest_folder::etcd_config;
 use super::process::{RunningServer, read_config_file, running_servers};
-use crate::access::container::certificate_paths;
-use crate::access::one_cluster::{may_be_one_cluster, of_one_cluster};
-use crate::machine::Machine;
-use crate::systemd::{self, EtcdService, RancherServer, Unit};
+use crate::access::nodes::Installation;
 
 /// How far to look. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +54,7 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
     service(machine, known.or(running).or(debian).or(rpm)).await
 }
 
-/// Completes what files or processes showed with the unit that runs it, or finds a unit by itself.
+/// Adds the systemd unit to an installation that was found, or finds an installation from its unit.
 async fn service(machine: &dyn Machine, found: Option<Installation>) -> Option<Installation> {
     let units = EtcdService::candidates(machine).await;
     let loaded = join_all(units.iter().map(|unit| EtcdService::load(machine, unit))).await;
@@ -73,16 +72,16 @@ async fn service(machine: &dyn Machine, found: Option<Installation>) -> Option<I
         is_used
             && found
                 .as_ref()
-                .is_none_or(|found| may_be_one_cluster(&found.config, &service.config))
+                .is_none_or(|found| may_share_cluster(&found.config, &service.config))
     });
     services.sort_by_key(|(unit, _)| (unit.is_down(), unit.get("UnitFileState") != "enabled"));
     let configs: Vec<_> = services
         .iter()
         .map(|(_, service)| &service.config)
         .collect();
-    let Some(index) = of_one_cluster(&configs, &[])
+    let Some(index) = in_target_cluster(&configs, &[])
         .iter()
-        .position(|is_meant| *is_meant)
+        .position(|is_target| *is_target)
     else {
         // The state and the log of a unit are useful even if it cannot be interpreted.
         let mut found = found?;
@@ -277,9 +276,9 @@ async fn process(machine: &dyn Machine, search: Search) -> Option<Installation> 
     let is_service = |server: &RunningServer| server.unit.iter().any(|unit| unit.contains("etcd"));
     servers.retain(|server| search == Search::Processes || is_service(server));
     let configs: Vec<&EtcdConfig> = servers.iter().map(|server| &server.config).collect();
-    let index = of_one_cluster(&configs, &[])
+    let index = in_target_cluster(&configs, &[])
         .iter()
-        .position(|is_meant| *is_meant)?;
+        .position(|is_target| *is_target)?;
     let server = servers.swap_remove(index);
     let root = format!("/proc/{}/root", server.pid);
     let manifests = machine
@@ -308,7 +307,8 @@ fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
     [ca, &format!("{pair}.crt"), &format!("{pair}.key")].map(|name| format!("{directory}/{name}"))
 }
 
-/// The first candidate whose key exists, or else the last, so that the error names a configured file.
+/// Returns the first candidate whose key exists, or else the last, so that an error names a configured
+/// file.
 async fn certificates(
     machine: &dyn Machine,
     root: &str,
@@ -330,7 +330,7 @@ fn variable(environment: &[String], name: &str) -> Option<String> {
     pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
 }
 
-/// The `NAME=value` lines of a file, without comments and quotes.
+/// Reads the `NAME=value` lines of a file, without comments and quotes.
 async fn read_assignments(machine: &dyn Machine, file: &str) -> Vec<String> {
     let text = machine.read_text(file).await.unwrap_or_default();
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);

@@ -3,11 +3,11 @@
 use std::io;
 
 use diagnosis::model::EtcdConfig;
+use etcd_api::config::parse_config_file;
 use futures_util::future::join_all;
+use machine::Machine;
 
-use crate::access::config_file::parse_config_file;
-use crate::access::container::is_proxy;
-use crate::machine::Machine;
+use crate::access::source::docker::container::is_proxy;
 
 /// An etcd server process, in a container or not.
 pub struct RunningServer {
@@ -20,7 +20,7 @@ pub struct RunningServer {
     pub(super) environment: Vec<String>,
 }
 
-/// The etcd servers among the machine's processes.
+/// Lists the etcd servers among the machine's processes.
 pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningServer>> {
     let ids = machine.process_ids(&["etcd"]).await?;
     let servers = join_all(ids.into_iter().map(|pid| server(machine, pid))).await;

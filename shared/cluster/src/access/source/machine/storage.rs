@@ -8,14 +8,14 @@ use std::sync::Arc;
 use diagnosis::model::{
     FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState, StorageFacts,
 };
+use kubernetes::pod_from_yaml;
+use machine::Machine;
+use machine::systemd::Unit;
 use serde_json::{Value, json};
 
 use super::disk_usage;
-use super::installation::Installation;
-use crate::access::mounts::{mounts, on_node};
-use crate::kubernetes::pod_from_yaml;
-use crate::machine::Machine;
-use crate::systemd::Unit;
+use crate::access::nodes::Installation;
+use crate::access::nodes::mounts::{host_path, mounts};
 
 /// With these settings, a unit's paths or its user differ from the node's.
 const SANDBOXES: [&str; 5] = [
@@ -34,9 +34,9 @@ struct Environment {
 }
 
 impl Environment {
-    fn on_node(&self, path: &str) -> Option<String> {
+    fn host_path(&self, path: &str) -> Option<String> {
         let path = match &self.mounts {
-            Some(mounts) => on_node(&mounts.iter().collect::<Vec<_>>(), path)?,
+            Some(mounts) => host_path(&mounts.iter().collect::<Vec<_>>(), path)?,
             None => path.trim_end_matches('/').to_owned(),
         };
         path.starts_with('/').then_some(path)
@@ -65,13 +65,13 @@ pub(super) async fn read(
             of_unit(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
         }
     };
-    let (machine, data_dir) = (machine.as_ref(), environment.on_node(data_dir)?);
+    let (machine, data_dir) = (machine.as_ref(), environment.host_path(data_dir)?);
     let wal_dir = match process
         .config
         .get("wal-dir")
         .filter(|path| !path.is_empty())
     {
-        Some(path) => Some(environment.on_node(path)?),
+        Some(path) => Some(environment.host_path(path)?),
         None => None,
     };
     let member = format!("{data_dir}/member");

@@ -1,0 +1,332 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use diagnosis::model::{
+    Alarm, HashKv, ListedMember, Probe, ProbeError, ProbeErrorKind, ReadProbe, ResponseHeader,
+    Status,
+};
+use etcd_api::config::endpoints_of;
+use etcd_api::{Endpoint, alarms_of};
+use futures_util::future::join;
+use kubernetes::pods::{ExecOutput, exec};
+use kubernetes::{EtcdPod, KubeError, KubeTarget};
+use tokio::sync::OnceCell;
+
+use super::command::{Etcdctl, conflicting_endpoints};
+use super::failure::failure;
+use super::json;
+
+/// The time that the API server, the kubelet and the runtime may add to a command's run time.
+const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
+
+/// Queries each member with the etcdctl in its own pod, or in another pod if its own is not running.
+#[derive(Clone)]
+pub struct PodEtcdctl {
+    target: Arc<KubeTarget>,
+    pods: Vec<EtcdPod>,
+    dial_timeout: Duration,
+    command_timeout: Duration,
+    batch: Arc<Batch>,
+}
+
+/// How long a command for several members may take. etcdctl waits for each of them in turn.
+const BATCH_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// The output of commands that queried all running members at once, because an exec costs far more
+/// than a request. A member that is missing from the output is queried on its own.
+#[derive(Default)]
+struct Batch {
+    /// `endpoint status` and `endpoint health`.
+    overview: OnceCell<(String, String)>,
+    /// The revision, and `endpoint hashkv` at that revision.
+    hashes: OnceCell<(i64, String)>,
+    /// The endpoints that have used the overview. A recheck needs new answers.
+    served: Mutex<HashSet<String>>,
+}
+
+/// What etcdctl reports about one endpoint.
+pub struct EtcdctlAnswers {
+    pub status: Probe<Status>,
+    pub linearizable_read: Probe<ReadProbe>,
+    pub serializable_read: Probe<ReadProbe>,
+    pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
+    pub alarms: Probe<Vec<Alarm>>,
+}
+
+impl PodEtcdctl {
+    /// Uses only the pods that are running.
+    pub fn new(
+        target: Arc<KubeTarget>,
+        pods: &[EtcdPod],
+        dial_timeout: Duration,
+        command_timeout: Duration,
+    ) -> Self {
+        Self {
+            target,
+            pods: pods
+                .iter()
+                .filter(|pod| pod.is_running())
+                .cloned()
+                .collect(),
+            dial_timeout,
+            command_timeout,
+            batch: Arc::default(),
+        }
+    }
+
+    /// Returns a copy without the cached batch output.
+    #[must_use]
+    pub fn without_cache(&self) -> Self {
+        Self {
+            batch: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// Runs a command that changes something at one endpoint, and waits up to `timeout` for it.
+    pub async fn call(
+        &self,
+        endpoint: &Endpoint,
+        command: &[&str],
+        timeout: Duration,
+    ) -> Result<(), ProbeError> {
+        let with_timeout = Self {
+            command_timeout: timeout,
+            ..self.clone()
+        };
+        match with_timeout.query(endpoint, command, |_| Ok(())).await {
+            Probe::Failed { error } => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs all queries for one endpoint concurrently.
+    pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
+        let list = self.query(endpoint, &["member", "list"], json::parse_member_list);
+        let ((status, linearizable_read, alarms), member_list) =
+            tokio::join!(self.state(endpoint), list);
+        // A member that serves a linearizable read also serves a serializable one.
+        let serializable_read = match &linearizable_read {
+            Probe::Answered { value, took_ms } => Probe::Answered {
+                value: *value,
+                took_ms: *took_ms,
+            },
+            Probe::Failed { error }
+                if matches!(
+                    error.kind,
+                    ProbeErrorKind::Refused | ProbeErrorKind::NoRoute
+                ) =>
+            {
+                Probe::Failed {
+                    error: error.clone(),
+                }
+            }
+            _ => {
+                let command: &[&str] = &["get", "--consistency=s", "health"];
+                self.query(endpoint, command, json::parse_read).await
+            }
+        };
+        EtcdctlAnswers {
+            status,
+            linearizable_read,
+            serializable_read,
+            member_list,
+            alarms,
+        }
+    }
+
+    /// Queries the status, a linearizable read and the alarms of one endpoint.
+    async fn state(
+        &self,
+        endpoint: &Endpoint,
+    ) -> (Probe<Status>, Probe<ReadProbe>, Probe<Vec<Alarm>>) {
+        let name = endpoint.to_string();
+        let began = Instant::now();
+        if let Some(status) = self.healthy_status(&name).await
+            && let Some(alarms) = alarms_of(&status)
+        {
+            let (read, took) = (
+                ReadProbe {
+                    header: status.header,
+                },
+                began.elapsed(),
+            );
+            return (
+                Probe::answered(status, took),
+                Probe::answered(read, took),
+                Probe::answered(alarms, took),
+            );
+        }
+        tokio::join!(
+            self.query(
+                endpoint,
+                &["endpoint", "status"],
+                |text| json::parse_status(text, &name)
+            ),
+            self.query(endpoint, &["get", "health"], json::parse_read),
+            self.query(endpoint, &["alarm", "list"], json::parse_alarms),
+        )
+    }
+
+    /// Returns the batched status if the member also passed `endpoint health`, a linearizable read.
+    async fn healthy_status(&self, name: &str) -> Option<Status> {
+        let endpoints = self.batch_endpoints();
+        let is_first = self.batch.served.lock().ok()?.insert(name.to_owned());
+        if !is_first || !endpoints.iter().any(|endpoint| endpoint == name) {
+            return None;
+        }
+        let query = || {
+            join(
+                self.run_batch(&endpoints, &["endpoint", "status"]),
+                self.run_batch(&endpoints, &["endpoint", "health"]),
+            )
+        };
+        let (statuses, health) = self.batch.overview.get_or_init(query).await;
+        let usable = json::is_healthy(health, name) && json::has_entry(statuses, name);
+        json::parse_status(statuses, name).ok().filter(|_| usable)
+    }
+
+    /// Returns the hash from the batch, which covers the members that were healthy in the overview.
+    async fn batched_hash(&self, name: &str, revision: i64) -> Option<HashKv> {
+        let (_, health) = self.batch.overview.get()?;
+        let mut endpoints = self.batch_endpoints();
+        endpoints.retain(|endpoint| json::is_healthy(health, endpoint));
+        endpoints.iter().find(|endpoint| *endpoint == name)?;
+        let rev = format!("--rev={revision}");
+        let query = || async {
+            (
+                revision,
+                self.run_batch(&endpoints, &["endpoint", "hashkv", &rev])
+                    .await,
+            )
+        };
+        let (at, hashes) = self.batch.hashes.get_or_init(query).await;
+        let usable = *at == revision && json::has_entry(hashes, name);
+        json::parse_hash_kv(hashes, name, revision)
+            .ok()
+            .filter(|_| usable)
+    }
+
+    fn batch_endpoints(&self) -> Vec<String> {
+        let first = |pod: &EtcdPod| {
+            endpoints_of(&pod.process.config)
+                .first()
+                .map(Endpoint::to_string)
+        };
+        self.pods.iter().filter_map(first).collect()
+    }
+
+    /// Runs a command for several endpoints. The output is empty if it could not be run.
+    async fn run_batch(&self, endpoints: &[String], command: &[&str]) -> String {
+        let mut pods = self.pods.iter();
+        let Some(pod) = pods.find(|pod| !pod.environment.contains_key("ETCDCTL_ENDPOINTS")) else {
+            return String::new();
+        };
+        let etcdctl = Etcdctl {
+            files: pod.certificate_paths().into_iter().next(),
+            environment: pod.environment.clone(),
+            dial_timeout: BATCH_TIMEOUT,
+            command_timeout: BATCH_TIMEOUT,
+        };
+        let command_line = etcdctl.command_line(&endpoints.join(","), command);
+        // This pod's node may be the one that has failed.
+        match tokio::time::timeout(4 * BATCH_TIMEOUT, self.run(pod, &command_line)).await {
+            Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
+            _ => String::new(),
+        }
+    }
+
+    /// Queries the HashKV of one endpoint at a revision.
+    pub async fn hash(&self, endpoint: &Endpoint, revision: i64) -> Probe<HashKv> {
+        let name = endpoint.to_string();
+        let began = Instant::now();
+        if let Some(hash) = self.batched_hash(&name, revision).await {
+            return Probe::answered(hash, began.elapsed());
+        }
+        let rev = format!("--rev={revision}");
+        self.query(endpoint, &["endpoint", "hashkv", &rev], |text| {
+            json::parse_hash_kv(text, &name, revision)
+        })
+        .await
+    }
+
+    async fn query<T>(
+        &self,
+        endpoint: &Endpoint,
+        command: &[&str],
+        parse: impl Fn(&str) -> Result<T, String>,
+    ) -> Probe<T> {
+        let name = endpoint.to_string();
+        let Some(pod) = self.pod_for(endpoint) else {
+            return Probe::failed(
+                ProbeErrorKind::Other,
+                format!("cannot query {name} with etcdctl, because no etcd pod is running"),
+            );
+        };
+        let own = pod.own_hosts().contains(&endpoint.host);
+        if let Some(other) = conflicting_endpoints(&pod.environment, endpoint, own) {
+            return Probe::failed(
+                ProbeErrorKind::Other,
+                format!(
+                    "the etcdctl in pod {}/{} is configured for {other} (ETCDCTL_ENDPOINTS), so it cannot query only {name}",
+                    pod.namespace, pod.name
+                ),
+            );
+        }
+        let began = Instant::now();
+        let etcdctl = Etcdctl {
+            files: pod.certificate_paths().into_iter().next(),
+            environment: pod.environment.clone(),
+            dial_timeout: self.dial_timeout,
+            // etcdctl retries until its deadline even if nothing listens, and a member whose pod is not
+            // running is unlikely to respond.
+            command_timeout: if own {
+                self.command_timeout
+            } else {
+                self.command_timeout.min(self.dial_timeout)
+            },
+        };
+        match self.run(pod, &etcdctl.command_line(&name, command)).await {
+            // The node may be off, so the state of its member is unknown.
+            Err(error) if is_kubelet_unreachable(&error) => {
+                Probe::failed(ProbeErrorKind::NoRoute, error.to_string())
+            }
+            Err(error) => Probe::failed(ProbeErrorKind::Other, error.to_string()),
+            Ok(output) if output.success() => {
+                match parse(&String::from_utf8_lossy(&output.stdout)) {
+                    Ok(value) => Probe::answered(value, began.elapsed()),
+                    Err(why) => Probe::failed(ProbeErrorKind::Other, why),
+                }
+            }
+            Ok(output) => Probe::Failed {
+                error: failure(&name, &output),
+            },
+        }
+    }
+
+    async fn run(&self, pod: &EtcdPod, command_line: &[String]) -> Result<ExecOutput, KubeError> {
+        let container = pod.container_ref();
+        let command_line: Vec<&str> = command_line.iter().map(String::as_str).collect();
+        let deadline = self.dial_timeout + self.command_timeout + EXEC_OVERHEAD;
+        exec(&self.target, &container, &command_line, deadline).await
+    }
+
+    /// Returns the pod at the endpoint's address, or else any running pod.
+    fn pod_for(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
+        let own = self
+            .pods
+            .iter()
+            .find(|pod| pod.own_hosts().contains(&endpoint.host));
+        own.or_else(|| self.pods.first())
+    }
+}
+
+/// Whether the API server could not reach the pod's kubelet.
+fn is_kubelet_unreachable(error: &KubeError) -> bool {
+    matches!(error, KubeError::TimedOut { .. })
+        || matches!(error, KubeError::Answered { message, .. }
+            if message.contains("error dialing backend"))
+}

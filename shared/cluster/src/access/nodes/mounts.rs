@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::path::Path;
+
+use serde_json::Value;
+
+/// Returns a container's mounts: `Mounts` in inspect data, or `MountPoints` in Docker's stored
+/// configuration (moby container/container.go).
+pub(crate) fn mounts(container: &Value) -> Vec<&Value> {
+    let answered = container["Mounts"].as_array().into_iter().flatten();
+    let stored = container["MountPoints"].as_object().into_iter().flatten();
+    answered.chain(stored.map(|(_, mount)| mount)).collect()
+}
+
+/// Maps a container path to its path on the node. Returns `None` if it is not in a mount.
+pub(crate) fn host_path(mounts: &[&Value], path: &str) -> Option<String> {
+    let covering = mounts.iter().filter_map(|mount| {
+        let rest = Path::new(path)
+            .strip_prefix(mount["Destination"].as_str()?)
+            .ok()?;
+        let source = mount["Source"].as_str().filter(|source| !source.is_empty());
+        Some((rest, source?))
+    });
+    let (rest, source) = covering.min_by_key(|(rest, _)| rest.components().count())?;
+    Some(
+        format!("{source}/{}", rest.display())
+            .trim_end_matches('/')
+            .to_owned(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_nearest_mount_tells_where_a_path_lies() {
+        let stored = json!({ "MountPoints": {
+            "/var/lib/rancher/etcd": { "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd" },
+            "/var/lib/rancher": { "Source": "/other", "Destination": "/var/lib/rancher/" },
+        }});
+        let answered = json!({ "Mounts": [
+            { "Source": "/other", "Destination": "/var/lib/rancher" },
+            { "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd/" },
+        ]});
+        for container in [stored, answered] {
+            let found = host_path(&mounts(&container), "/var/lib/rancher/etcd/");
+            assert_eq!(found, Some("/var/lib/etcd".to_owned()));
+            assert_eq!(host_path(&mounts(&container), "/data"), None);
+        }
+    }
+}

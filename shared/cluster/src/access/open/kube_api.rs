@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the members and their nodes through the Kubernetes API, or in the cache if it is down.
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use base::human::human_time;
+use kubernetes::{ApiDiscovery, KubeError};
+use net::TlsMaterial;
+
+use super::kube_task::{ApiResponse, KubeReceiver, missing, ready};
+use super::machines::LocalEtcd;
+use super::opener::Opener;
+use super::{Access, Topology};
+use crate::access::api::{self, ApiAccess};
+use crate::access::nodes::SourceResult;
+
+/// Where the list of nodes came from.
+enum NodeSource {
+    Api(Box<ApiResponse>),
+    /// The topology of an earlier run, and the Kubernetes query, which may still complete.
+    Cached(Topology, Option<KubeReceiver>),
+}
+
+/// The nodes that a pattern in `--ssh` or `--docker-host` stands for.
+#[derive(Default)]
+pub(super) struct KnownNodes {
+    /// Names and addresses.
+    pub nodes: Vec<(String, String)>,
+    pub kubernetes: Option<KubeReceiver>,
+    pub cached: Option<Topology>,
+}
+
+impl Opener {
+    /// Finds the members through the Kubernetes API, or else in the cache.
+    pub(super) async fn api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
+        // Cached endpoints are useless without a certificate. The pods have one, so it is worth waiting
+        // for a slow API server, such as one whose etcd has just recovered.
+        let has_certificate = local.is_some() || self.settings.cert.is_some();
+        let timeout = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
+        let nodes = self.nodes(timeout).await?;
+        let tls = local.and_then(|local| local.tls.ok());
+        let tls = tls.unwrap_or_else(|| self.tls.clone());
+        let (topology, late) = match nodes {
+            NodeSource::Api(result) => return self.open_discovered(*result, tls).await,
+            NodeSource::Cached(topology, late) => (topology, late),
+        };
+        let method = ApiAccess::direct(tls, &self.settings);
+        self.notes.extend(method.notes);
+        let source = "the member list cached by an earlier run".to_owned();
+        let seeds = topology.endpoints();
+        self.finish(
+            method.via,
+            source,
+            seeds,
+            method.tls,
+            None,
+            late,
+            Some(topology),
+        )
+    }
+
+    async fn open_discovered(
+        mut self,
+        (target, found): ApiResponse,
+        tls: TlsMaterial,
+    ) -> Result<Access, ShownError> {
+        let seeds = found.etcd.endpoints.clone();
+        if seeds.is_empty() {
+            let why = found.observation.notes.join("; ");
+            return Err(ShownError::unknown(format!(
+                "no etcd was found through the Kubernetes API at {}",
+                found.observation.server
+            ))
+            .caused_by(why)
+            .hinted("specify the members with `--endpoints` if you can reach them"));
+        }
+        let processes = api::pods::spawn(&target, &found.etcd.pods, self.settings.command_timeout);
+        let method = api::open(&self.settings, &target, &found, tls).await?;
+        self.notes.extend(method.notes);
+        let source = format!(
+            "{}, found through the Kubernetes API at {}",
+            found.etcd.what, found.observation.server
+        );
+        let kubernetes = Some(ready(SourceResult::Found(found.observation)));
+        let mut access = self.finish(
+            method.via,
+            source,
+            seeds,
+            method.tls,
+            Some(processes),
+            kubernetes,
+            None,
+        )?;
+        access.streams = method.streams;
+        access.etcdctl = method.etcdctl;
+        access.manifest_folders = method.manifest_folders;
+        Ok(access)
+    }
+
+    pub(super) async fn known_nodes(
+        &mut self,
+        has_pattern: bool,
+    ) -> Result<KnownNodes, ShownError> {
+        if !has_pattern {
+            return Ok(KnownNodes {
+                kubernetes: self.kubernetes_in_background(),
+                ..KnownNodes::default()
+            });
+        }
+        Ok(match self.nodes(self.settings.dial_timeout).await? {
+            NodeSource::Api(result) => KnownNodes {
+                nodes: node_addresses(&result.1),
+                kubernetes: Some(ready(SourceResult::Found(result.1.observation))),
+                cached: None,
+            },
+            NodeSource::Cached(topology, kubernetes) => KnownNodes {
+                nodes: topology.node_addresses(),
+                kubernetes,
+                cached: Some(topology),
+            },
+        })
+    }
+
+    /// Lists the nodes through the API. If this context has a cached topology, it is used when the API
+    /// fails or exceeds `timeout`.
+    async fn nodes(&mut self, timeout: Duration) -> Result<NodeSource, ShownError> {
+        let no_certificate_yet = TlsMaterial::default();
+        let cached = self.cached(&self.keys(&[], &no_certificate_yet));
+        let Some(mut task) = self.kube.take() else {
+            return match cached {
+                Some(topology) => Ok(NodeSource::Cached(topology, None)),
+                None => Err(ShownError::usage(
+                    "{address} and {node} need a kubeconfig to list the nodes",
+                )
+                .hinted("add `--kubeconfig FILE`, or use the address of a node")),
+            };
+        };
+        let Some(topology) = cached else {
+            // There is no other source, so wait even for a slow server.
+            let result = task.result().await.map_err(explain_api_failure)?;
+            return Ok(NodeSource::Api(Box::new(result)));
+        };
+        let result = match self.settings.kube.request_timeout {
+            Some(_) => Some(task.result().await),
+            None => task.result_within(timeout).await,
+        };
+        let (why, late) = match result {
+            Some(Ok(result)) => return Ok(NodeSource::Api(Box::new(result))),
+            Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
+            Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
+            None => (
+                format!(
+                    "the API server at {} did not list the nodes within {} s",
+                    task.server,
+                    timeout.as_secs_f64()
+                ),
+                task.forward(self.settings.command_timeout),
+            ),
+        };
+        self.notes.push(format!(
+            "{why}; using the members that an earlier run cached at {}",
+            human_time(topology.saved_at)
+        ));
+        Ok(NodeSource::Cached(topology, Some(late)))
+    }
+
+    /// Lets the Kubernetes query add to the report, which waits no longer for it than for a member.
+    pub(super) fn kubernetes_in_background(&mut self) -> Option<KubeReceiver> {
+        let task = self.kube.take()?;
+        Some(task.forward(self.settings.command_timeout))
+    }
+}
+
+/// Name and first address of the nodes that carry etcd.
+fn node_addresses(found: &ApiDiscovery) -> Vec<(String, String)> {
+    let nodes = found.observation.nodes.iter();
+    nodes
+        .filter_map(|node| Some((node.name.clone(), node.addresses.first()?.clone())))
+        .collect()
+}
+
+/// Adds the likely cause, and how to reach etcd without the API server.
+fn explain_api_failure(error: KubeError) -> ShownError {
+    let is_down = (error.is_transient() && !error.is_rejection())
+        || matches!(error, KubeError::TimedOut { .. });
+    let why = if matches!(error, KubeError::NoEtcd { .. }) {
+        "either this API server's etcd member is down or the cluster has lost quorum. "
+    } else if error.to_string().contains("certificate expired") {
+        "with `--ssh`, this check prints the commands that renew expired certificates. "
+    } else if is_down {
+        "an API server fails when its etcd member does. "
+    } else {
+        ""
+    };
+    ShownError::from(error).hinted(format!(
+        "{why}To reach etcd without it:\n\
+         - add `--ssh USER@ADDRESS` for any one etcd node\n\
+         - point the kubeconfig at another API server\n\
+         - use `--endpoints` with etcd's certificates, or `--via local` on a control-plane node"
+    ))
+}

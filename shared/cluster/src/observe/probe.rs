@@ -1,0 +1,656 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use diagnosis::model::{
+    Alarm, HashKv, HttpHealth, ListedMember, MetricSample, Metrics, Probe, ProbeError,
+    ProbeErrorKind, ReadProbe, ResponseHeader, Status, TlsObservation,
+};
+use etcd_api::{
+    Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust, alarms_of,
+    parse_metrics,
+};
+use jiff::Timestamp;
+use rustls::client::danger::ServerCertVerifier;
+use tokio::sync::oneshot;
+
+use super::health_page;
+use super::hedged_read::{HEDGE_DELAY, first_answer};
+use super::login::SharedLogin;
+use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
+
+/// How long `/readyz` waits for an idle connection before it opens its own.
+const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
+
+/// The results of all probes of one endpoint.
+#[derive(Clone)]
+pub struct EndpointProbes {
+    pub endpoint: Endpoint,
+    pub status: Probe<Status>,
+    pub linearizable_read: Probe<ReadProbe>,
+    pub serializable_read: Probe<ReadProbe>,
+    pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
+    pub alarms: Probe<Vec<Alarm>>,
+    /// `/health`.
+    pub http_health: Probe<HttpHealth>,
+    /// `/readyz`.
+    pub http_readyz: Probe<HttpHealth>,
+    /// `/metrics`.
+    pub metrics: Probe<Metrics>,
+    pub client_tls: Probe<TlsObservation>,
+    /// The server's clock minus the local clock.
+    pub clock_offset_seconds: Option<f64>,
+    /// The open connection, for a recheck.
+    pub client: Option<EtcdClient>,
+}
+
+impl EndpointProbes {
+    #[cfg(test)]
+    pub(super) fn not_probed(endpoint: Endpoint) -> Self {
+        Self {
+            endpoint,
+            status: Probe::NotTried,
+            linearizable_read: Probe::NotTried,
+            serializable_read: Probe::NotTried,
+            member_list: Probe::NotTried,
+            alarms: Probe::NotTried,
+            http_health: Probe::NotTried,
+            http_readyz: Probe::NotTried,
+            metrics: Probe::NotTried,
+            client_tls: Probe::NotTried,
+            clock_offset_seconds: None,
+            client: None,
+        }
+    }
+
+    /// Returns the response header of any call that succeeded.
+    pub fn header(&self) -> Option<ResponseHeader> {
+        header(
+            &self.status,
+            &self.linearizable_read,
+            &self.serializable_read,
+            &self.member_list,
+        )
+    }
+}
+
+fn header(
+    status: &Probe<Status>,
+    linearizable: &Probe<ReadProbe>,
+    serializable: &Probe<ReadProbe>,
+    list: &Probe<(ResponseHeader, Vec<ListedMember>)>,
+) -> Option<ResponseHeader> {
+    status
+        .value()
+        .map(|status| status.header)
+        .or_else(|| linearizable.value().map(|read| read.header))
+        .or_else(|| serializable.value().map(|read| read.header))
+        .or_else(|| list.value().map(|(header, _)| *header))
+}
+
+/// The gRPC results that other probes depend on. They are reported before the HTTP probes finish.
+pub struct FirstResponse {
+    pub endpoint: Endpoint,
+    /// `None` if the endpoint did not respond.
+    pub header: Option<ResponseHeader>,
+    /// The endpoint's member list.
+    pub list: Vec<ListedMember>,
+    pub client: Option<EtcdClient>,
+}
+
+impl EndpointProbes {
+    /// Sets the result of every gRPC call to the same error.
+    fn all_failed(&mut self, error: &ProbeError) {
+        fn failed<T>(error: &ProbeError) -> Probe<T> {
+            Probe::Failed {
+                error: error.clone(),
+            }
+        }
+        self.status = failed(error);
+        self.linearizable_read = failed(error);
+        self.serializable_read = failed(error);
+        self.member_list = failed(error);
+        self.alarms = failed(error);
+    }
+}
+
+/// Probes individual endpoints.
+#[derive(Clone)]
+pub struct Prober {
+    pub dialer: Dialer,
+    /// Set if the members are queried with the etcdctl in their pods.
+    pub etcdctl: Option<PodEtcdctl>,
+    /// Whether the peer ports can be reached, too.
+    pub reaches_peers: bool,
+    /// A strict verifier, which is used for the report even if verification is skipped.
+    pub verifier: Arc<dyn ServerCertVerifier>,
+    /// Whether any server certificate is accepted.
+    pub skips_verification: bool,
+    pub call_timeout: Duration,
+    pub login: Option<SharedLogin>,
+    /// The interval before a second metrics sample, if one is wanted.
+    pub sample: Option<Duration>,
+}
+
+impl Prober {
+    /// Runs all probes of one endpoint concurrently.
+    pub async fn probe(&self, endpoint: Endpoint) -> EndpointProbes {
+        self.probe_and_notify(endpoint, |_| ()).await
+    }
+
+    /// Runs all probes, and calls `notify` as soon as the gRPC calls have succeeded or failed.
+    pub(crate) async fn probe_and_notify(
+        &self,
+        endpoint: Endpoint,
+        notify: impl FnOnce(FirstResponse),
+    ) -> EndpointProbes {
+        if let Some(etcdctl) = &self.etcdctl {
+            let probes = from_etcdctl(etcdctl.probe(&endpoint).await, endpoint);
+            notify(FirstResponse {
+                endpoint: probes.endpoint.clone(),
+                header: probes.header(),
+                list: listed(&probes.member_list),
+                client: None,
+            });
+            return probes;
+        }
+        let grpc = async {
+            let answers = self.grpc(&endpoint).await;
+            notify(FirstResponse {
+                endpoint: endpoint.clone(),
+                header: header(
+                    &answers.status,
+                    &answers.linearizable_read,
+                    &answers.serializable_read,
+                    &answers.member_list,
+                ),
+                list: listed(&answers.member_list),
+                client: answers.client.clone(),
+            });
+            answers
+        };
+        let (grpc, http) = tokio::join!(grpc, self.http(&endpoint));
+        let mut probes = EndpointProbes {
+            endpoint,
+            status: grpc.status,
+            linearizable_read: grpc.linearizable_read,
+            serializable_read: grpc.serializable_read,
+            member_list: grpc.member_list,
+            alarms: grpc.alarms,
+            http_health: http.health,
+            http_readyz: http.readyz,
+            metrics: http.metrics,
+            client_tls: http.tls,
+            clock_offset_seconds: http.clock_offset_seconds,
+            client: grpc.client,
+        };
+        self.identify_server(&mut probes).await;
+        probes
+    }
+
+    /// Reads `/metrics`, `/health` and `/readyz`.
+    pub(super) async fn http(&self, endpoint: &Endpoint) -> HttpAnswers {
+        let (offer, idle) = oneshot::channel();
+        let (pages, readyz) =
+            tokio::join!(self.pages(endpoint, offer), self.readyz(endpoint, idle));
+        let (health, clock_offset_seconds) = match pages.health {
+            Ok((page, took)) => {
+                let offset = health_page::clock_offset(&page);
+                let facts = health_page::health(format!("{endpoint}/health"), &page);
+                (Probe::answered(facts, took), offset)
+            }
+            Err(error) => (failed(&error), None),
+        };
+        let readyz = match readyz {
+            // `/readyz` was added in 3.4.29 and 3.5.11.
+            Ok((page, _)) if page.status == 404 => Probe::Skipped {
+                reason: "this version has no /readyz".to_owned(),
+            },
+            Ok((page, took)) => {
+                let facts = health_page::readyz(format!("{endpoint}/readyz"), &page);
+                Probe::answered(facts, took)
+            }
+            Err(error) => failed(&error),
+        };
+        HttpAnswers {
+            health,
+            readyz,
+            metrics: pages.metrics,
+            tls: pages.client_tls,
+            clock_offset_seconds,
+        }
+    }
+
+    /// Queries the HashKV at `revision` of a member that has responded.
+    pub async fn hash(&self, reached: &FirstResponse, revision: i64) -> Probe<HashKv> {
+        match (&self.etcdctl, &reached.client) {
+            (Some(etcdctl), _) => etcdctl.hash(&reached.endpoint, revision).await,
+            (None, Some(client)) => self.hash_with_retries(client, revision).await,
+            (None, None) => Probe::NotTried,
+        }
+    }
+
+    /// Retries briefly if the member has not reached the revision yet.
+    async fn hash_with_retries(&self, client: &EtcdClient, revision: i64) -> Probe<HashKv> {
+        let began = Instant::now();
+        for _ in 0..5 {
+            match client.hash_kv(revision).await {
+                Err(EtcdError::Server { message, .. }) if message.contains("future revision") => {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+                Ok(hash) => return Probe::answered(hash, began.elapsed()),
+                Err(error) => return failed(&error),
+            }
+        }
+        // A member that lost writes never reaches that revision. A hash of its latest revision
+        // cannot be compared, but its header shows how far the member has come.
+        match client.hash_kv(0).await {
+            Ok(hash) => {
+                let revision = hash.header.revision;
+                Probe::answered(HashKv { revision, ..hash }, began.elapsed())
+            }
+            Err(error) => failed(&error),
+        }
+    }
+
+    /// Reads the certificate chain that a port presents.
+    pub async fn tls(&self, endpoint: &Endpoint) -> Probe<TlsObservation> {
+        if !endpoint.tls {
+            return plain();
+        }
+        let began = Instant::now();
+        let verifier = Arc::clone(&self.verifier);
+        let probe =
+            TlsProbe::handshake(&self.dialer, verifier, Trust::AnyCertificate, endpoint).await;
+        tls_facts(probe.facts, began)
+    }
+
+    /// Probes TLS, `/metrics` and `/health` on one connection, because a handshake costs more than the
+    /// requests. If they succeed, the connection is sent to `offer` for reuse.
+    async fn pages(&self, endpoint: &Endpoint, offer: oneshot::Sender<HttpConnection>) -> Pages {
+        let began = Instant::now();
+        let (client_tls, stream) = if endpoint.tls {
+            let trust = if self.skips_verification {
+                Trust::AnyCertificate
+            } else {
+                Trust::Verified
+            };
+            let verifier = Arc::clone(&self.verifier);
+            let probe = TlsProbe::handshake(&self.dialer, verifier, trust, endpoint).await;
+            (tls_facts(probe.facts, began), probe.stream)
+        } else {
+            (plain(), self.dialer.stream(endpoint, false).await)
+        };
+        let mut connection = match stream {
+            Ok(stream) => HttpConnection::over(stream, endpoint).await,
+            Err(error) => Err(error),
+        };
+        let first = match &mut connection {
+            Ok(connection) => self.scrape(connection, endpoint).await,
+            Err(error) => Err(error.clone()),
+        };
+        // `/health` comes last, because it waits for a quorum and may use its whole timeout. It gets a
+        // new connection if the first one broke.
+        let health = match (&mut connection, &first) {
+            (Err(error), _) => Err(error.clone()),
+            (Ok(connection), Ok(_)) => self.get(connection, "/health").await,
+            // The timeout has already been spent.
+            (_, Err(error @ EtcdError::NoAnswer { .. })) => Err(error.clone()),
+            (_, Err(_)) => self.page(endpoint, "/health").await,
+        };
+        let idle = connection.ok().filter(|_| first.is_ok() && health.is_ok());
+        drop(idle.map(|connection| offer.send(connection)));
+        Pages {
+            client_tls,
+            metrics: self.metrics(first, endpoint).await,
+            health,
+        }
+    }
+
+    /// Reuses the connection of the other pages if they are quick. Without a quorum, both `/health`
+    /// and `/readyz` take all of their time, so they must not wait for each other.
+    async fn readyz(
+        &self,
+        endpoint: &Endpoint,
+        idle: oneshot::Receiver<HttpConnection>,
+    ) -> Result<(HttpPage, Duration), EtcdError> {
+        const PATH: &str = "/readyz?verbose";
+        if let Ok(Ok(mut connection)) = tokio::time::timeout(IDLE_CONNECTION_WAIT, idle).await {
+            match self.get(&mut connection, PATH).await {
+                // A proxy may close the connection after a response.
+                Err(EtcdError::Broken { .. }) => {}
+                result => return result,
+            }
+        }
+        self.page(endpoint, PATH).await
+    }
+
+    async fn page(
+        &self,
+        endpoint: &Endpoint,
+        path: &str,
+    ) -> Result<(HttpPage, Duration), EtcdError> {
+        let mut connection = HttpConnection::open(&self.dialer, endpoint).await?;
+        self.get(&mut connection, path).await
+    }
+
+    async fn get(
+        &self,
+        connection: &mut HttpConnection,
+        path: &str,
+    ) -> Result<(HttpPage, Duration), EtcdError> {
+        let began = Instant::now();
+        let page = connection.get(path, self.call_timeout).await?;
+        Ok((page, began.elapsed()))
+    }
+
+    /// Completes the metrics with a second sample, if one is wanted.
+    async fn metrics(
+        &self,
+        first: Result<MetricSample, EtcdError>,
+        endpoint: &Endpoint,
+    ) -> Probe<Metrics> {
+        let url = format!("{endpoint}/metrics");
+        let first = match first {
+            Ok(sample) => sample,
+            Err(error) => return failed(&error),
+        };
+        let Some(pause) = self.sample else {
+            let metrics = Metrics {
+                url,
+                now: first,
+                before: None,
+            };
+            return Probe::answered(metrics, Duration::ZERO);
+        };
+        tokio::time::sleep(pause).await;
+        let second = match HttpConnection::open(&self.dialer, endpoint).await {
+            Ok(mut connection) => self.scrape(&mut connection, endpoint).await,
+            Err(error) => Err(error),
+        };
+        match second {
+            Ok(now) => Probe::answered(
+                Metrics {
+                    url,
+                    now,
+                    before: Some(first),
+                },
+                Duration::ZERO,
+            ),
+            Err(error) => failed(&error),
+        }
+    }
+
+    async fn scrape(
+        &self,
+        connection: &mut HttpConnection,
+        endpoint: &Endpoint,
+    ) -> Result<MetricSample, EtcdError> {
+        let (page, _) = self.get(connection, "/metrics").await?;
+        if page.status != 200 {
+            return Err(EtcdError::NotEtcd {
+                endpoint: endpoint.to_string(),
+                why: format!("/metrics returned HTTP status {}", page.status),
+            });
+        }
+        let values = parse_metrics(&page.body);
+        Ok(MetricSample {
+            taken_at: Some(Timestamp::now()),
+            process_start_seconds: values
+                .get("process_start_time_seconds")
+                .copied()
+                .unwrap_or(0.0),
+            values,
+        })
+    }
+
+    async fn grpc(&self, endpoint: &Endpoint) -> GrpcAnswers {
+        let mut client = match EtcdClient::connect(&self.dialer, endpoint, self.call_timeout).await
+        {
+            Ok(client) => client,
+            Err(error) => return GrpcAnswers::all_failed(&error),
+        };
+        if let Some(login) = &self.login {
+            use ProbeErrorKind::{NoAnswer, NoLeader};
+            client = match login.log_in(&client, self.call_timeout).await {
+                Ok(client) => client,
+                Err(error) if matches!(error.class(), NoAnswer | NoLeader) => {
+                    return GrpcAnswers::without_login(client, &error).await;
+                }
+                Err(error) => return GrpcAnswers::all_failed(&error),
+            };
+        }
+        let status_and_alarms = async {
+            let status = timed(client.status()).await;
+            let alarms = alarms(&client, &status).await;
+            (status, alarms)
+        };
+        let ((mut status, alarms), linearizable_read, serializable_read, member_list) = tokio::join!(
+            status_and_alarms,
+            self.linearizable_read(&client),
+            timed(client.read(true)),
+            timed(client.member_list(false)),
+        );
+        // A successful read proves that there is a leader, so this status predates its election.
+        if linearizable_read.value().is_some() && status.value().is_some_and(|s| s.leader.0 == 0) {
+            status = timed(client.status()).await;
+        }
+        GrpcAnswers {
+            status,
+            linearizable_read,
+            serializable_read,
+            member_list,
+            alarms,
+            client: Some(client),
+        }
+    }
+
+    /// Performs a linearizable read, with retries for an election or a slow cluster.
+    pub(super) async fn linearizable_read(&self, client: &EtcdClient) -> Probe<ReadProbe> {
+        let read = |left| {
+            let client = client.with_timeout(left);
+            async move { client.read(false).await }
+        };
+        match first_answer(self.call_timeout, HEDGE_DELAY, read).await {
+            Ok((read, took)) => Probe::answered(read, took),
+            Err(error) => failed(&error),
+        }
+    }
+
+    /// After gRPC has failed, checks whether the server is etcd v2, is not etcd, or uses TLS behind an
+    /// http:// endpoint.
+    async fn identify_server(&self, probes: &mut EndpointProbes) {
+        let Some(error) = probes.status.error() else {
+            return;
+        };
+        if !matches!(
+            error.kind,
+            ProbeErrorKind::Other | ProbeErrorKind::NotEtcd | ProbeErrorKind::PlainHttp
+        ) {
+            return;
+        }
+        // The server's TLS alert can lose the race against its closing of the connection.
+        if let Some(alert) = probes.http_health.error()
+            && alert.kind == ProbeErrorKind::ClientCertificate
+        {
+            probes.all_failed(&alert.clone());
+            return;
+        }
+        let endpoint = probes.endpoint.clone();
+        let name = endpoint.to_string();
+        let said_plain = error.kind == ProbeErrorKind::PlainHttp;
+        let found = if said_plain {
+            None
+        } else {
+            match self.page(&endpoint, "/version").await {
+                Ok((page, _)) => not_etcd_v3(&name, &page),
+                Err(_) if !endpoint.tls => {
+                    let tls = Endpoint {
+                        tls: true,
+                        ..endpoint.clone()
+                    };
+                    let shows = self.tls(&tls).await.value().is_some();
+                    shows.then_some(EtcdError::Scheme {
+                        endpoint: name,
+                        server_is_plain: false,
+                    })
+                }
+                Err(_) => None,
+            }
+        };
+        if let Some(error) = found {
+            probes.all_failed(&error.probe());
+        }
+    }
+}
+
+fn listed(list: &Probe<(ResponseHeader, Vec<ListedMember>)>) -> Vec<ListedMember> {
+    list.value().map_or_else(Vec::new, |(_, list)| list.clone())
+}
+
+/// Takes the alarms from the status if it lists them, and otherwise requests them.
+async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>> {
+    match status {
+        Probe::Answered { value, took_ms } => match alarms_of(value) {
+            Some(alarms) => Probe::Answered {
+                value: alarms,
+                took_ms: *took_ms,
+            },
+            None => timed(client.alarms()).await,
+        },
+        // Some releases show the status only to root, but the alarms to every user.
+        Probe::Failed { error } if error.kind == ProbeErrorKind::Auth => {
+            timed(client.alarms()).await
+        }
+        // Do not spend a second timeout on a member whose status failed.
+        Probe::Failed { error } => Probe::Failed {
+            error: error.clone(),
+        },
+        Probe::Skipped { .. } | Probe::NotTried => Probe::NotTried,
+    }
+}
+
+/// Returns an error if the `/version` response is not from an etcd v3 server.
+fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
+    let json: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
+    let why = match json["etcdserver"].as_str() {
+        Some(version) if version.starts_with("2.") || version.starts_with("0.") => {
+            format!("it is etcd {version}, which has only the v2 API")
+        }
+        Some(_) => return None,
+        None => format!(
+            "it sent an HTTP response that is not from etcd ({} on /version)",
+            page.status
+        ),
+    };
+    Some(EtcdError::NotEtcd {
+        endpoint: endpoint.to_owned(),
+        why,
+    })
+}
+
+/// Converts etcdctl's results, and marks the probes that it cannot perform as skipped.
+fn from_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
+    fn skipped<T>() -> Probe<T> {
+        Probe::Skipped {
+            reason: "etcdctl in the pod does not report it".to_owned(),
+        }
+    }
+    EndpointProbes {
+        endpoint,
+        status: told.status,
+        linearizable_read: told.linearizable_read,
+        serializable_read: told.serializable_read,
+        member_list: told.member_list,
+        alarms: told.alarms,
+        http_health: skipped(),
+        http_readyz: skipped(),
+        metrics: skipped(),
+        client_tls: skipped(),
+        clock_offset_seconds: None,
+        client: None,
+    }
+}
+
+/// The answers of a member's HTTP endpoints.
+pub(super) struct HttpAnswers {
+    pub health: Probe<HttpHealth>,
+    pub readyz: Probe<HttpHealth>,
+    pub metrics: Probe<Metrics>,
+    pub tls: Probe<TlsObservation>,
+    pub clock_offset_seconds: Option<f64>,
+}
+
+/// The results from one HTTP connection.
+struct Pages {
+    client_tls: Probe<TlsObservation>,
+    metrics: Probe<Metrics>,
+    health: Result<(HttpPage, Duration), EtcdError>,
+}
+
+fn plain() -> Probe<TlsObservation> {
+    Probe::Skipped {
+        reason: "the port is plain HTTP".to_owned(),
+    }
+}
+
+fn tls_facts(facts: Result<TlsObservation, EtcdError>, began: Instant) -> Probe<TlsObservation> {
+    match facts {
+        Ok(facts) => Probe::answered(facts, began.elapsed()),
+        Err(error) => failed(&error),
+    }
+}
+
+struct GrpcAnswers {
+    status: Probe<Status>,
+    linearizable_read: Probe<ReadProbe>,
+    serializable_read: Probe<ReadProbe>,
+    member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
+    alarms: Probe<Vec<Alarm>>,
+    client: Option<EtcdClient>,
+}
+
+impl GrpcAnswers {
+    /// Asks what needs no quorum after a login has timed out. Even a rejection shows that etcd runs.
+    async fn without_login(client: EtcdClient, timeout: &EtcdError) -> Self {
+        let quick = client.with_timeout(HEDGE_DELAY);
+        let (status, serializable_read, member_list) = tokio::join!(
+            timed(quick.status()),
+            timed(quick.read(true)),
+            timed(quick.member_list(false)),
+        );
+        Self {
+            status,
+            serializable_read,
+            member_list,
+            client: Some(client),
+            ..Self::all_failed(timeout)
+        }
+    }
+
+    fn all_failed(error: &EtcdError) -> Self {
+        Self {
+            status: failed(error),
+            linearizable_read: failed(error),
+            serializable_read: failed(error),
+            member_list: failed(error),
+            alarms: failed(error),
+            client: None,
+        }
+    }
+}
+
+fn failed<T>(error: &EtcdError) -> Probe<T> {
+    Probe::Failed {
+        error: error.probe(),
+    }
+}
+
+pub(super) async fn timed<T>(call: impl Future<Output = Result<T, EtcdError>>) -> Probe<T> {
+    let began = Instant::now();
+    match call.await {
+        Ok(value) => Probe::answered(value, began.elapsed()),
+        Err(error) => failed(&error),
+    }
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks for a run that follows an interrupted one.
+
+use base::error::ShownError;
+use docker_client::{Engine, EngineError};
+
+use super::names::{next_name, parse_in_flight};
+use super::recover::{Leftover, leftovers};
+use super::state::id_of;
+use crate::inspect::{Changes, InspectError, Source, change_source};
+
+/// Returns whether an interrupted run already applied `changes`: a setting that they remove is
+/// gone, or the old name is gone after a rename.
+pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<bool, ShownError> {
+    let found = match engine.inspect_named(name).await {
+        Ok(found) => found,
+        Err(EngineError::NotFound { .. }) => return Ok(changes.name.is_some()),
+        Err(error) => return Err(error.into()),
+    };
+    let mut source = Source::fetch(engine, id_of(&found)).await?;
+    let changed = change_source(&mut source, changes);
+    Ok(matches!(changed, Err(InspectError::NoMatch { .. })))
+}
+
+/// Returns a container's original name, even if an interrupted run renamed it.
+pub async fn original_name(engine: &Engine, container: &str) -> Result<String, ShownError> {
+    // Check this first. The engine treats an unknown name such as `db` as an ID prefix, which could
+    // match another container.
+    if !leftovers(engine, container).await?.is_empty() {
+        return Ok(container.to_owned());
+    }
+    let found = engine.inspect_container(container).await?;
+    let name = found["Name"]
+        .as_str()
+        .unwrap_or_default()
+        .trim_start_matches('/');
+    Ok(parse_in_flight(name).map_or_else(|| name.to_owned(), |old| old.name))
+}
+
+/// Refuses to continue if only an unstarted replacement still holds the container's volumes. This
+/// happens when a power failure removes a container with `--rm` before a run has copied it.
+pub async fn refuse_last_copy(
+    engine: &Engine,
+    name: &str,
+    left: &[Leftover],
+) -> Result<(), ShownError> {
+    let Some(Leftover::Unused(next)) = left.first() else {
+        return Ok(());
+    };
+    let next = next_name(next);
+    match engine.inspect_named(name).await {
+        Ok(_) => Ok(()),
+        Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
+            "\"{name}\" no longer exists, and the replacement from an earlier run was never started: \"{next}\""
+        ))
+        .hinted(format!(
+            "inspect it with `docker-inspect-run {next}`; to use it, run `docker rename {next} \
+             {name}` and `docker start {name}`"
+        ))),
+        Err(error) => Err(error.into()),
+    }
+}

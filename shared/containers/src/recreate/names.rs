@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Encodes the progress of a re-creation in container names.
+
+use base::stamp::is_stamp;
+
+/// The state that the old container's name records during a re-creation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InFlight {
+    /// The container's original name.
+    pub name: String,
+    /// The start of the run, such as `20261122T100000Z`.
+    pub time: String,
+    /// The original restart policy, or [`AUTO_REMOVE`].
+    pub policy: String,
+    /// `MaximumRetryCount`.
+    pub retries: i64,
+    /// Whether the container was running.
+    pub up: bool,
+    /// A prefix of the new container's ID.
+    pub new_id: String,
+    /// Eight hexadecimal digits that identify the machine that started the run. Only that machine
+    /// can tell whether the run has ended.
+    pub by: String,
+}
+
+/// Replaces the restart policy in the name of the copy of a container with `--rm`.
+pub const AUTO_REMOVE: &str = "rm";
+
+/// The parts of the new container's temporary name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Next {
+    /// The name of the container to replace.
+    pub name: String,
+    /// The start of the run.
+    pub time: String,
+    /// See [`InFlight::by`]. It also distinguishes this name from a user's own `web-next-…`.
+    pub by: String,
+}
+
+/// Returns the new container's temporary name.
+pub fn next_name(next: &Next) -> String {
+    let Next { name, time, by } = next;
+    format!("{name}-next-{time}.{by}")
+}
+
+/// Returns the old container's name after the re-creation.
+pub fn kept_name(name: &str, time: &str) -> String {
+    format!("{name}-before-{time}")
+}
+
+/// Returns the old container's name during the re-creation.
+pub fn in_flight_name(old: &InFlight) -> String {
+    let InFlight {
+        name,
+        time,
+        policy,
+        retries,
+        up,
+        new_id,
+        by,
+    } = old;
+    let state = if *up { "up" } else { "down" };
+    let short: String = new_id.chars().take(12).collect();
+    format!(
+        "{}.{policy}.{retries}.{state}.{short}.{by}",
+        kept_name(name, time)
+    )
+}
+
+/// Parses an [`in_flight_name`].
+pub fn parse_in_flight(text: &str) -> Option<InFlight> {
+    // Parse from the end, because the original name may contain dots.
+    let mut parts = text.rsplitn(6, '.');
+    let by = parts.next().filter(|by| is_hex(by, 8))?;
+    let new_id = parts.next().filter(|id| is_hex(id, 12))?;
+    let up = match parts.next()? {
+        "up" => true,
+        "down" => false,
+        _ => return None,
+    };
+    let retries = parts.next()?.parse().ok()?;
+    let policy = parts.next().filter(|policy| {
+        matches!(
+            *policy,
+            "no" | "always" | "unless-stopped" | "on-failure" | AUTO_REMOVE
+        )
+    })?;
+    let (name, time) = parse_kept(parts.next()?)?;
+    Some(InFlight {
+        name,
+        time,
+        policy: policy.to_owned(),
+        retries,
+        up,
+        new_id: new_id.to_owned(),
+        by: by.to_owned(),
+    })
+}
+
+/// Parses a [`kept_name`] into the original name and the timestamp.
+pub fn parse_kept(text: &str) -> Option<(String, String)> {
+    split(text, "-before-")
+}
+
+/// Parses a [`next_name`].
+pub fn parse_next(text: &str) -> Option<Next> {
+    let (rest, by) = text.rsplit_once('.').filter(|(_, by)| is_hex(by, 8))?;
+    let (name, time) = split(rest, "-next-")?;
+    Some(Next {
+        name,
+        time,
+        by: by.to_owned(),
+    })
+}
+
+fn split(text: &str, word: &str) -> Option<(String, String)> {
+    let (name, time) = text.rsplit_once(word)?;
+    (is_stamp(time) && !name.is_empty()).then(|| (name.to_owned(), time.to_owned()))
+}
+
+fn is_hex(text: &str, length: usize) -> bool {
+    text.len() == length && text.bytes().all(|b| b.is_ascii_hexdigit())
+}
+
+#[cfg(test)]
+mod tests {
+    use base::stamp::{parse_stamp, stamp};
+    use jiff::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn names_say_all_that_a_later_run_needs() {
+        let old = InFlight {
+            name: "my.etcd-before-x".to_owned(),
+            time: "20261122T100000Z".to_owned(),
+            policy: "on-failure".to_owned(),
+            retries: 3,
+            up: true,
+            new_id: "0123456789ab".to_owned(),
+            by: "89abcdef".to_owned(),
+        };
+        let name = in_flight_name(&old);
+        assert_eq!(
+            name,
+            "my.etcd-before-x-before-20261122T100000Z.on-failure.3.up.0123456789ab.89abcdef"
+        );
+        assert_eq!(parse_in_flight(&name), Some(old));
+        assert_eq!(parse_kept(&name), None);
+        assert_eq!(
+            parse_kept("a-before-20261122T100000Z"),
+            Some(("a".to_owned(), "20261122T100000Z".to_owned()))
+        );
+        for other in [
+            "a-before-b",
+            "a-before-20261122T100000Z.always.0.up.xyz.89abcdef",
+            "-before-20261122T100000Z",
+            "é.ü",
+        ] {
+            assert_eq!(parse_in_flight(other), None);
+            assert_eq!(parse_kept(other), None);
+        }
+        assert_eq!(stamp(Timestamp::UNIX_EPOCH), "19700101T000000Z");
+        assert_eq!(parse_stamp("19700101T000000Z"), Some(Timestamp::UNIX_EPOCH));
+        let next = Next {
+            name: "my.etcd".to_owned(),
+            time: "20261122T100000Z".to_owned(),
+            by: "89abcdef".to_owned(),
+        };
+        assert_eq!(parse_next(&next_name(&next)), Some(next));
+        // Without the machine's id, the name is a user's own.
+        assert_eq!(parse_next("web-next-20261122T100000Z"), None);
+    }
+}

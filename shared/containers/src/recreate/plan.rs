@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::RecreateError;
+use super::operations::restart_policy;
+use crate::inspect::{Request, Source, one_line_command};
+
+/// The data needed to restore a container with `--rm` after it has stopped.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AutoRemoved {
+    /// Refers to the container's volumes by name.
+    pub request: Request,
+    /// The equivalent command, which the user can run if the rollback fails.
+    pub command: String,
+}
+
+/// Describes the re-creation of one container.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Plan {
+    pub old_id: String,
+    /// The old container's name.
+    pub name: String,
+    /// The new container's settings, which refer to its volumes by name.
+    pub request: Request,
+    /// Set if the old container is running with `--rm`, so that stopping it removes it and its
+    /// anonymous volumes.
+    pub auto_removed: Option<AutoRemoved>,
+    /// Whether the old container is running.
+    pub up: bool,
+    /// Whether to start the new container.
+    pub start: bool,
+    /// The old container's restart policy and `MaximumRetryCount`.
+    pub policy: (String, i64),
+    /// Whether the engine accepts several networks in one request (API 1.44).
+    pub all_networks: bool,
+    /// Whether the engine is Podman, which may be unable to change a restart policy.
+    pub podman: bool,
+    /// Whether the new container gets new anonymous volumes.
+    pub fresh_volumes: bool,
+    /// How long the new container may take to become healthy. Its health check sets the default.
+    pub healthy_within: Option<Duration>,
+    /// How long a container without a health check must stay up.
+    pub stay_up: Duration,
+    pub remove_old: bool,
+    /// Eight hexadecimal digits that identify this machine.
+    pub by: String,
+}
+
+impl Plan {
+    pub fn new(old: &Source, request: Request) -> Result<Self, RecreateError> {
+        let text = |pointer: &str| {
+            old.container
+                .pointer(pointer)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_owned()
+        };
+        let flag = |pointer: &str| {
+            old.container
+                .pointer(pointer)
+                .and_then(Value::as_bool)
+                .unwrap_or_default()
+        };
+        let name = text("/Name").trim_start_matches('/').to_owned();
+        if flag("/State/Paused") {
+            return Err(RecreateError::Refused {
+                why: "it is paused".to_owned(),
+                hint: format!("unpause it first with `docker unpause {name}`"),
+                name,
+            });
+        }
+        let (policy, retries) = restart_policy(&old.container);
+        let up = flag("/State/Running") || flag("/State/Restarting");
+        let auto_removed = (flag("/HostConfig/AutoRemove") && up).then(|| {
+            let mut request = Request::from_source(old);
+            request.keep_volumes();
+            let command = one_line_command(&request, &old.engine);
+            AutoRemoved { request, command }
+        });
+        Ok(Self {
+            old_id: text("/Id"),
+            name,
+            request,
+            auto_removed,
+            up,
+            start: up,
+            policy: (policy.to_owned(), retries),
+            all_networks: old.engine.supports_api(1, 44),
+            podman: old.engine.podman,
+            fresh_volumes: false,
+            healthy_within: None,
+            stay_up: Duration::from_secs(3),
+            remove_old: false,
+            by: "00000000".to_owned(),
+        })
+    }
+
+    /// The restart policy that the new container gets at the end.
+    pub(super) fn new_policy(&self) -> (String, i64) {
+        let policy = self.request.host_config.get("RestartPolicy");
+        let name = policy
+            .and_then(|policy| policy.get("Name"))
+            .and_then(Value::as_str);
+        let retries = policy.and_then(|policy| policy.get("MaximumRetryCount"));
+        (
+            name.unwrap_or_default().to_owned(),
+            retries.and_then(Value::as_i64).unwrap_or_default(),
+        )
+    }
+}
+
+/// Disables the restart policy, so that an engine restart cannot start the container too early.
+pub(super) fn without_restart(request: &Request) -> Request {
+    let mut request = request.clone();
+    let policy = json!({ "Name": "no", "MaximumRetryCount": 0 });
+    request
+        .host_config
+        .insert("RestartPolicy".to_owned(), policy);
+    request
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_vanishes_can_be_made_again_by_hand() -> Result<(), RecreateError> {
+        let volume = "a".repeat(64);
+        let with = |auto_remove, running| Source {
+            container: json!({
+                "Id": "0123456789abcdef", "Name": "/web",
+                "Config": { "Image": "i", "AttachStdout": true, "AttachStderr": true,
+                    "Volumes": { "/data": {} } },
+                "HostConfig": { "AutoRemove": auto_remove },
+                "Mounts": [{ "Type": "volume", "Name": volume, "Destination": "/data", "RW": true }],
+                "State": { "Running": running },
+            }),
+            ..Source::default()
+        };
+        let plan = |source: &Source| Plan::new(source, Request::from_source(source));
+        let command = plan(&with(true, true))?.auto_removed.map(|it| it.command);
+        let command = command.unwrap_or_default();
+        // The command detaches even though the container ran in the foreground.
+        assert!(
+            command.starts_with("docker run --detach --name web --rm "),
+            "{command}"
+        );
+        assert!(
+            command.contains(&format!("--volume {volume}:/data ")),
+            "{command}"
+        );
+        assert_eq!(plan(&with(true, false))?.auto_removed, None);
+        assert_eq!(plan(&with(false, true))?.auto_removed, None);
+        Ok(())
+    }
+}

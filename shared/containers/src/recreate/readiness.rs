@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::{Duration, Instant};
+
+use docker_client::{Engine, EngineError};
+use serde_json::Value;
+
+use super::retry::retry_transient;
+use crate::inspect::mask_text;
+
+const POLL: Duration = Duration::from_millis(200);
+
+const MIN_HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Returns the time that a health check needs for its start period and all its retries. A setting
+/// of zero means the engine's default (moby `daemon/health.go`).
+fn health_check_timeout(container: &Value) -> Duration {
+    let number = |key: &str| {
+        let check = container.pointer("/Config/Healthcheck");
+        let number = check.and_then(|check| check.get(key));
+        number.and_then(Value::as_u64).filter(|number| *number > 0)
+    };
+    let time = |key, default| number(key).map_or(default, Duration::from_nanos);
+    let half_a_minute = Duration::from_secs(30);
+    let attempt = time("Interval", half_a_minute).saturating_add(time("Timeout", half_a_minute));
+    let attempts = u32::try_from(number("Retries").unwrap_or(3)).unwrap_or(u32::MAX);
+    let all = time("StartPeriod", Duration::ZERO).saturating_add(attempt.saturating_mul(attempts));
+    all.max(MIN_HEALTH_TIMEOUT)
+}
+
+/// Waits until a started container is healthy or, without a health check, has stayed up. Returns
+/// `None` on success, or else the reason for the failure.
+pub(super) async fn wait_until_ready(
+    engine: &Engine,
+    id: &str,
+    stay_up: Duration,
+    healthy_within: Option<Duration>,
+) -> Result<Option<String>, EngineError> {
+    let start = Instant::now();
+    loop {
+        let container = match retry_transient(async || engine.inspect_container(id).await).await {
+            Ok(container) => container,
+            Err(EngineError::NotFound { .. }) => {
+                return Ok(Some("it exited and was removed".to_owned()));
+            }
+            Err(error) => return Err(error),
+        };
+        let running = container.pointer("/State/Running").and_then(Value::as_bool);
+        if running != Some(true) {
+            let code = container.pointer("/State/ExitCode").and_then(Value::as_i64);
+            let code = code.unwrap_or_default();
+            let last = log_excerpt(engine, id).await;
+            return Ok(Some(format!("it stopped with exit code {code}{last}")));
+        }
+        let health = container
+            .pointer("/State/Health/Status")
+            .and_then(Value::as_str);
+        let healthy_within = healthy_within.unwrap_or_else(|| health_check_timeout(&container));
+        match health {
+            None | Some("none" | "") if start.elapsed() >= stay_up => return Ok(None),
+            Some("healthy") => return Ok(None),
+            Some("unhealthy") => {
+                let last = log_excerpt(engine, id).await;
+                return Ok(Some(format!("it is unhealthy{last}")));
+            }
+            Some("starting") if start.elapsed() >= healthy_within => {
+                let seconds = healthy_within.as_secs();
+                return Ok(Some(format!(
+                    "it did not become healthy within {seconds} s"
+                )));
+            }
+            _ => tokio::time::sleep(POLL).await,
+        }
+    }
+}
+
+/// Formats the last lines of a container's log as the suffix of an error message.
+async fn log_excerpt(engine: &Engine, id: &str) -> String {
+    match engine.logs_tail(id, 3, None).await {
+        Ok(lines) if !lines.is_empty() => {
+            let texts: Vec<String> = lines
+                .iter()
+                .map(|line| mask_text(&line.text).escape_debug().to_string())
+                .collect();
+            format!("; its log ends with: {}", texts.join(" | "))
+        }
+        _ => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_slow_health_check_gets_its_time() {
+        const SECOND: u64 = 1_000_000_000;
+        let seconds = |check| {
+            let container = json!({ "Config": { "Healthcheck": check } });
+            health_check_timeout(&container).as_secs()
+        };
+        let slow = json!({"Interval": 300 * SECOND, "Timeout": 10 * SECOND, "Retries": 2, "StartPeriod": 60 * SECOND});
+        assert_eq!(seconds(slow), 60 + 2 * 310);
+        assert_eq!(seconds(json!({"Test": ["CMD", "true"]})), 180);
+        assert_eq!(seconds(json!({"Interval": SECOND, "Timeout": SECOND})), 120);
+        assert_eq!(seconds(json!(null)), 180);
+    }
+}

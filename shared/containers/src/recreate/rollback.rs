@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use docker_client::{ApiVersion, Engine, EngineError};
+use serde_json::json;
+
+use super::names::{AUTO_REMOVE, InFlight, in_flight_name};
+use super::operations::{connect_missing, create, ensure_restart_policy};
+use super::retry::{is_transient, retry_transient};
+use super::state::{RunState, id_of, if_exists, run_state};
+use super::{Plan, RecreateError};
+use crate::inspect::{Request, Source};
+
+/// Restores the old container. Every step checks the current state and can be repeated, so this
+/// works wherever the re-creation stopped.
+///
+/// A run that rolls back its own work passes `plan`. It knows that nobody else has used the new
+/// container. It also has the settings of a container with `--rm`, which an engine restart can
+/// remove before it has been copied.
+pub(super) async fn rollback(
+    engine: &Engine,
+    old: &InFlight,
+    plan: Option<&Plan>,
+) -> Result<(), RecreateError> {
+    let saved = plan.and_then(|plan| plan.auto_removed.as_ref());
+    let back = async || -> Result<(), EngineError> {
+        match plan {
+            Some(plan) => remove_new(engine, old, plan.fresh_volumes).await?,
+            None => remove_unused(engine, old).await?,
+        }
+        if old.policy == AUTO_REMOVE {
+            return restore_auto_removed(engine, old, saved.map(|saved| &saved.request)).await;
+        }
+        let id = restore_name_and_policy(engine, old).await?;
+        if old.up {
+            keep_running(engine, &id).await
+        } else {
+            Ok(())
+        }
+    };
+    retry_with_backoff(back)
+        .await
+        .map_err(|error| RecreateError::RollbackFailed {
+            name: old.name.clone(),
+            old: in_flight_name(old),
+            create_command: saved.map(|saved| saved.command.clone()),
+            source: Box::new(error),
+        })
+}
+
+/// Restores the old container's restart policy and name, and returns its ID.
+async fn restore_name_and_policy(engine: &Engine, old: &InFlight) -> Result<String, EngineError> {
+    let in_flight = in_flight_name(old);
+    let Some(found) = if_exists(engine.inspect_container(&in_flight).await)? else {
+        // The container was never renamed, or has already been renamed back.
+        let found = engine.inspect_named(&old.name).await?;
+        return Ok(id_of(&found).to_owned());
+    };
+    // Restore the policy first, because only the temporary name records it.
+    ensure_restart_policy(engine, &found, (&old.policy, old.retries)).await?;
+    engine.rename_container(&in_flight, &old.name).await?;
+    Ok(id_of(&found).to_owned())
+}
+
+/// Restores a container with `--rm` that an engine restart removed before the run changed it.
+pub(super) async fn restore_after_engine_restart(
+    engine: &Engine,
+    name: &str,
+    saved: &Request,
+) -> Result<(), EngineError> {
+    retry_with_backoff(async || {
+        let id = match if_exists(engine.inspect_named(name).await)? {
+            Some(found) => id_of(&found).to_owned(),
+            None => {
+                let all_networks = takes_all_networks(engine).await?;
+                create(engine, name, saved, all_networks).await?.id
+            }
+        };
+        engine.start_container(&id).await
+    })
+    .await
+}
+
+/// Tries up to five times, because the new container's ports and addresses may be released late.
+async fn retry_with_backoff(
+    mut work: impl AsyncFnMut() -> Result<(), EngineError>,
+) -> Result<(), EngineError> {
+    let mut attempt = 0;
+    loop {
+        let done = retry_transient(&mut work).await;
+        if done.is_ok() || attempt == 4 {
+            return done;
+        }
+        tokio::time::sleep(Duration::from_millis(500 << attempt)).await;
+        attempt += 1;
+    }
+}
+
+/// How long a container that was started must run to count as running.
+const MIN_UPTIME: Duration = Duration::from_millis(600);
+
+async fn takes_all_networks(engine: &Engine) -> Result<bool, EngineError> {
+    Ok(engine.api_version().await? >= ApiVersion::new(1, 44))
+}
+
+/// Starts a container repeatedly until it stays up. A stop request from the interrupted re-creation
+/// can still take effect after the first start.
+async fn keep_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
+    for _ in 0..8 {
+        engine.start_container(id).await?;
+        tokio::time::sleep(MIN_UPTIME).await;
+        if run_state(&engine.inspect_container(id).await?) == RunState::Running {
+            return Ok(());
+        }
+    }
+    // The container exits by itself, as it did before the run.
+    Ok(())
+}
+
+/// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
+async fn remove_unused(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
+    match if_exists(engine.inspect_container(&old.new_id).await)? {
+        Some(new) if run_state(&new) == RunState::Unused => {
+            // Without force, the engine refuses if someone has just started the container.
+            if_exists(engine.remove_container(&old.new_id, false, false).await).map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Removes the new container that this run created, whatever its state.
+async fn remove_new(
+    engine: &Engine,
+    old: &InFlight,
+    fresh_volumes: bool,
+) -> Result<(), EngineError> {
+    let new = if_exists(engine.inspect_container(&old.new_id).await)?;
+    if new.is_some_and(|new| run_state(&new) == RunState::Running) {
+        // Stop it gracefully, because it may be writing to the old container's volumes.
+        match engine.stop_container(&old.new_id, None).await {
+            Err(error) if is_transient(&error) => return Err(error),
+            _ => {}
+        }
+    }
+    match engine
+        .remove_container(&old.new_id, fresh_volumes, true)
+        .await
+    {
+        // A container with --rm may already be removing itself.
+        Ok(()) | Err(EngineError::NotFound { .. } | EngineError::InConflict { .. }) => {}
+        Err(error) => return Err(error),
+    }
+    for _ in 0..100 {
+        match if_exists(engine.inspect_container(&old.new_id).await)? {
+            None => return Ok(()),
+            Some(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    }
+    let message = format!("the new container {} cannot be removed", old.new_id);
+    Err(EngineError::InConflict { message })
+}
+
+/// Restores a container with `--rm` from the saved request, or else from its stopped copy.
+async fn restore_auto_removed(
+    engine: &Engine,
+    old: &InFlight,
+    saved: Option<&Request>,
+) -> Result<(), EngineError> {
+    let copy = in_flight_name(old);
+    let found = if_exists(engine.inspect_named(&old.name).await)?;
+    // A container that never ran comes from an earlier rollback, and may be incomplete.
+    let request = match saved {
+        _ if found
+            .as_ref()
+            .is_some_and(|one| run_state(one) != RunState::Unused) =>
+        {
+            None
+        }
+        Some(saved) => Some(saved.clone()),
+        None => request_from_copy(engine, &copy).await?,
+    };
+    // The original container may have just stopped and be about to be removed.
+    let is_old = found.is_some() && request.is_none();
+    let id = match (found, request) {
+        (Some(found), request) => {
+            let id = id_of(&found).to_owned();
+            if let Some(request) = request {
+                connect_missing(engine, &id, &request).await?;
+            }
+            id
+        }
+        (None, Some(request)) => {
+            let all_networks = takes_all_networks(engine).await?;
+            create(engine, &old.name, &request, all_networks).await?.id
+        }
+        // Neither the container nor its copy exists, so an earlier rollback finished.
+        (None, None) => return Ok(()),
+    };
+    if old.up {
+        engine.start_container(&id).await?;
+        tokio::time::sleep(MIN_UPTIME).await;
+        match engine.inspect_container(&id).await {
+            // The copy is no longer needed.
+            Ok(now) if run_state(&now) == RunState::Running => {}
+            Err(EngineError::NotFound { .. }) if !is_old => return Ok(()),
+            other => return other.map(drop),
+        }
+    }
+    // Do not force the removal, in case someone has started the copy.
+    if_exists(engine.remove_container(&copy, false, false).await).map(drop)
+}
+
+/// Derives the original request of a container with `--rm` from its copy, if the copy exists.
+async fn request_from_copy(engine: &Engine, copy: &str) -> Result<Option<Request>, EngineError> {
+    let Some(source) = if_exists(Source::fetch(engine, copy).await)? else {
+        return Ok(None);
+    };
+    let mut request = Request::from_source(&source);
+    request
+        .host_config
+        .insert("AutoRemove".to_owned(), json!(true));
+    Ok(Some(request))
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use docker_client::EngineError;
+use serde_json::{Value, json};
+
+use super::operations::restart_policy;
+
+/// Whether a container has run, according to its inspect data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RunState {
+    /// The container never ran or is being removed, so removing it loses nothing.
+    Unused,
+    /// The container is running, paused or restarting.
+    Running,
+    /// The container has stopped, or its state is unknown.
+    Exited,
+}
+
+pub(super) fn run_state(container: &Value) -> RunState {
+    let is = |state: &&str| container.pointer(state) == Some(&json!(true));
+    let status = container.pointer("/State/Status").and_then(Value::as_str);
+    if ["/State/Running", "/State/Paused", "/State/Restarting"]
+        .iter()
+        .any(is)
+    {
+        return RunState::Running;
+    }
+    match status {
+        // "configured" and "initialized" are Podman's states.
+        Some("created" | "configured" | "initialized" | "removing" | "dead") => RunState::Unused,
+        _ => RunState::Exited,
+    }
+}
+
+pub(super) fn id_of(container: &Value) -> &str {
+    let id = container.get("Id").and_then(Value::as_str);
+    id.unwrap_or_default()
+}
+
+/// An empty policy counts as `no`.
+pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool {
+    restart_policy(container) == (policy, retries)
+}
+
+/// Converts a "not found" error to `None`.
+pub(super) fn if_exists<T>(answer: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
+    match answer {
+        Ok(found) => Ok(Some(found)),
+        Err(EngineError::NotFound { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_never_ran_is_unused() {
+        let state = |state| run_state(&json!({ "State": state }));
+        assert_eq!(state(json!({"Status": "created"})), RunState::Unused);
+        assert_eq!(state(json!({"Status": "dead"})), RunState::Unused);
+        for up in ["Running", "Paused", "Restarting"] {
+            assert_eq!(state(json!({ up: true, "Status": "x" })), RunState::Running);
+        }
+        assert_eq!(state(json!({"Status": "exited"})), RunState::Exited);
+        // An unknown state must not count as unused.
+        assert_eq!(state(json!(null)), RunState::Exited);
+    }
+
+    #[test]
+    fn a_policy_is_set_only_where_it_differs() {
+        let with = |policy| json!({ "HostConfig": { "RestartPolicy": policy } });
+        let always = with(json!({ "Name": "always", "MaximumRetryCount": 0 }));
+        assert!(has_policy(&always, "always", 0) && !has_policy(&always, "no", 0));
+        let none = with(json!({ "Name": "", "MaximumRetryCount": 0 }));
+        assert!(has_policy(&none, "no", 0) && has_policy(&json!({}), "no", 0));
+        let some = with(json!({ "Name": "on-failure", "MaximumRetryCount": 3 }));
+        assert!(has_policy(&some, "on-failure", 3) && !has_policy(&some, "on-failure", 5));
+    }
+}

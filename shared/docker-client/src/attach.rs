@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::pin::Pin;
+
+use bollard::query_parameters::AttachContainerOptionsBuilder;
+use futures_util::StreamExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
+
+use super::engine::segment;
+use super::{Engine, EngineError};
+
+impl Engine {
+    /// Returns a container's combined output and its input. Attach before starting the container, so
+    /// that no output is missed. Dropping both streams closes the connection.
+    pub async fn attach(
+        &self,
+        container: &str,
+    ) -> Result<(DuplexStream, Pin<Box<dyn AsyncWrite + Send>>), EngineError> {
+        let docker = self.bollard(self.deadline).await?;
+        let options = AttachContainerOptionsBuilder::default()
+            .stream(true)
+            .stdin(true)
+            .stdout(true)
+            .stderr(true)
+            .build();
+        let attached = docker
+            .attach_container(&segment(container), Some(options))
+            .await
+            .map_err(|error| self.bollard_error("attach", error))?;
+        let (output, remote) = tokio::io::duplex(256 << 10);
+        let (mut dropped, mut writer) = tokio::io::split(remote);
+        let mut parts = attached.output;
+        tokio::spawn(async move {
+            let forward = async {
+                while let Some(Ok(part)) = parts.next().await
+                    && writer.write_all(&part.into_bytes()).await.is_ok()
+                {}
+            };
+            tokio::select! {
+                () = forward => {}
+                _ = dropped.read_u8() => {}
+            }
+        });
+        Ok((output, attached.input))
+    }
+}

@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use super::stream::{Stream, TunnelStream, connect_error};
+use super::{named_pipe, ssh, tcp, tls, unix};
+use crate::{DockerHost, Endpoint, EngineError};
+
+/// Opens byte streams to one engine. Clones share their state, including the ssh session.
+#[derive(Clone)]
+pub(crate) struct Connector(Arc<Inner>);
+
+struct Inner {
+    name: String,
+    transport: Transport,
+    connect_timeout: Duration,
+    /// The number of connection attempts in progress.
+    pending: watch::Sender<usize>,
+}
+
+/// Counts a connection attempt as pending until it is dropped.
+struct PendingConnection<'a>(&'a watch::Sender<usize>);
+
+impl<'a> PendingConnection<'a> {
+    fn begin(pending: &'a watch::Sender<usize>) -> Self {
+        pending.send_modify(|count| *count += 1);
+        Self(pending)
+    }
+}
+
+impl Drop for PendingConnection<'_> {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
+}
+
+enum Transport {
+    Unix(unix::Unix),
+    NamedPipe(named_pipe::NamedPipe),
+    Tcp(tcp::Tcp),
+    Tls(tcp::Tcp, tls::Tls),
+    Ssh(ssh::Ssh),
+    Tunnel(Tunnel),
+}
+
+type Tunnel =
+    Box<dyn Fn() -> BoxFuture<'static, std::io::Result<Box<dyn TunnelStream>>> + Send + Sync>;
+
+/// Carries an [`EngineError`] through hyper, which requires a boxable error.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct TransportError(pub EngineError);
+
+impl Connector {
+    /// Validates the endpoint without connecting to it.
+    pub(crate) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
+        let name = endpoint.host.to_string();
+        let transport = match &endpoint.host {
+            DockerHost::Unix { path } => Transport::Unix(unix::Unix::new(path)),
+            DockerHost::NamedPipe { path } => {
+                Transport::NamedPipe(named_pipe::NamedPipe::new(path))
+            }
+            DockerHost::Tcp { host, port, .. } => match &endpoint.tls {
+                None => Transport::Tcp(tcp::Tcp::new(host, port.unwrap_or(2375))),
+                Some(material) => Transport::Tls(
+                    tcp::Tcp::new(host, port.unwrap_or(2376)),
+                    tls::Tls::new(&name, host, material)?,
+                ),
+            },
+            DockerHost::Ssh {
+                user,
+                host,
+                port,
+                path,
+            } => Transport::Ssh(ssh::Ssh::new(
+                user.as_deref(),
+                host,
+                *port,
+                path.as_deref(),
+                connect_timeout,
+            )),
+        };
+        Ok(Self(Arc::new(Inner {
+            name,
+            transport,
+            connect_timeout,
+            pending: watch::Sender::new(0),
+        })))
+    }
+
+    pub(crate) fn through(name: String, tunnel: Tunnel, connect_timeout: Duration) -> Self {
+        Self(Arc::new(Inner {
+            name,
+            transport: Transport::Tunnel(tunnel),
+            connect_timeout,
+            pending: watch::Sender::new(0),
+        }))
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    pub(crate) fn connect_timeout(&self) -> Duration {
+        self.0.connect_timeout
+    }
+
+    /// Sleeps for `time`, not counting the time spent connecting, which has its own timeout. On a
+    /// busy node, an ssh login takes longer than the timeout of most calls.
+    pub(crate) async fn sleep_excluding_connects(&self, time: Duration) {
+        let mut pending = self.0.pending.subscribe();
+        let counted = async {
+            let mut left = time;
+            loop {
+                // The channel cannot close, because `self` holds the sender.
+                drop(pending.wait_for(|count| *count == 0).await);
+                let began = Instant::now();
+                let next = pending.wait_for(|count| *count > 0);
+                let is_over = timeout(left, next).await.is_err();
+                if is_over {
+                    return;
+                }
+                left = left.saturating_sub(began.elapsed());
+            }
+        };
+        // Other calls' connection attempts also pause the clock, so limit the total.
+        let _ = timeout(time + self.0.connect_timeout, counted).await;
+    }
+
+    async fn connect(self) -> Result<Stream, EngineError> {
+        let _pending = PendingConnection::begin(&self.0.pending);
+        let name = self.0.name.clone();
+        let work = async {
+            match &self.0.transport {
+                Transport::Unix(unix) => unix.connect(&self.0.name).await,
+                Transport::NamedPipe(pipe) => pipe.connect(&self.0.name).await,
+                Transport::Tcp(tcp) => tcp.connect(&self.0.name).await.map(Stream::new),
+                Transport::Tls(tcp, tls) => tls.wrap(tcp.connect(&self.0.name).await?).await,
+                Transport::Ssh(ssh) => ssh.connect(&self.0.name).await,
+                Transport::Tunnel(open) => open()
+                    .await
+                    .map(Stream::new)
+                    .map_err(|error| connect_error(&self.0.name, &error)),
+            }
+        };
+        match timeout(self.0.connect_timeout, work).await {
+            Ok(result) => result,
+            Err(_) => Err(EngineError::TimedOut {
+                host: name,
+                what: "connecting".to_owned(),
+                seconds: self.0.connect_timeout.as_secs(),
+            }),
+        }
+    }
+}
+
+impl tower::Service<http::Uri> for Connector {
+    type Response = Stream;
+    type Error = TransportError;
+    type Future = Pin<Box<dyn Future<Output = Result<Stream, TransportError>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: http::Uri) -> Self::Future {
+        let this = self.clone();
+        Box::pin(async move { this.connect().await.map_err(TransportError) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_call_has_its_own_time_however_long_the_login_takes() {
+        let endpoint = Endpoint {
+            host: DockerHost::default_local(),
+            tls: None,
+        };
+        let connector = Connector::new(&endpoint, Duration::from_secs(60)).unwrap();
+        let (login, call) = (Duration::from_millis(120), Duration::from_millis(40));
+        let began = Instant::now();
+        let work = async {
+            let pending = PendingConnection::begin(&connector.0.pending);
+            tokio::time::sleep(login).await;
+            drop(pending);
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = work => {}
+            () = connector.sleep_excluding_connects(call) => {}
+        }
+        assert!(began.elapsed() >= login + call, "{:?}", began.elapsed());
+    }
+}

@@ -1,0 +1,362 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::error::Error;
+use std::time::Duration;
+
+use base::error::{Explain, Kind};
+use diagnosis::model::{ProbeError, ProbeErrorKind};
+use rustls::{AlertDescription, CertificateError};
+
+/// A failure to communicate with one etcd member.
+///
+/// The messages of tonic, hyper, rustls and etcd are classified only here.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum EtcdError {
+    #[error("\"{text}\" is not an etcd endpoint: {why}")]
+    BadEndpoint { text: String, why: String },
+    #[error("{endpoint} refused the connection")]
+    Refused { endpoint: String },
+    #[error("{endpoint} did not accept a connection within {}", seconds(*.timeout))]
+    DialTimeout { endpoint: String, timeout: Duration },
+    /// The timeout covers both the connection and the handshake.
+    #[error("{endpoint} accepted the connection but did not complete the TLS handshake within {}", seconds(*.timeout))]
+    HandshakeTimeout { endpoint: String, timeout: Duration },
+    #[error("{endpoint} accepted the connection but did not answer {call} within {}", seconds(*.timeout))]
+    NoAnswer {
+        endpoint: String,
+        call: String,
+        timeout: Duration,
+    },
+    #[error("{endpoint} is unreachable: {why}")]
+    NoRoute { endpoint: String, why: String },
+    #[error("the host name of {endpoint} does not resolve: {why}")]
+    Dns { endpoint: String, why: String },
+    #[error("the certificate of {endpoint} failed verification: {why}")]
+    ServerCertificate {
+        endpoint: String,
+        kind: ProbeErrorKind,
+        why: String,
+    },
+    /// The server rejected the client certificate with a TLS alert.
+    #[error("{endpoint} refused this client: {why}")]
+    ClientCertificate { endpoint: String, why: String },
+    /// Any other TLS failure.
+    #[error("the TLS connection to {endpoint} failed: {why}")]
+    Tls { endpoint: String, why: String },
+    /// The endpoint has the wrong scheme.
+    #[error("{endpoint} uses {}", if *.server_is_plain { "plain HTTP, not TLS" } else { "TLS, not plain HTTP" })]
+    Scheme {
+        endpoint: String,
+        server_is_plain: bool,
+    },
+    #[error("{endpoint} is not an etcd v3 server: {why}")]
+    NotEtcd { endpoint: String, why: String },
+    /// etcd answered with a gRPC error.
+    #[error("{endpoint} answered {call} with \"{message}\"")]
+    Server {
+        endpoint: String,
+        call: String,
+        kind: ProbeErrorKind,
+        /// etcd's own text, such as "etcdserver: no leader".
+        message: String,
+    },
+    #[error("the connection to {endpoint} was lost during {call}: {why}")]
+    Broken {
+        endpoint: String,
+        call: String,
+        why: String,
+    },
+}
+
+fn seconds(duration: Duration) -> String {
+    format!("{:.1} s", duration.as_secs_f64())
+}
+
+impl EtcdError {
+    pub fn class(&self) -> ProbeErrorKind {
+        match self {
+            Self::BadEndpoint { .. } | Self::Broken { .. } => ProbeErrorKind::Other,
+            Self::Refused { .. } => ProbeErrorKind::Refused,
+            Self::DialTimeout { .. } => ProbeErrorKind::DialTimeout,
+            Self::HandshakeTimeout { .. } => ProbeErrorKind::HandshakeTimeout,
+            Self::NoAnswer { .. } => ProbeErrorKind::NoAnswer,
+            Self::NoRoute { .. } => ProbeErrorKind::NoRoute,
+            Self::Dns { .. } => ProbeErrorKind::Dns,
+            Self::ServerCertificate { kind, .. } | Self::Server { kind, .. } => *kind,
+            Self::ClientCertificate { .. } => ProbeErrorKind::ClientCertificate,
+            Self::Tls { .. } => ProbeErrorKind::Tls,
+            Self::Scheme { .. } => ProbeErrorKind::PlainHttp,
+            Self::NotEtcd { .. } => ProbeErrorKind::NotEtcd,
+        }
+    }
+
+    /// Converts the error to the serialisable form that an observation holds.
+    pub fn probe(&self) -> ProbeError {
+        ProbeError {
+            kind: self.class(),
+            message: self.to_string(),
+        }
+    }
+
+    /// Classifies a failed TCP connection.
+    pub fn from_io(endpoint: &str, error: &std::io::Error) -> Self {
+        use std::io::ErrorKind;
+        let endpoint = endpoint.to_owned();
+        match error.kind() {
+            ErrorKind::ConnectionRefused => Self::Refused { endpoint },
+            ErrorKind::HostUnreachable
+            | ErrorKind::NetworkUnreachable
+            | ErrorKind::AddrNotAvailable => Self::NoRoute {
+                endpoint,
+                why: error.to_string(),
+            },
+            _ if error.to_string().contains("failed to lookup address") => Self::Dns {
+                endpoint,
+                why: error.to_string(),
+            },
+            _ => Self::NoRoute {
+                endpoint,
+                why: error.to_string(),
+            },
+        }
+    }
+
+    /// Classifies a failed TLS handshake or a later TLS alert.
+    pub(crate) fn from_tls(endpoint: &str, error: &rustls::Error) -> Self {
+        let endpoint = endpoint.to_owned();
+        match error {
+            rustls::Error::InvalidCertificate(certificate) => {
+                let (kind, why) = certificate_class(certificate);
+                Self::ServerCertificate {
+                    endpoint,
+                    kind,
+                    why,
+                }
+            }
+            rustls::Error::AlertReceived(alert) => match describe_alert(*alert) {
+                Some(why) => Self::ClientCertificate {
+                    endpoint,
+                    why: why.to_owned(),
+                },
+                None => Self::Tls {
+                    endpoint,
+                    why: error.to_string(),
+                },
+            },
+            rustls::Error::InvalidMessage(_) => Self::Scheme {
+                endpoint,
+                server_is_plain: true,
+            },
+            other => Self::Tls {
+                endpoint,
+                why: other.to_string(),
+            },
+        }
+    }
+
+    /// Classifies an I/O error that may wrap a TLS error.
+    pub(crate) fn from_stream(endpoint: &str, call: &str, error: &std::io::Error) -> Self {
+        match error
+            .get_ref()
+            .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+        {
+            Some(tls) => Self::from_tls(endpoint, tls),
+            // A tunnel reports a refused connection only after it has opened.
+            None if error.kind() == std::io::ErrorKind::ConnectionRefused => Self::Refused {
+                endpoint: endpoint.to_owned(),
+            },
+            None => Self::Broken {
+                endpoint: endpoint.to_owned(),
+                call: call.to_owned(),
+                why: error.to_string(),
+            },
+        }
+    }
+
+    /// Classifies a gRPC status. The connection's `first_error` takes precedence.
+    pub(crate) fn from_status(
+        endpoint: &str,
+        call: &str,
+        status: &tonic::Status,
+        first_error: Option<Self>,
+    ) -> Self {
+        if let Some(first_error) = first_error {
+            return first_error;
+        }
+        let mut source = status.source();
+        while let Some(inner) = source {
+            if let Some(io) = inner.downcast_ref::<std::io::Error>() {
+                return Self::from_stream(endpoint, call, io);
+            }
+            source = inner.source();
+        }
+        let message = status.message();
+        // etcd sends the errors of its disk with the code `Unknown`. Those of tonic have a source.
+        let is_from_server = status.code() == tonic::Code::Unknown
+            && status.source().is_none()
+            && !message.contains("grpc-status");
+        if is_etcd_message(message) || is_from_server {
+            return Self::Server {
+                endpoint: endpoint.to_owned(),
+                call: call.to_owned(),
+                kind: server_class(message, status.code()),
+                message: message.to_owned(),
+            };
+        }
+        // tonic reports these if an HTTP server without gRPC responds. It reads the first byte of a
+        // page as the compression flag.
+        let no_grpc = [
+            "mapped from HTTP status code",
+            "invalid content-type",
+            "invalid compression flag",
+        ];
+        if no_grpc.iter().any(|text| message.contains(text)) {
+            return Self::NotEtcd {
+                endpoint: endpoint.to_owned(),
+                why: "it sent an HTTP response that is not from etcd".to_owned(),
+            };
+        }
+        match status.code() {
+            tonic::Code::Unimplemented => Self::Server {
+                endpoint: endpoint.to_owned(),
+                call: call.to_owned(),
+                kind: ProbeErrorKind::Unsupported,
+                message: message.to_owned(),
+            },
+            // These come from hyper and tonic, such as "transport error" or "operation was canceled".
+            tonic::Code::Unavailable | tonic::Code::Cancelled | tonic::Code::Unknown => {
+                Self::Broken {
+                    endpoint: endpoint.to_owned(),
+                    call: call.to_owned(),
+                    why: "the server closed it without responding".to_owned(),
+                }
+            }
+            code => Self::Server {
+                endpoint: endpoint.to_owned(),
+                call: call.to_owned(),
+                kind: server_class(message, code),
+                message: message.to_owned(),
+            },
+        }
+    }
+}
+
+/// etcd's error messages start with a package name (api/v3rpc/rpctypes/error.go, auth/store.go).
+fn is_etcd_message(message: &str) -> bool {
+    ["etcdserver: ", "auth: ", "raft: ", "rafthttp: ", "mvcc: "]
+        .iter()
+        .any(|p| message.starts_with(p))
+        || message.contains("context deadline exceeded")
+}
+
+fn server_class(message: &str, code: tonic::Code) -> ProbeErrorKind {
+    let has = |text: &str| message.contains(text);
+    if has("no leader") || has("leader changed") || has("request timed out") {
+        ProbeErrorKind::NoLeader
+    } else if has("rpc not supported") || has("not supported for learner") {
+        ProbeErrorKind::Unsupported
+    } else if has("has been compacted") {
+        ProbeErrorKind::Compacted
+    } else if has("user name is empty")
+        || has("permission denied")
+        || has("authentication failed")
+        || has("invalid auth token")
+        || has("authentication is not enabled")
+        || matches!(
+            code,
+            tonic::Code::Unauthenticated | tonic::Code::PermissionDenied
+        )
+    {
+        ProbeErrorKind::Auth
+    } else {
+        ProbeErrorKind::Server
+    }
+}
+
+fn certificate_class(error: &CertificateError) -> (ProbeErrorKind, String) {
+    match error {
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => (
+            ProbeErrorKind::CertificateExpired,
+            "it has expired".to_owned(),
+        ),
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => (
+            ProbeErrorKind::CertificateExpired,
+            "it is not valid yet (check the clocks)".to_owned(),
+        ),
+        CertificateError::UnknownIssuer => (
+            ProbeErrorKind::UnknownCa,
+            "it is signed by another CA, not the specified one".to_owned(),
+        ),
+        CertificateError::BadSignature => (
+            ProbeErrorKind::UnknownCa,
+            "its signature does not match the CA in use".to_owned(),
+        ),
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => (
+            ProbeErrorKind::CertificateName,
+            "it is not valid for this address".to_owned(),
+        ),
+        other => (ProbeErrorKind::Tls, other.to_string()),
+    }
+}
+
+fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
+    Some(match alert {
+        AlertDescription::CertificateRequired => {
+            "it requires a client certificate, but none was sent"
+        }
+        AlertDescription::BadCertificate => {
+            "the client certificate is missing, is signed by another CA, or has the wrong key \
+             usage"
+        }
+        AlertDescription::UnknownCA => "it does not trust the CA of the client certificate",
+        AlertDescription::CertificateExpired => "the client certificate has expired",
+        AlertDescription::CertificateUnknown | AlertDescription::UnsupportedCertificate => {
+            "it does not accept the client certificate"
+        }
+        AlertDescription::AccessDenied => "access was denied",
+        AlertDescription::HandshakeFailure => {
+            "there are no common TLS parameters, or the client certificate is missing"
+        }
+        _ => return None,
+    })
+}
+
+impl Explain for EtcdError {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::BadEndpoint { .. } => Kind::Usage,
+            _ => Kind::Unknown,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        Some(match self.class() {
+            ProbeErrorKind::UnknownCa => {
+                "specify the CA that signed etcd's certificates with `--cacert FILE`".to_owned()
+            }
+            ProbeErrorKind::ClientCertificate => {
+                "specify a client certificate signed by etcd's CA with `--cert FILE --key FILE`"
+                    .to_owned()
+            }
+            ProbeErrorKind::CertificateName => {
+                "set `--endpoints` to an address that the certificate is valid for".to_owned()
+            }
+            ProbeErrorKind::PlainHttp => match self {
+                Self::Scheme {
+                    server_is_plain: true,
+                    ..
+                } => "specify the TLS port, or use http:// in the endpoint to connect without TLS"
+                    .to_owned(),
+                _ => "use https:// in the endpoint".to_owned(),
+            },
+            ProbeErrorKind::Auth => {
+                "specify an etcd user that has the root role with `--user NAME[:PASSWORD]`"
+                    .to_owned()
+            }
+            ProbeErrorKind::NotEtcd => {
+                "specify etcd's client port (usually 2379) in `--endpoints`".to_owned()
+            }
+            _ => return None,
+        })
+    }
+}

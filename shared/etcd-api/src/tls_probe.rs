@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::{Arc, Mutex};
+
+use diagnosis::model::TlsObservation;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+
+use super::certificate::certificate_facts;
+use super::dial::{Dialer, Stream};
+use super::{Endpoint, EtcdError};
+
+/// Whether a handshake continues after the server's certificate fails verification.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trust {
+    /// Continue, so that an expired or foreign certificate can be described.
+    AnyCertificate,
+    /// Abort, as a connection that carries requests normally must.
+    Verified,
+}
+
+/// The result of a TLS handshake, with the server's certificates.
+pub struct TlsProbe {
+    /// The chain that the server presented, and whether it is valid.
+    pub facts: Result<TlsObservation, EtcdError>,
+    /// The connection, if the handshake succeeded.
+    pub stream: Result<Box<dyn Stream>, EtcdError>,
+}
+
+impl TlsProbe {
+    /// Performs a handshake and sends no data. `verifier` must be strict, and `trust` decides whether
+    /// its rejection aborts the handshake.
+    pub async fn handshake(
+        dialer: &Dialer,
+        verifier: Arc<dyn ServerCertVerifier>,
+        trust: Trust,
+        endpoint: &Endpoint,
+    ) -> Self {
+        let recorder = Arc::new(RecordingVerifier {
+            verifier,
+            trust,
+            chain: Mutex::default(),
+        });
+        let mut config = ClientConfig::clone(dialer.tls());
+        config
+            .dangerous()
+            .set_certificate_verifier(Arc::clone(&recorder) as Arc<dyn ServerCertVerifier>);
+        let stream = dialer
+            .with_tls(Arc::new(config))
+            .stream(endpoint, false)
+            .await;
+        let taken = recorder
+            .chain
+            .lock()
+            .ok()
+            .and_then(|mut chain| chain.take());
+        let facts = match (taken, &stream) {
+            (Some((chain, verified)), _) => Ok(TlsObservation {
+                chain: chain
+                    .iter()
+                    .filter_map(|der| certificate_facts(der).ok())
+                    .collect(),
+                verified,
+            }),
+            (None, Err(error)) => Err(error.clone()),
+            (None, Ok(_)) => Err(EtcdError::Tls {
+                endpoint: endpoint.to_string(),
+                why: "the server presented no certificate".to_owned(),
+            }),
+        };
+        Self { facts, stream }
+    }
+}
+
+type RecordedChain = (Vec<CertificateDer<'static>>, Result<(), String>);
+
+/// Records the certificate chain and the result of the wrapped verifier.
+#[derive(Debug)]
+struct RecordingVerifier {
+    verifier: Arc<dyn ServerCertVerifier>,
+    trust: Trust,
+    chain: Mutex<Option<RecordedChain>>,
+}
+
+impl ServerCertVerifier for RecordingVerifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let verdict = self.verifier.verify_server_cert(
+            end_entity,
+            intermediates,
+            server_name,
+            ocsp_response,
+            now,
+        );
+        let verified =
+            verdict
+                .as_ref()
+                .map(|_| ())
+                .map_err(|error| match EtcdError::from_tls("", error) {
+                    EtcdError::ServerCertificate { why, .. } => why,
+                    _ => error.to_string(),
+                });
+        let chain = std::iter::once(end_entity).chain(intermediates);
+        if let Ok(mut slot) = self.chain.lock() {
+            *slot = Some((
+                chain.map(|der| der.clone().into_owned()).collect(),
+                verified,
+            ));
+        }
+        match self.trust {
+            Trust::AnyCertificate => Ok(ServerCertVerified::assertion()),
+            Trust::Verified => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.verifier.verify_tls12_signature(message, cert, dss)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.verifier.verify_tls13_signature(message, cert, dss)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.verifier.supported_verify_schemes()
+    }
+}

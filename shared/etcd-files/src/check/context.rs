@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::bitmap::Bitmap;
+use crate::Progress;
+use crate::fault::{Place, Step};
+use crate::layout::{Meta, NO_FREELIST, Revision};
+use crate::source::Source;
+
+/// The state that all threads share during a walk of a database.
+pub(crate) struct WalkContext<'a> {
+    pub(crate) source: &'a dyn Source,
+    pub(crate) page_bytes: u64,
+    pub(crate) high_water: u64,
+    /// The number of complete pages in the file.
+    pub(crate) file_pages: u64,
+    /// The page of the stored free list, if there is one.
+    pub(crate) freelist: Option<u64>,
+    pub(crate) visited: Bitmap,
+    /// The visited pages of a repeated walk. It is cleared before each such walk.
+    pub(crate) revisited: Bitmap,
+    pub(crate) progress: &'a (dyn Fn(Progress) + Sync),
+}
+
+/// The most pages that bbolt can map at its usual page size (`maxMapSize`). A sparse file can claim
+/// to have more.
+const MAX_PAGES: u64 = 1 << 36;
+/// The maximum number of characters shown of a key.
+const MAX_SHOWN: usize = 256;
+
+/// An unreachable range of a bucket's keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LostRange {
+    pub(crate) bucket: String,
+    /// The root page of the unreachable subtree.
+    pub(crate) page: u64,
+    pub(crate) from: Option<Box<[u8]>>,
+    pub(crate) to: Option<Box<[u8]>>,
+}
+
+impl<'a> WalkContext<'a> {
+    pub(crate) fn new(
+        source: &'a dyn Source,
+        meta: &Meta,
+        progress: &'a (dyn Fn(Progress) + Sync),
+    ) -> Self {
+        let page_bytes = u64::from(meta.page_size);
+        let file_pages = (source.len() / page_bytes).min(MAX_PAGES);
+        Self {
+            source,
+            page_bytes,
+            high_water: meta.high_water,
+            file_pages,
+            freelist: (meta.freelist != NO_FREELIST).then_some(meta.freelist),
+            visited: Bitmap::new(meta.high_water.min(file_pages)),
+            revisited: Bitmap::new(meta.high_water.min(file_pages)),
+            progress,
+        }
+    }
+
+    pub(crate) fn offset(&self, page: u64) -> u64 {
+        page.saturating_mul(self.page_bytes)
+    }
+
+    pub(crate) fn is_reserved(&self, page: u64) -> bool {
+        page < 2 || self.freelist == Some(page)
+    }
+}
+
+/// Describes a page's location for a report.
+pub(crate) fn place(bucket: &str, path: &[Step], from: Option<&[u8]>, to: Option<&[u8]>) -> Place {
+    Place {
+        bucket: (!bucket.is_empty()).then(|| bucket.to_owned()),
+        path: path.to_vec(),
+        from_key: from.map(|key| format_key(bucket, key)),
+        to_key: to.map(|key| format_key(bucket, key)),
+    }
+}
+
+/// Formats a key as a revision, as text or, failing that, in hex.
+pub(crate) fn format_key(bucket: &str, key: &[u8]) -> String {
+    if bucket == "key"
+        && let Some(revision) = Revision::parse(key)
+    {
+        return revision.to_string();
+    }
+    match std::str::from_utf8(key) {
+        Ok(text) if !text.is_empty() && text.chars().all(|c| !c.is_control()) => {
+            match text.char_indices().nth(MAX_SHOWN) {
+                Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
+                None => text.to_owned(),
+            }
+        }
+        _ => {
+            let mut hex = String::from("0x");
+            for byte in key.iter().take(64) {
+                hex.push_str(&format!("{byte:02x}"));
+            }
+            hex
+        }
+    }
+}

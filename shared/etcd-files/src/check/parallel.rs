@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread::Builder;
+
+use super::context::{LostRange, WalkContext};
+use super::leaf::Sink;
+use super::unit::{Unit, UnitTally};
+use super::walker::{Mode, Walker};
+use crate::fault::FaultLog;
+
+/// Each thread takes about this many batches of units, so that all finish at a similar time.
+const RUNS_PER_THREAD: usize = 16;
+
+/// The combined results of all threads.
+pub(crate) struct WalkResults<K> {
+    /// One per unit, in key order.
+    pub(crate) tallies: Vec<UnitTally>,
+    pub(crate) faults: FaultLog,
+    pub(crate) lost: Vec<LostRange>,
+    /// The names of nested buckets, which etcd never creates.
+    pub(crate) nested: Vec<Vec<u8>>,
+    pub(crate) sinks: Vec<K>,
+}
+
+/// Walks the `wanted` units in parallel. Each thread gets its own sink from `make`.
+pub(crate) fn run_units<K: Sink>(
+    context: &WalkContext<'_>,
+    mode: Mode,
+    (name, order): (&str, u32),
+    units: &[Unit],
+    threads: usize,
+    wanted: impl Fn(usize) -> bool + Sync,
+    make: impl Fn() -> K + Sync,
+) -> WalkResults<K> {
+    if mode == Mode::Reread {
+        context.revisited.clear();
+    }
+    // Batch adjacent units, so that one thread's read-ahead is not read again by another.
+    let run = (units.len() / (threads.max(1) * RUNS_PER_THREAD)).max(1);
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut walker = Walker::new(context, mode);
+        let mut sink = make();
+        let mut tallies = Vec::new();
+        loop {
+            let first = next.fetch_add(run, Ordering::Relaxed);
+            if first >= units.len() {
+                break;
+            }
+            for (index, unit) in units.iter().enumerate().skip(first).take(run) {
+                if wanted(index) {
+                    sink.unit(index);
+                    tallies.push((index, walker.walk(name, order, unit, &mut sink)));
+                }
+            }
+        }
+        (walker, sink, tallies)
+    };
+    let results: Vec<_> = std::thread::scope(|scope| {
+        // If no thread can be spawned, this one does all the work.
+        let others: Vec<_> = (1..threads)
+            .map_while(|_| Builder::new().spawn_scoped(scope, work).ok())
+            .collect();
+        let mut results = vec![work()];
+        for other in others {
+            match other.join() {
+                Ok(result) => results.push(result),
+                Err(panic) => std::panic::resume_unwind(panic),
+            }
+        }
+        results
+    });
+    let mut walked = WalkResults {
+        tallies: vec![UnitTally::default(); units.len()],
+        faults: FaultLog::default(),
+        lost: Vec::new(),
+        nested: Vec::new(),
+        sinks: Vec::new(),
+    };
+    for (walker, sink, tallies) in results {
+        for (index, tally) in tallies {
+            if let Some(slot) = walked.tallies.get_mut(index) {
+                *slot = tally;
+            }
+        }
+        walked.faults.merge(walker.faults);
+        walked.lost.extend(walker.lost);
+        walked
+            .nested
+            .extend(walker.nested.into_iter().map(|(name, ..)| name));
+        walked.sinks.push(sink);
+    }
+    walked
+}

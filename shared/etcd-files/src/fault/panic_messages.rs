@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use serde::Serialize;
+
+use super::kind::FaultKind;
+use crate::layout::{PageHeader, PageKind, type_text};
+
+/// A range of bbolt versions. They perform different checks when they open a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum BboltVersions {
+    /// etcd 3.4.0 to 3.4.23 and 3.5.0 to 3.5.7.
+    #[serde(rename = "bbolt 1.3.3 to 1.3.6")]
+    Before137,
+    /// etcd 3.4.24 and later, 3.5.8 and later, 3.6 and 3.7.
+    #[serde(rename = "bbolt 1.3.7 and later")]
+    From137,
+}
+
+impl BboltVersions {
+    /// Returns the etcd releases that use these versions, according to their go.mod.
+    pub fn etcd_versions(self) -> &'static str {
+        match self {
+            Self::Before137 => "etcd 3.4.0-3.4.23, 3.5.0-3.5.7",
+            Self::From137 => "etcd 3.4.24+, 3.5.8+, 3.6, 3.7",
+        }
+    }
+}
+
+/// A message that etcd is predicted to print for a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct EtcdMessage {
+    pub age: BboltVersions,
+    /// The text in etcd's log or standard error.
+    pub text: String,
+    /// Whether etcd may instead print something else, or start, depending on the surrounding data.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_uncertain: bool,
+}
+
+/// The Go runtime's message for a failed read of bbolt's memory map.
+const FAULT: &str = "unexpected fault address";
+/// The panics of a walk that mistakes a page for a branch, and reads lengths as page ids.
+const READ_AS_BRANCH: [&str; 2] = ["index out of range", FAULT];
+const MAX_KEY_SHOWN: usize = 64;
+/// bbolt's `maxMapSize` on 64-bit machines.
+const MAX_MAP_BYTES: u64 = 0xFFFF_FFFF_FFFF;
+
+impl EtcdMessage {
+    pub(crate) fn old(text: impl Into<String>) -> Self {
+        Self {
+            age: BboltVersions::Before137,
+            text: text.into(),
+            is_uncertain: false,
+        }
+    }
+
+    fn new(text: impl Into<String>) -> Self {
+        Self {
+            age: BboltVersions::From137,
+            text: text.into(),
+            is_uncertain: false,
+        }
+    }
+
+    /// Predicts the same message for all bbolt versions.
+    pub(crate) fn both(text: &str) -> Vec<Self> {
+        vec![Self::old(text), Self::new(text)]
+    }
+
+    /// Predicts any of several messages for all bbolt versions, because reading garbage can fail in
+    /// several ways.
+    pub(crate) fn any_of(texts: &[&str]) -> Vec<Self> {
+        texts.iter().flat_map(|text| Self::both(text)).collect()
+    }
+
+    /// Predicts the crash on reading the memory map beyond the end of the file.
+    pub(crate) fn beyond_file() -> Vec<Self> {
+        Self::both(FAULT)
+    }
+
+    /// Predicts the crash for a page beyond the end of the file. bbolt indexes an array of the
+    /// maximum map size, so a still larger offset fails Go's bounds check instead.
+    pub(crate) fn far_page(id: u64, page_bytes: u64) -> Vec<Self> {
+        let at = id.wrapping_mul(page_bytes);
+        if at >= MAX_MAP_BYTES {
+            Self::both(&format!(
+                "index out of range [{at}] with length {MAX_MAP_BYTES}"
+            ))
+        } else {
+            Self::beyond_file()
+        }
+    }
+}
+
+/// Predicts the messages of etcd's start-up walk (`db.freepages`) when it finds `header` at page
+/// `id`. `claimed` is whether another page uses the id in the header. `stack` lists the pages from
+/// the bucket's root to this one.
+pub(crate) fn of_header(
+    id: u64,
+    header: PageHeader,
+    high_water: u64,
+    claimed: bool,
+    stack: &[u64],
+) -> Vec<EtcdMessage> {
+    let mut texts = Vec::new();
+    // Old bbolt versions trust the id in the header.
+    if header.id > high_water {
+        texts.push(EtcdMessage::old(reached(
+            &format!("page {}: out of bounds: {high_water}", as_go_int(header.id)),
+            None,
+        )));
+    } else if claimed {
+        texts.push(EtcdMessage::old(reached(
+            &format!("page {}: multiple references", as_go_int(header.id)),
+            None,
+        )));
+    } else if !header.has_tree_bit() {
+        texts.push(EtcdMessage::old(reached(
+            &format!(
+                "page {}: invalid type: {}",
+                as_go_int(header.id),
+                type_text(header.flags)
+            ),
+            None,
+        )));
+        texts.extend(crash_before_report());
+    } else if header.kind() == PageKind::Unknown {
+        texts.extend(READ_AS_BRANCH.map(EtcdMessage::old));
+    }
+    // Newer versions first compare that id with the page's position.
+    if header.id != id {
+        texts.push(EtcdMessage::new(format!(
+            "Page expected to be: {id}, but self identifies as {}",
+            header.id
+        )));
+    } else if header.kind() == PageKind::Unknown {
+        texts.push(EtcdMessage::new(format!(
+            "page {id}: has unexpected type/flags: {:x}",
+            header.flags
+        )));
+    } else if header.id > high_water {
+        texts.push(EtcdMessage::new(reached(
+            &format!("page {id}: out of bounds: {high_water}"),
+            Some(stack),
+        )));
+    } else if !header.has_tree_bit() {
+        texts.push(EtcdMessage::new(reached(
+            &format!("page {id}: invalid type: {}", type_text(header.flags)),
+            Some(stack),
+        )));
+    }
+    texts
+}
+
+/// Predicts the messages for a page that is referenced twice.
+pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
+    let text = format!("page {}: multiple references", as_go_int(id));
+    vec![
+        EtcdMessage::old(reached(&text, None)),
+        EtcdMessage::new(reached(&text, Some(stack))),
+    ]
+}
+
+/// Predicts the messages for a reference to page 0, which is a meta page.
+pub(crate) fn child_on_meta_page() -> Vec<EtcdMessage> {
+    let text = "freepages: failed to get all reachable pages (page 0: invalid type: meta";
+    let mut texts = EtcdMessage::both(text);
+    texts.extend(crash_before_report());
+    texts
+}
+
+/// Old bbolt reports an invalid page type from a second goroutine. Meanwhile the walk continues into
+/// that page, and on a busy machine it can crash first.
+fn crash_before_report() -> [EtcdMessage; 2] {
+    READ_AS_BRANCH.map(|text| EtcdMessage {
+        is_uncertain: true,
+        ..EtcdMessage::old(text)
+    })
+}
+
+fn reached(text: &str, stack: Option<&[u64]>) -> String {
+    let stack = stack.map_or_else(String::new, |stack| {
+        let pages: Vec<String> = stack.iter().map(u64::to_string).collect();
+        format!(" (stack: [{}])", pages.join(" "))
+    });
+    format!("freepages: failed to get all reachable pages ({text}{stack})")
+}
+
+/// bbolt prints page numbers through Go's signed int.
+fn as_go_int(id: u64) -> i64 {
+    id.cast_signed()
+}
+
+/// Predicts the message of `verifyKeyOrder`, which old bbolt versions lack. `page` is the leaf or,
+/// for a branch, the element's child.
+pub(crate) fn key_order(
+    fault: &FaultKind,
+    kind: PageKind,
+    page: u64,
+    key: &[u8],
+) -> Option<EtcdMessage> {
+    let kind = if kind == PageKind::Branch {
+        "branch"
+    } else {
+        "leaf"
+    };
+    // Only a damaged key is long enough to be truncated.
+    let mut hex: String = key
+        .iter()
+        .take(MAX_KEY_SHOWN)
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    if key.len() > MAX_KEY_SHOWN {
+        hex.push('…');
+    }
+    let at = |index: u16| format!("key[{index}]=(hex){hex} on {kind} page({page}) needs to be");
+    let text = match *fault {
+        FaultKind::KeyOrder { index } => {
+            format!("{} > (found <) than previous element", at(index))
+        }
+        FaultKind::DuplicateKey { index } => {
+            format!("{} > (found =) than previous element", at(index))
+        }
+        FaultKind::KeyOutOfRange {
+            index,
+            is_below: true,
+        } => {
+            format!("the first {} >= the key in the ancestor", at(index))
+        }
+        FaultKind::KeyOutOfRange {
+            index,
+            is_below: false,
+        } => {
+            format!("{} < than key of the next element in ancestor", at(index))
+        }
+        _ => return None,
+    };
+    Some(EtcdMessage::new(format!(
+        "freepages: failed to get all reachable pages ({text}"
+    )))
+}

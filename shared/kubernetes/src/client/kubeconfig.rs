@@ -1,0 +1,361 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads and merges kubeconfig files as kubectl does, and resolves the selected context.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use kube::Config;
+use kube::config::{
+    AuthInfo, Cluster, ExecAuthCluster, Kubeconfig, KubeconfigError, NamedAuthInfo,
+};
+use net::{Pem, TlsMaterial, ca_certificates, fingerprint};
+
+use super::proxy::proxy_to;
+use crate::{KubeError, KubeOptions};
+
+/// The kubeconfig of a run that checks many contexts. It is parsed once, because parsing it for each
+/// context would take quadratic time.
+#[derive(Clone)]
+pub struct Fleet(Arc<Kubeconfig>);
+
+impl Fleet {
+    /// Reads this file, or else the files that kubectl would read.
+    pub fn load(kubeconfig: Option<PathBuf>) -> Result<Self, KubeError> {
+        let options = KubeOptions {
+            kubeconfig,
+            ..KubeOptions::default()
+        };
+        let kubeconfig = read(&options)?.ok_or_else(|| missing(file_name(&options)))?;
+        Ok(Self(Arc::new(kubeconfig)))
+    }
+
+    pub fn context_names(&self) -> BTreeSet<String> {
+        self.0
+            .contexts
+            .iter()
+            .map(|context| context.name.clone())
+            .collect()
+    }
+}
+
+// A kubeconfig holds credentials.
+impl std::fmt::Debug for Fleet {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Fleet").finish_non_exhaustive()
+    }
+}
+
+/// The selected kubeconfig context.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CurrentContext {
+    pub name: String,
+    /// Identifies the cluster, and contains no secret. The name and address are not enough: every
+    /// kubeadm cluster is `kubernetes-admin@kubernetes`, and many use `https://10.0.0.1:6443`.
+    pub fingerprint: String,
+}
+
+/// Returns the selected context without using the network, or `None` if there is no kubeconfig. It
+/// fails if the requested context does not exist.
+pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, KubeError> {
+    let chosen = ResolvedContext::read(options)?;
+    Ok(chosen.map(|chosen| CurrentContext {
+        fingerprint: chosen.fingerprint(),
+        name: chosen.name,
+    }))
+}
+
+/// Lists the contexts. The list is empty if there is no kubeconfig.
+pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
+    let contexts = read(options)?.map(|kubeconfig| kubeconfig.contexts);
+    Ok(contexts
+        .unwrap_or_default()
+        .into_iter()
+        .map(|context| context.name)
+        .collect())
+}
+
+/// Whether the selected user logs in without a plugin that might prompt.
+pub(crate) fn is_non_interactive(options: &KubeOptions) -> bool {
+    match ResolvedContext::read(options) {
+        Ok(Some(chosen)) => chosen.user.exec.is_none() && chosen.user.auth_provider.is_none(),
+        // A service account never prompts.
+        Ok(None) => true,
+        Err(_) => false,
+    }
+}
+
+/// A kubeconfig context with its cluster and user.
+pub(super) struct ResolvedContext {
+    /// The context's name.
+    pub name: String,
+    cluster: Cluster,
+    pub user: AuthInfo,
+    /// The kubeconfig paths, for messages.
+    files: String,
+}
+
+impl ResolvedContext {
+    /// Returns `None` if there is no kubeconfig.
+    pub fn read(options: &KubeOptions) -> Result<Option<Self>, KubeError> {
+        let kubeconfig = match &options.fleet {
+            Some(Fleet(parsed)) => Some(Arc::clone(parsed)),
+            None => read(options)?.map(Arc::new),
+        };
+        let Some(kubeconfig) = kubeconfig else {
+            return Ok(None);
+        };
+        let name = context_name(&kubeconfig, options)?;
+        let files = file_name(options);
+        let unusable = |why: String| KubeError::Kubeconfig {
+            file: files.clone(),
+            why,
+        };
+        let context = kubeconfig.contexts.iter().find(|c| c.name == name).cloned();
+        let context = context.and_then(|named| named.context).unwrap_or_default();
+        let cluster = options.cluster.as_ref().unwrap_or(&context.cluster);
+        let found = kubeconfig
+            .clusters
+            .iter()
+            .find(|c| c.name == *cluster)
+            .cloned();
+        let found = found
+            .and_then(|named| named.cluster)
+            .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
+        let is_user = |user: &&NamedAuthInfo| match (&options.user, &context.user) {
+            (Some(name), _) | (None, Some(name)) => user.name == *name,
+            (None, None) => false,
+        };
+        let user = kubeconfig.auth_infos.iter().find(is_user).cloned();
+        if let (Some(name), None) = (&options.user, &user) {
+            return Err(unusable(format!("it has no user named \"{name}\"")));
+        }
+        Ok(Some(Self {
+            name,
+            cluster: found,
+            user: user.and_then(|named| named.auth_info).unwrap_or_default(),
+            files,
+        }))
+    }
+
+    fn fingerprint(&self) -> String {
+        let known = ExecAuthCluster::try_from(&self.cluster).ok();
+        let tls = TlsMaterial {
+            ca: known.and_then(|known| ca_of(known, &self.files)),
+            ..TlsMaterial::default()
+        };
+        let ca = tls.ca_fingerprint();
+        let cluster = &self.cluster;
+        let parts = [
+            Some(&self.name),
+            cluster.server.as_ref(),
+            cluster.tls_server_name.as_ref(),
+            // Behind another proxy, the same private address is another server.
+            cluster.proxy_url.as_ref(),
+            ca.as_ref(),
+        ];
+        fingerprint(&parts.map(|part| part.map(String::as_bytes).unwrap_or_default()))
+    }
+
+    /// Builds the client's configuration. kube's own loader mistakes `NO_PROXY` for a list of proxies.
+    pub fn config(self) -> Result<Config, KubeError> {
+        let file = self.files.clone();
+        let unusable = |why: String| KubeError::Kubeconfig {
+            file: file.clone(),
+            why,
+        };
+        let server = self.cluster.server.clone().unwrap_or_default();
+        let server = server.parse::<http::Uri>().map_err(|error| {
+            unusable(format!(
+                "the server address \"{server}\" is not valid: {error}"
+            ))
+        })?;
+        let known = ExecAuthCluster::try_from(&self.cluster)
+            .map_err(|error| KubeError::from_kubeconfig(&file, &error))?;
+        let variable = |name: &str| std::env::var(name).ok();
+        let proxy = proxy_to(&server, self.cluster.proxy_url.as_deref(), variable)
+            .map_err(|place| unusable(format!("{place} is not a valid proxy URL")))?;
+        let mut config = Config::new(server);
+        config.proxy_url = proxy;
+        config.accept_invalid_certs = self.cluster.insecure_skip_tls_verify.unwrap_or(false);
+        config.disable_compression = self.cluster.disable_compression.unwrap_or(false);
+        config
+            .tls_server_name
+            .clone_from(&self.cluster.tls_server_name);
+        config.auth_info = self.user;
+        if let Some(exec) = &mut config.auth_info.exec
+            && exec.provide_cluster_info
+        {
+            exec.cluster = Some(known.clone());
+        }
+        if let Some(ca) = ca_of(known, &file) {
+            let list = ca_certificates(&ca).map_err(|error| unusable(error.to_string()))?;
+            config.root_cert = Some(list.iter().map(|der| der.to_vec()).collect());
+        }
+        Ok(config)
+    }
+}
+
+fn ca_of(known: ExecAuthCluster, file: &str) -> Option<Pem> {
+    let text = known.certificate_authority_data?;
+    (!text.is_empty()).then(|| Pem {
+        origin: format!("the certificate authority of {file}"),
+        text,
+    })
+}
+
+fn file_name(options: &KubeOptions) -> String {
+    let file = options.kubeconfig.as_ref();
+    file.map(|file| file.display().to_string())
+        .or_else(|| std::env::var("KUBECONFIG").ok())
+        .filter(|name| !name.is_empty())
+        .unwrap_or_else(|| "~/.kube/config".to_owned())
+}
+
+fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
+    let file = file_name(options);
+    let unusable = |error: KubeconfigError| KubeError::from_kubeconfig(&file, &error);
+    if let Some(path) = &options.kubeconfig {
+        return Kubeconfig::read_from(path).map(Some).map_err(unusable);
+    }
+    let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
+    let Some(listed) = listed else {
+        return match Kubeconfig::read() {
+            // As in kubectl, a missing default file is not an error.
+            Err(KubeconfigError::FindPath) => Ok(None),
+            Err(error) if is_missing(&error) => Ok(None),
+            read => read.map(Some).map_err(unusable),
+        };
+    };
+    // Missing files in the list are skipped (client-go tools/clientcmd/loader.go).
+    let mut merged: Option<Kubeconfig> = None;
+    for path in std::env::split_paths(&listed).filter(|path| !path.as_os_str().is_empty()) {
+        let next = match Kubeconfig::read_from(path) {
+            Err(error) if is_missing(&error) => continue,
+            read => read.map_err(unusable)?,
+        };
+        merged = Some(match merged {
+            Some(before) => before.merge(next).map_err(unusable)?,
+            None => next,
+        });
+    }
+    merged.map(Some).ok_or_else(|| missing(file.clone()))
+}
+
+fn missing(file: String) -> KubeError {
+    KubeError::Kubeconfig {
+        file,
+        why: "there is no such file".to_owned(),
+    }
+}
+
+fn is_missing(error: &KubeconfigError) -> bool {
+    matches!(error, KubeconfigError::ReadConfig(why, _) if why.kind() == ErrorKind::NotFound)
+}
+
+fn context_name(kubeconfig: &Kubeconfig, options: &KubeOptions) -> Result<String, KubeError> {
+    let known = || kubeconfig.contexts.iter().map(|c| c.name.clone()).collect();
+    let current = kubeconfig
+        .current_context
+        .clone()
+        .filter(|name| !name.is_empty());
+    let Some(name) = options.context.clone().or(current) else {
+        return Err(KubeError::NoCurrentContext { known: known() });
+    };
+    if kubeconfig.contexts.iter().any(|c| c.name == name) {
+        Ok(name)
+    } else {
+        Err(KubeError::UnknownContext {
+            name,
+            known: known(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn options(directory: &Path, name: &str, text: &str) -> KubeOptions {
+        let file = directory.join(name);
+        std::fs::write(&file, text).unwrap();
+        KubeOptions {
+            kubeconfig: Some(file),
+            ..KubeOptions::default()
+        }
+    }
+
+    /// Returns a kubeconfig with the names that every kubeadm cluster uses.
+    fn kubeconfig(server: &str, ca: &str) -> String {
+        format!(
+            "apiVersion: v1\nkind: Config\ncurrent-context: kubernetes-admin@kubernetes\n\
+             contexts:\n- name: kubernetes-admin@kubernetes\n  context: {{cluster: kubernetes, user: admin}}\n\
+             clusters:\n- name: kubernetes\n  cluster: {{server: '{server}', certificate-authority: {ca}}}\n\
+             users:\n- name: admin\n  user: {{token: hunter2}}\n"
+        )
+    }
+
+    #[test]
+    fn two_clusters_behind_one_name_are_told_apart() {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, inside) in [("a.pem", "AAAA"), ("b.pem", "BBBB")] {
+            let pem = format!("-----BEGIN CERTIFICATE-----\n{inside}\n-----END CERTIFICATE-----\n");
+            std::fs::write(directory.path().join(name), pem).unwrap();
+        }
+        let of = |name: &str, server: &str, ca: &str| {
+            let options = options(directory.path(), name, &kubeconfig(server, ca));
+            current_context(&options).unwrap().unwrap()
+        };
+        let one = of("one", "https://10.0.0.1:6443", "a.pem");
+        assert_eq!(one.name, "kubernetes-admin@kubernetes");
+        assert_eq!(one, of("copy", "https://10.0.0.1:6443", "a.pem"));
+        for other in [
+            of("other-ca", "https://10.0.0.1:6443", "b.pem"),
+            of("other-server", "https://10.0.0.2:6443", "a.pem"),
+        ] {
+            assert_eq!(one.name, other.name);
+            assert_ne!(one.fingerprint, other.fingerprint);
+        }
+    }
+
+    #[test]
+    fn a_broken_file_is_named_by_its_line_and_nothing_of_it_is_repeated() {
+        let directory = tempfile::tempdir().unwrap();
+        let text = kubeconfig("https://10.0.0.1:6443", "a.pem").replace("{token: ", "{token: [");
+        let error = current_context(&options(directory.path(), "broken", &text)).unwrap_err();
+        let shown = format!("{error} {error:?}");
+        assert!(!shown.contains("hunter2"), "{shown}");
+        assert!(
+            shown.contains("broken") && shown.contains("line "),
+            "{shown}"
+        );
+    }
+
+    #[test]
+    fn a_cluster_or_user_that_is_not_there_is_named() {
+        let directory = tempfile::tempdir().unwrap();
+        let good = options(
+            directory.path(),
+            "config",
+            &kubeconfig("https://10.0.0.1:6443", "a.pem"),
+        );
+        let wrong = [
+            KubeOptions {
+                cluster: Some("staging".to_owned()),
+                ..good.clone()
+            },
+            KubeOptions {
+                user: Some("staging".to_owned()),
+                ..good
+            },
+        ];
+        for options in wrong {
+            let error = current_context(&options).unwrap_err();
+            assert!(error.to_string().contains("\"staging\""), "{error}");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{Api, ListParams};
+
+use crate::client::kubeconfig::is_non_interactive;
+use crate::model::host_addresses;
+use crate::{KubeOptions, KubeTarget};
+
+/// Roles of the nodes that etcd runs on.
+const ROLES: [&str; 3] = ["etcd", "control-plane", "master"];
+
+/// Lists the names and addresses of the nodes with one of [`ROLES`], or else of all nodes, for shell
+/// completion. Returns `None` on any error, or if the login could prompt or open a browser.
+pub async fn etcd_node_names(options: &KubeOptions) -> Option<Vec<(String, String)>> {
+    if !is_non_interactive(options) {
+        return None;
+    }
+    let target = KubeTarget::load(options).await.ok()?;
+    let list = Api::<Node>::all(target.client)
+        .list(&ListParams::default())
+        .await
+        .ok()?;
+    let named = |node: &Node| {
+        let address = host_addresses(node).into_iter().next().unwrap_or_default();
+        Some((node.metadata.name.clone()?, address))
+    };
+    let with_role: Vec<_> = list.items.iter().filter(|node| has_role(node)).collect();
+    if with_role.is_empty() {
+        return Some(list.items.iter().filter_map(named).collect());
+    }
+    Some(with_role.into_iter().filter_map(named).collect())
+}
+
+fn has_role(node: &Node) -> bool {
+    let labels = node.metadata.labels.as_ref();
+    labels.is_some_and(|labels| {
+        ROLES
+            .iter()
+            .any(|role| labels.contains_key(&format!("node-role.kubernetes.io/{role}")))
+    })
+}

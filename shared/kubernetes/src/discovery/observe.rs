@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::collections::BTreeMap;
+
+use diagnosis::model::{EtcdPlace, KubernetesObservation};
+use futures_util::future::join_all;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::Api;
+use kube::api::ListParams;
+
+use super::source::external::api_servers;
+use super::source::none::managed_by;
+use super::sources::discover;
+use crate::model::{ApiObjects, EtcdDeployment, Placement};
+use crate::{KubeError, KubeTarget};
+
+/// The namespaces and label selectors of a cluster's own etcd and API server pods.
+const CONTROL_PLANE_SELECTORS: &[(&str, &str)] = &[
+    ("kube-system", "component in (etcd,kube-apiserver)"),
+    (
+        "kube-system",
+        "k8s-app in (etcd-manager-main,etcd-manager-events,kube-apiserver)",
+    ),
+    ("openshift-etcd", "k8s-app=etcd"),
+];
+
+/// The label selectors of etcd pods from operators and charts. They are tried in all namespaces, but
+/// only if the cluster shows no etcd of its own.
+const APPLICATION_SELECTORS: &[&str] = &[
+    "app in (etcd,etcd-statefulset)",
+    "app.kubernetes.io/name=etcd",
+    "app.kubernetes.io/component in (etcd,etcd-statefulset)",
+    "etcd_cluster",
+];
+
+/// Everything that was found through the API.
+#[derive(Clone, Debug)]
+pub struct ApiDiscovery {
+    pub observation: KubernetesObservation,
+    pub etcd: EtcdDeployment,
+    /// Maps each node's name to its CPU architecture.
+    pub architectures: BTreeMap<String, String>,
+}
+
+/// Queries the server version, the nodes and the pods, and finds etcd in them. With a namespace, only
+/// its pods are considered.
+pub async fn observe(
+    target: &KubeTarget,
+    namespace: Option<&str>,
+) -> Result<ApiDiscovery, KubeError> {
+    let nodes: Api<Node> = Api::all(target.client.clone());
+    let all_nodes = ListParams::default();
+    let (version, nodes, pods) = tokio::join!(
+        target.client.apiserver_version(),
+        nodes.list(&all_nodes),
+        control_plane_pods(target, namespace),
+    );
+    let mut notes = Vec::new();
+    let mut objects = ApiObjects {
+        version: version.map(|v| v.git_version).unwrap_or_default(),
+        // kube-system holds the cluster's own etcd.
+        of_one_namespace: namespace.is_some_and(|name| name != "kube-system"),
+        ..ApiObjects::default()
+    };
+    match (nodes, &pods) {
+        (Ok(nodes), _) => objects.nodes = nodes.items,
+        // The pods give most of the information even without the nodes.
+        (Err(error @ kube::Error::Api(_)), Ok(_)) => {
+            notes.push(failed(target, "the nodes", &error).to_string());
+        }
+        (Err(error), _) => return Err(failed(target, "the nodes", &error)),
+    }
+    match pods {
+        Ok(pods) => objects.pods = pods,
+        // The API server has just failed, and a partial result would misidentify the cluster.
+        Err(error) if error.is_transient() && !error.is_rejection() => return Err(error),
+        Err(error) => notes.push(error.to_string()),
+    }
+    let mut discovery = discover(&objects);
+    let own = discovery
+        .as_ref()
+        .is_some_and(|d| !matches!(d.source, "none") || !d.found.endpoints.is_empty());
+    if !own && namespace.is_none() {
+        // An application's etcd must not decide the verdict of a managed cluster among many.
+        if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
+            return Err(KubeError::Managed { provider });
+        }
+        let (more, refused) = application_pods(target).await;
+        if more.is_empty() {
+            notes.extend(refused);
+        } else {
+            objects.pods.extend(more);
+            if let Some(first) = discovery {
+                notes.extend(first.found.notes);
+                notes.push(
+                    "these etcd pods belong to an application, not to the API server".to_owned(),
+                );
+            }
+            discovery = discover(&objects);
+        }
+    }
+    let architectures = objects.nodes.iter().filter_map(architecture).collect();
+    let (source, etcd, nodes) = match discovery {
+        Some(discovery) => (discovery.source, discovery.found, discovery.nodes),
+        None => (
+            "none",
+            EtcdDeployment::without_pods(
+                "not visible through the Kubernetes API",
+                Placement::Nowhere,
+            ),
+            Vec::new(),
+        ),
+    };
+    notes.extend(etcd.notes.iter().cloned());
+    Ok(ApiDiscovery {
+        observation: KubernetesObservation {
+            server: target.server.clone(),
+            context: target.context.clone(),
+            api_servers: api_servers(&objects),
+            version: Some(objects.version).filter(|version| !version.is_empty()),
+            reachable: Some(Ok(())),
+            etcd: Some(EtcdPlace {
+                source: source.to_owned(),
+                what: etcd.what.clone(),
+                distribution: etcd.distribution,
+                static_pods: etcd.placement == Placement::StaticPods,
+            }),
+            nodes,
+            notes,
+        },
+        etcd,
+        architectures,
+    })
+}
+
+fn architecture(node: &Node) -> Option<(String, String)> {
+    let info = node.status.as_ref()?.node_info.as_ref()?;
+    Some((node.metadata.name.clone()?, info.architecture.clone()))
+}
+
+fn failed(target: &KubeTarget, what: &str, error: &kube::Error) -> KubeError {
+    KubeError::from_request(&target.server, what, error)
+}
+
+/// Lists the cluster's own etcd and API server pods, or all pods of one namespace.
+async fn control_plane_pods(
+    target: &KubeTarget,
+    namespace: Option<&str>,
+) -> Result<Vec<Pod>, KubeError> {
+    if let Some(namespace) = namespace {
+        let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
+        let what = format!("the pods of namespace {namespace}");
+        return match pods.list(&ListParams::default()).await {
+            Ok(list) => Ok(list.items),
+            Err(error) => Err(failed(target, &what, &error)),
+        };
+    }
+    let requests = CONTROL_PLANE_SELECTORS
+        .iter()
+        .map(|(namespace, labels)| async move {
+            let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
+            let params = ListParams::default().labels(labels);
+            (*namespace, pods.list(&params).await)
+        });
+    let mut found: Vec<Pod> = Vec::new();
+    let mut refused = None;
+    for (namespace, answer) in join_all(requests).await {
+        match answer {
+            Ok(list) => found.extend(list.items),
+            // This namespace exists only on OpenShift, so other users have no permissions in it.
+            Err(_) if namespace == "openshift-etcd" => {}
+            Err(error) => refused = refused.or(Some(error)),
+        }
+    }
+    match refused {
+        Some(error) if found.is_empty() => Err(failed(target, "the etcd pods", &error)),
+        _ => Ok(found),
+    }
+}
+
+/// Lists the etcd pods of operators and charts in all namespaces, with a note if a request failed.
+async fn application_pods(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
+    let requests = APPLICATION_SELECTORS.iter().map(|labels| async move {
+        let pods: Api<Pod> = Api::all(target.client.clone());
+        pods.list(&ListParams::default().labels(labels)).await
+    });
+    let mut found: Vec<Pod> = Vec::new();
+    let mut notes = Vec::new();
+    for answer in join_all(requests).await {
+        match answer {
+            Ok(list) => {
+                for pod in list.items {
+                    let uid = &pod.metadata.uid;
+                    if !found.iter().any(|known| known.metadata.uid == *uid) {
+                        found.push(pod);
+                    }
+                }
+            }
+            Err(error) if notes.is_empty() => {
+                notes.push(failed(target, "etcd pods of any namespace", &error).to_string());
+            }
+            Err(_) => {}
+        }
+    }
+    (found, notes)
+}

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::node_service::{control_plane, endpoints_on};
+use crate::model::objects::os_image;
+use crate::model::{ApiObjects, EtcdDeployment, Placement};
+
+/// Recognises Talos, which runs etcd as a service on the control-plane machines.
+pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
+    if !objects
+        .nodes
+        .iter()
+        .any(|node| os_image(node).starts_with("Talos"))
+    {
+        return None;
+    }
+    let mut found =
+        EtcdDeployment::without_pods("a service on the Talos machines", Placement::Nodes);
+    found.endpoints = endpoints_on(&control_plane(objects));
+    Some(found.with_note(
+        "Talos keeps etcd's certificates on its machines; check etcd with `talosctl etcd status`, \
+         and list the members with `talosctl etcd members`",
+    ))
+}

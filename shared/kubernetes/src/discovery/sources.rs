@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use diagnosis::model::{Distribution, NodeObservation};
+use k8s_openapi::api::core::v1::Node;
+
+use super::source::node_service::{control_plane, has_etcd_role};
+use super::source::{
+    external, kops, kubeadm, node_service, none, openshift, other_pods, rke2, talos,
+};
+use crate::model::objects::node_label;
+use crate::model::{ApiObjects, EtcdDeployment, node_observation};
+
+/// Recognises one kind of deployment.
+type Finder = fn(&ApiObjects) -> Option<EtcdDeployment>;
+
+/// The sources in the order in which they are tried. The last one always matches.
+pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
+    ("rke2", Some(Distribution::Rke2), rke2::find),
+    ("kubeadm", Some(Distribution::Kubeadm), kubeadm::find),
+    ("openshift", Some(Distribution::OpenShift), openshift::find),
+    ("kops", Some(Distribution::Kops), kops::find),
+    ("talos", Some(Distribution::Talos), talos::find),
+    ("external", None, external::find),
+    ("node-role", None, node_service::find),
+    ("pods", Some(Distribution::Operator), other_pods::find),
+    ("none", None, none::find),
+];
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Discovery {
+    /// The name of the source that matched.
+    pub source: &'static str,
+    pub found: EtcdDeployment,
+    /// The nodes that run etcd or are expected to.
+    pub nodes: Vec<NodeObservation>,
+}
+
+/// Returns the result of the first source that matches.
+pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
+    // If the user named a namespace, the etcd on the nodes is not the target.
+    let is_of_nodes = |name: &str| matches!(name, "talos" | "node-role");
+    let mut sources = SOURCES
+        .iter()
+        .filter(|(name, ..)| !objects.of_one_namespace || !is_of_nodes(name));
+    let (source, found) = sources.find_map(|(name, distribution, find)| {
+        let mut found = find(objects)?;
+        found.distribution = found
+            .distribution
+            .or(*distribution)
+            .or_else(|| marked_on_nodes(objects).filter(|_| *name == "none"));
+        Some((*name, found))
+    })?;
+    let nodes = etcd_nodes(objects, &found);
+    Some(Discovery {
+        source,
+        found,
+        nodes,
+    })
+}
+
+/// Recognises the distributions whose etcd does not appear in the API at all.
+fn marked_on_nodes(objects: &ApiObjects) -> Option<Distribution> {
+    if objects.any_version_contains("+k0s") {
+        return Some(Distribution::K0s);
+    }
+    let is_canonical = |node| node_label(node, "k8sd.io/role").is_some();
+    objects
+        .nodes
+        .iter()
+        .any(is_canonical)
+        .then_some(Distribution::Canonical)
+}
+
+/// Returns the nodes that have the etcd role, an etcd pod or an endpoint. If no node has the role, it
+/// adds the control-plane nodes, so that one that has lost its pod is included.
+fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservation> {
+    let has_pod = |name: &str| {
+        found
+            .pods
+            .iter()
+            .any(|pod| pod.node.as_deref() == Some(name))
+    };
+    let planes: Vec<&str> = control_plane(objects)
+        .into_iter()
+        .filter_map(|node| node.metadata.name.as_deref())
+        .collect();
+    let any_labelled = objects.nodes.iter().any(has_etcd_role);
+    // With two control-plane nodes, kubespray puts the third member on a worker.
+    let has_endpoint = |node: &Node| {
+        let facts = node_observation(node);
+        let mut endpoints = found.endpoints.iter();
+        endpoints.any(|endpoint| facts.addresses.contains(&endpoint.host))
+    };
+    let belongs = |name: &str, labelled: bool| {
+        labelled || has_pod(name) || (!any_labelled && planes.contains(&name))
+    };
+    objects
+        .nodes
+        .iter()
+        .filter(|node| {
+            let name = node.metadata.name.as_deref().unwrap_or_default();
+            belongs(name, has_etcd_role(node)) || has_endpoint(node)
+        })
+        .map(node_observation)
+        .collect()
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tracks the helper pods that this process must remove before it exits.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use crate::KubeTarget;
+
+/// A helper pod to remove when the program exits.
+#[derive(Clone)]
+pub(super) struct Entry {
+    pub target: Arc<KubeTarget>,
+    pub namespace: String,
+    pub name: String,
+    pub node: String,
+    /// Whether the creation request has completed. If not, the pod may still appear.
+    pub answered: bool,
+    pub is_kubelet_unreachable: bool,
+}
+
+thread_local! {
+    // The plugins are single-threaded. A list outside the pods' handles survives dropped futures.
+    static ENTRIES: RefCell<Vec<Entry>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Registers a pod and its ConfigMap for removal.
+pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, node: &str) {
+    ENTRIES.with_borrow_mut(|entries| {
+        let mut known = entries.iter_mut();
+        match known.find(|entry| entry.name == name && entry.namespace == namespace) {
+            // The pod is being created again, so the earlier response no longer applies.
+            Some(entry) => entry.answered = false,
+            None => entries.push(Entry {
+                target: Arc::clone(target),
+                namespace: namespace.to_owned(),
+                name: name.to_owned(),
+                node: node.to_owned(),
+                answered: false,
+                is_kubelet_unreachable: false,
+            }),
+        }
+    });
+}
+
+/// Records that the creation request has completed.
+pub(super) fn mark_answered(namespace: &str, name: &str) {
+    ENTRIES.with_borrow_mut(|entries| {
+        let mut known = entries.iter_mut();
+        if let Some(entry) = known.find(|entry| entry.name == name && entry.namespace == namespace)
+        {
+            entry.answered = true;
+        }
+    });
+}
+
+/// Records whether the latest request reached the pod's kubelet.
+pub(super) fn set_kubelet_reachable(namespace: &str, name: &str, is_reached: bool) {
+    ENTRIES.with_borrow_mut(|entries| {
+        let mut known = entries.iter_mut();
+        if let Some(entry) = known.find(|entry| entry.name == name && entry.namespace == namespace)
+        {
+            entry.is_kubelet_unreachable = !is_reached;
+        }
+    });
+}
+
+pub(super) fn is_registered(namespace: &str, name: &str) -> bool {
+    ENTRIES.with_borrow(|entries| {
+        let mut all = entries.iter();
+        all.any(|entry| entry.name == name && entry.namespace == namespace)
+    })
+}
+
+pub(super) fn unregister(namespace: &str, name: &str) {
+    ENTRIES.with_borrow_mut(|entries| {
+        entries.retain(|entry| entry.name != name || entry.namespace != namespace);
+    });
+}
+
+/// Empties the list and returns its entries.
+pub(super) fn take() -> Vec<Entry> {
+    ENTRIES.take()
+}

@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Builds the manifests of the helper pod and its ConfigMap.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+/// The path of the helper binary in its pod.
+pub const PROGRAM: &str = "/kubectl-etcd/helper";
+/// Where the ConfigMap with the binary is mounted.
+const MOUNT_PATH: &str = "/kubectl-etcd";
+/// The label on every object that this tool creates.
+pub(super) const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-etcd");
+/// The label that holds the run id.
+pub(super) const RUN_LABEL: &str = "kubectl-etcd/run";
+
+/// The settings of a helper pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HelperPodSpec {
+    pub namespace: String,
+    pub name: String,
+    /// The name of the ConfigMap that holds the binary.
+    pub config_map: String,
+    /// The node that the pod is pinned to.
+    pub node: String,
+    /// Any image works, because none of its programs is run.
+    pub image: String,
+    /// Whether the image may be pulled, which is only the case if the user named it.
+    pub may_pull: bool,
+    /// The id of the run that creates the pod.
+    pub run: String,
+    /// The helper's arguments.
+    pub words: Vec<String>,
+    /// The node's directories to mount, each at the same path.
+    pub folders: Vec<String>,
+    /// Directories that the kubelet creates if they are missing.
+    pub own_directories: Vec<String>,
+    /// Single files of the node, mounted read-only.
+    pub files: Vec<String>,
+    /// Whether the pod can see and kill the node's processes (`hostPID`).
+    pub sees_processes: bool,
+    /// When the kubelet stops the pod. A pod that holds a lock has no deadline.
+    pub deadline_seconds: Option<u64>,
+}
+
+/// Converts text to the characters that a Kubernetes object name allows.
+pub fn safe_name(text: &str) -> String {
+    let plain: String = text
+        .to_ascii_lowercase()
+        .chars()
+        .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
+        .collect();
+    plain.trim_matches('-').to_owned()
+}
+
+/// Converts a run id to a label value.
+pub(super) fn run_label(run: &str) -> String {
+    // A label value has at most 63 characters, and starts and ends with a letter or digit.
+    let run: String = run
+        .chars()
+        .map(|c| {
+            if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') {
+                c
+            } else {
+                '-'
+            }
+        })
+        .take(63)
+        .collect();
+    run.trim_matches(['-', '_', '.']).to_owned()
+}
+
+fn labels(run: &str) -> Value {
+    json!({ MANAGED_BY_LABEL.0: MANAGED_BY_LABEL.1, RUN_LABEL: run_label(run) })
+}
+
+/// Builds the ConfigMap that holds the binary.
+pub fn config_map(namespace: &str, name: &str, run: &str, program: &[u8]) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": { "namespace": namespace, "name": name, "labels": labels(run) },
+        "binaryData": { "helper": STANDARD.encode(program) },
+    })
+}
+
+pub fn pod(spec: &HelperPodSpec) -> Value {
+    let mut volumes = vec![json!({
+        "name": "program",
+        "configMap": { "name": spec.config_map, "defaultMode": 0o755 },
+    })];
+    let mut mounts = vec![json!({ "name": "program", "mountPath": MOUNT_PATH, "readOnly": true })];
+    let paths = [
+        (&spec.folders, "Directory"),
+        (&spec.own_directories, "DirectoryOrCreate"),
+        (&spec.files, "File"),
+    ];
+    for (paths, kind) in paths {
+        for path in paths {
+            let name = format!("host-{}", volumes.len());
+            volumes.push(json!({ "name": name, "hostPath": { "path": path, "type": kind } }));
+            mounts.push(json!({ "name": name, "mountPath": path, "readOnly": kind == "File" }));
+        }
+    }
+    let mut command = vec![PROGRAM.to_owned()];
+    command.extend(spec.words.iter().cloned());
+    let mut pod = json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "namespace": spec.namespace,
+            "name": spec.name,
+            "labels": labels(&spec.run),
+        },
+        "spec": {
+            // This bypasses the scheduler and tolerates every taint.
+            "nodeName": spec.node,
+            "tolerations": [{ "operator": "Exists" }],
+            "priorityClassName": "system-node-critical",
+            "restartPolicy": "Never",
+            "terminationGracePeriodSeconds": 1,
+            // The pod network may be down with the API server.
+            "hostNetwork": true,
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "containers": [{
+                "name": "helper",
+                "image": spec.image,
+                "imagePullPolicy": if spec.may_pull { "IfNotPresent" } else { "Never" },
+                "command": command,
+                "workingDir": "/",
+                "securityContext": {
+                    // The node's directories belong to root, and SELinux blocks unprivileged
+                    // containers.
+                    "privileged": true,
+                    "runAsUser": 0,
+                    "runAsGroup": 0,
+                },
+                "volumeMounts": mounts,
+            }],
+            "volumes": volumes,
+        },
+    });
+    if spec.sees_processes {
+        pod["spec"]["hostPID"] = json!(true);
+    }
+    if let Some(seconds) = spec.deadline_seconds {
+        pod["spec"]["activeDeadlineSeconds"] = json!(seconds);
+    }
+    pod
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn spec() -> HelperPodSpec {
+        HelperPodSpec {
+            namespace: "kube-system".to_owned(),
+            name: "kubectl-etcd-x".to_owned(),
+            config_map: "kubectl-etcd-x".to_owned(),
+            node: "n1".to_owned(),
+            image: "registry.k8s.io/etcd:3.5.15-0".to_owned(),
+            may_pull: false,
+            run: "20261122T101530Z-cp 1_-7".to_owned(),
+            words: vec!["wait".to_owned()],
+            folders: vec!["/etc/kubernetes".to_owned(), "/var/lib/etcd".to_owned()],
+            own_directories: Vec::new(),
+            files: Vec::new(),
+            sees_processes: false,
+            deadline_seconds: Some(3600),
+        }
+    }
+
+    #[test]
+    fn it_is_pinned_tolerates_everything_and_holds_no_token() {
+        let spec = spec();
+        let pod = pod(&spec);
+        let of = |pointer: &str| pod.pointer(pointer).cloned().unwrap_or_default();
+        assert_eq!(of("/spec/hostPID"), Value::Null);
+        assert_eq!(of("/spec/nodeName"), "n1");
+        assert_eq!(of("/spec/tolerations"), json!([{ "operator": "Exists" }]));
+        assert_eq!(of("/spec/automountServiceAccountToken"), false);
+        assert_eq!(of("/spec/containers/0/imagePullPolicy"), "Never");
+        assert_eq!(of("/spec/containers/0/command"), json!([PROGRAM, "wait"]));
+        assert_eq!(of("/spec/volumes/0/configMap/defaultMode"), 0o755);
+        assert_eq!(
+            of("/spec/volumes/2/hostPath"),
+            json!({ "path": "/var/lib/etcd", "type": "Directory" })
+        );
+        assert_eq!(
+            of("/spec/containers/0/volumeMounts/2/mountPath"),
+            "/var/lib/etcd"
+        );
+        let seeing = HelperPodSpec {
+            sees_processes: true,
+            ..spec
+        };
+        assert_eq!(super::pod(&seeing)["spec"]["hostPID"], true);
+        // The manifest must also be a valid Pod.
+        serde_json::from_value::<k8s_openapi::api::core::v1::Pod>(pod).unwrap();
+    }
+
+    #[test]
+    fn names_and_labels_are_fit_for_kubernetes() {
+        assert_eq!(safe_name("20261122T10Z-CP 1_"), "20261122t10z-cp-1");
+        let map = config_map("kube-system", "a", "-x y/z-", b"\x7fELF");
+        assert_eq!(map["metadata"]["labels"][RUN_LABEL], "x-y-z");
+        assert_eq!(map["binaryData"]["helper"], "f0VMRg==");
+    }
+}

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The permissions that each API access method needs, which `--rbac` prints as ClusterRoles.
+
+use std::fmt::Write as _;
+
+use diagnosis::model::Via;
+
+struct Rule {
+    resources: &'static [&'static str],
+    verbs: &'static [&'static str],
+}
+
+/// The permissions of one access method, cluster-wide and in the namespace of the etcd pods.
+struct Role {
+    name: &'static str,
+    what: &'static str,
+    cluster: &'static [Rule],
+    namespace: &'static [Rule],
+}
+
+const fn rule(resources: &'static [&'static str], verbs: &'static [&'static str]) -> Rule {
+    Rule { resources, verbs }
+}
+
+const NODES: &[Rule] = &[rule(&["nodes"], &["get", "list"])];
+
+const VIEW: &[Rule] = &[
+    rule(&["pods", "events"], &["get", "list"]),
+    rule(&["pods/log"], &["get"]),
+];
+
+// Exec and port-forward use a WebSocket GET, which older API servers authorise as `get` and newer ones
+// as `create`.
+const FORWARD: &[Rule] = &[
+    rule(&["pods", "events"], &["get", "list"]),
+    rule(&["pods/log"], &["get"]),
+    rule(&["pods/portforward"], &["get", "create"]),
+];
+
+const EXEC: &[Rule] = &[
+    rule(&["pods", "events"], &["get", "list"]),
+    rule(&["pods/log"], &["get"]),
+    rule(&["pods/exec"], &["get", "create"]),
+];
+
+const HELPER: &[Rule] = &[
+    rule(&["pods"], &["get", "list", "create", "delete"]),
+    rule(&["configmaps"], &["get", "create", "update", "delete"]),
+    rule(&["events"], &["get", "list"]),
+    rule(&["pods/log"], &["get"]),
+    rule(&["pods/exec", "pods/portforward"], &["get", "create"]),
+];
+
+const ROLES: &[(Via, Role)] = &[
+    (
+        Via::Api,
+        Role {
+            name: "kubectl-etcd-api",
+            what: "--via api: finds etcd through the API and connects directly with your certificates.",
+            cluster: NODES,
+            namespace: VIEW,
+        },
+    ),
+    (
+        Via::ApiPortforward,
+        Role {
+            name: "kubectl-etcd-api-portforward",
+            what: "--via api-portforward: connects through the API server with your certificates.",
+            cluster: NODES,
+            namespace: FORWARD,
+        },
+    ),
+    (
+        Via::ApiExec,
+        Role {
+            name: "kubectl-etcd-api-exec",
+            what: "--via api-exec: runs etcdctl in the etcd pods. Anyone who can exec \
+                   into those pods can read every Secret in the cluster.",
+            cluster: NODES,
+            namespace: EXEC,
+        },
+    ),
+    (
+        Via::ApiHelper,
+        Role {
+            name: "kubectl-etcd-api-helper",
+            what: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
+                   can create one has root access to every node.",
+            cluster: NODES,
+            namespace: HELPER,
+        },
+    ),
+];
+
+/// Returns the ClusterRoles of one access method, or of all, as YAML documents.
+pub fn cluster_roles(only: Option<Via>) -> String {
+    let mut text = String::new();
+    for (via, role) in ROLES {
+        if only.is_some_and(|only| only != *via) {
+            continue;
+        }
+        let _ = write!(
+            text,
+            "---\n# {}\n# Bind it for the whole cluster:\n#   kubectl create clusterrolebinding {name} \
+             --clusterrole={name} --user=NAME\n",
+            role.what,
+            name = role.name
+        );
+        document(&mut text, role.name, role.cluster);
+        let name = format!("{}-pods", role.name);
+        let _ = write!(
+            text,
+            "---\n# Bind this part only in the namespace of the etcd pods (openshift-etcd on \
+             OpenShift):\n#   kubectl \
+             create rolebinding {name} -n kube-system --clusterrole={name} --user=NAME\n"
+        );
+        document(&mut text, &name, role.namespace);
+    }
+    text
+}
+
+fn document(text: &mut String, name: &str, rules: &[Rule]) {
+    let _ = write!(
+        text,
+        "apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata:\n  name: {name}\nrules:\n"
+    );
+    for rule in rules {
+        let _ = writeln!(
+            text,
+            "- apiGroups: [\"\"]\n  resources: [{}]\n  verbs: [{}]",
+            rule.resources.join(", "),
+            rule.verbs.join(", ")
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::rbac::v1::ClusterRole;
+
+    use super::*;
+
+    #[test]
+    fn every_document_is_a_cluster_role() {
+        let text = cluster_roles(None);
+        let documents: Vec<&str> = text
+            .split("---\n")
+            .filter(|text| !text.is_empty())
+            .collect();
+        assert_eq!(documents.len(), 2 * ROLES.len());
+        for document in documents {
+            let role: ClusterRole = serde_saphyr::from_str(document).unwrap();
+            assert!(!role.rules.unwrap_or_default().is_empty(), "{document}");
+        }
+        let one = cluster_roles(Some(Via::ApiExec));
+        assert!(one.contains("pods/exec") && !one.contains("configmaps"));
+    }
+}

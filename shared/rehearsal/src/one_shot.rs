@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use docker_client::Engine;
+use serde_json::Value;
+
+use super::error::RehearsalError;
+
+pub struct ContainerOutput {
+    pub code: i64,
+    /// The combined stdout and stderr.
+    pub text: String,
+}
+
+const MAX_OUTPUT_LINES: u32 = 200;
+
+/// Creates a container, calls `prepare` with its ID, runs it to completion and removes it.
+pub async fn run_once(
+    engine: &Engine,
+    request: &Value,
+    deadline: Duration,
+    prepare: impl AsyncFnOnce(&str) -> Result<(), RehearsalError>,
+) -> Result<ContainerOutput, RehearsalError> {
+    let id = engine.create_container(None, request).await?.id;
+    let ran: Result<ContainerOutput, RehearsalError> = async {
+        prepare(&id).await?;
+        engine.start_container(&id).await?;
+        let ended = engine.wait_container(&id, false, deadline).await?;
+        let lines = engine.logs_tail(&id, MAX_OUTPUT_LINES, None).await?;
+        let lines: Vec<String> = lines.into_iter().map(|line| line.text).collect();
+        Ok(ContainerOutput {
+            code: ended.code,
+            text: lines.join("\n"),
+        })
+    }
+    .await;
+    let removed = engine.remove_container(&id, true, true).await;
+    let output = ran?;
+    removed?;
+    Ok(output)
+}
