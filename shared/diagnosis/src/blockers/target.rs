@@ -23,6 +23,10 @@ fn healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     {
         return None;
     }
+    // Without a majority, nothing shows which data is right. `hash-unequal` refuses then.
+    if view.is_divided() && candidate.disagreement().is_some() {
+        return None;
+    }
     let read = member.seen.linearizable_read.error();
     let state = match view.responder(&candidate.target) {
         _ if member.health.is_healthy() => "is healthy",

@@ -45,6 +45,9 @@ pub struct Candidate {
     /// Whether its database differs from the source's, although their logs agree.
     #[serde(skip)]
     pub(super) has_other_database: bool,
+    /// Whether the log of the requested member has every write that its own log has.
+    #[serde(skip)]
+    pub(super) is_log_in_source: bool,
     /// An estimate of how much has been written to it, for comparing different histories.
     #[serde(skip)]
     pub(super) extent: u64,

@@ -91,8 +91,7 @@ impl Evidence {
     /// histories, and is never better than the replay of the best log on a sound database.
     pub fn may_gain_from_salvage(&self) -> bool {
         let is_best = |source: Source| {
-            source.log.is_some()
-                && (self.are_restored_separately || self.ahead_of(source).is_empty())
+            source.log.is_some() && (self.is_split() || self.ahead_of(source).is_empty())
         };
         !self.source().is_some_and(is_best) && (self.requested.is_some() || !self.is_split())
     }
@@ -270,6 +269,10 @@ impl Evidence {
                 member.last_committed_write > salvage.applied_index
                     || databases_of(member).any(|db| db.applied_index > salvage.applied_index)
             }),
+            // Members that are stopped together can hold one more election, which adds no write.
+            Some(_) if self.is_split() && member.is_log_in_source && has_complete_log(member) => {
+                false
+            }
             Some(end) => {
                 // Entries that only a learner has were never acknowledged.
                 let counts = member.role != Role::Learner
