@@ -79,6 +79,7 @@ impl Roster {
             let member = self.member(Some(listed.id), &listed.label());
             member.is_voter = !listed.is_learner;
             member.listed = Some(listed.clone());
+            member.client_urls.clone_from(&listed.client_urls);
         }
         self.is_complete = !list.is_empty();
     }
@@ -107,6 +108,8 @@ impl Roster {
                 .or_else(|| self.id_at(&answer.endpoint));
             let position = self.position(id, &answer.endpoint);
             let member = &mut self.members[position];
+            // An unidentified endpoint may be a member that the logs have already counted.
+            member.is_voter &= id.is_some() || from_logs.is_empty();
             if let Some(status) = answer.status() {
                 member.is_voter &= !status.is_learner;
                 let leader = leader
@@ -129,13 +132,12 @@ impl Roster {
         }
     }
 
-    /// Returns the only listed member with this client URL.
+    /// Returns the only member with this client URL.
     fn id_at(&self, endpoint: &str) -> Option<MemberId> {
         let has_url = |member: &&SavedMember| {
             member
-                .listed
+                .client_urls
                 .iter()
-                .flat_map(|listed| &listed.client_urls)
                 .any(|url| address(url) == address(endpoint))
         };
         let mut owners = self.members.iter().filter(has_url);

@@ -101,7 +101,12 @@ impl Roster {
         }
         for (position, log) in &latest {
             let (state, detail) = own_state(log);
-            self.members[*position].set(state, detail);
+            let member = &mut self.members[*position];
+            member.set(state, detail);
+            if let Some(list) = &log.diagnosis.identity.client_urls {
+                let urls = list.split(['"', ',']).filter(|url| url.contains("://"));
+                member.client_urls.extend(urls.map(str::to_owned));
+            }
         }
         self.discard_outdated_leaders(&latest);
         self.mark_unreachable(&latest);

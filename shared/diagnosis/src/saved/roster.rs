@@ -52,6 +52,8 @@ pub struct SavedMember {
     pub(super) listed: Option<ListedMember>,
     #[serde(skip)]
     pub(super) status: Option<Status>,
+    #[serde(skip)]
+    pub(super) client_urls: Vec<String>,
 }
 
 impl SavedMember {

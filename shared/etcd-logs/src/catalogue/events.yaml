@@ -30,6 +30,7 @@
 - event: identity
   texts:
     - { text: "name = {name:any}", kind: capnslog, whole: true }
+    - { text: "advertise client URLs = {client_urls:any}", kind: capnslog }
     - { text: "data dir = {data_dir:any}", kind: capnslog }
     - { text: "starting member {member:hex} in cluster {cluster:hex}", kind: capnslog }
     - { text: "restarting member {member:hex} in cluster {cluster:hex}", kind: capnslog }

@@ -191,6 +191,7 @@ impl Scanner<'_> {
                 ("member", &mut identity.member_id),
                 ("cluster", &mut identity.cluster_id),
                 ("data_dir", &mut identity.data_dir),
+                ("client_urls", &mut identity.client_urls),
                 ("version", &mut identity.version),
             ] {
                 if let Some(value) = values.get(name) {

@@ -92,6 +92,7 @@ impl Scanner<'_> {
             (&mut identity.member_id, newer.member_id),
             (&mut identity.cluster_id, newer.cluster_id),
             (&mut identity.data_dir, newer.data_dir),
+            (&mut identity.client_urls, newer.client_urls),
             (&mut identity.version, newer.version),
             (&mut identity.removed_member_id, newer.removed_member_id),
         ] {

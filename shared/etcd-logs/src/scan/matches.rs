@@ -32,6 +32,7 @@ const FIELDS: &[(&str, &[&str])] = &[
     ("local_cluster", &["local-member-cluster-id"]),
     ("name", &["name"]),
     ("data_dir", &["data-dir"]),
+    ("client_urls", &["advertise-client-urls"]),
     (
         "version",
         &[

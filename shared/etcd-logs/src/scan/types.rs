@@ -131,6 +131,9 @@ pub struct Identity {
     /// The ID of the cluster that the member's data belongs to.
     pub cluster_id: Option<String>,
     pub data_dir: Option<String>,
+    /// The advertised client URLs, as the log lists them.
+    #[serde(skip)]
+    pub client_urls: Option<String>,
     pub version: Option<String>,
     /// Up to eight different cluster IDs that peers reported.
     pub foreign_cluster_ids: Vec<String>,
