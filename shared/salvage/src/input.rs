@@ -7,8 +7,11 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use etcd_files::format::{find_files, names_in, snapshot_database_index};
-use etcd_files::{CheckOptions, DbReport, FilesReport, InspectOptions, WalIdentity, check_file};
+use etcd_files::format::{USUAL_PAGE_BYTES, find_files, names_in, snapshot_database_index};
+use etcd_files::{
+    CheckOptions, DbError, DbReport, FilesKind, FilesReport, InspectOptions, WalIdentity,
+    check_file,
+};
 
 use crate::Watch;
 use crate::bolt::Bolt;
@@ -42,13 +45,7 @@ pub(crate) struct Inputs {
 
 impl Inputs {
     pub fn read(paths: &[PathBuf], watch: Watch<'_>) -> Result<Self, SalvageError> {
-        let options = InspectOptions {
-            check: CheckOptions::for_this_machine(),
-            wal_dir: None,
-        };
-        let reports = paths
-            .iter()
-            .map(|path| etcd_files::inspect(path, &options, watch));
+        let reports = paths.iter().map(|path| inspect(path, watch));
         let reports = reports.collect::<Result<Vec<_>, _>>()?;
         let (mut inputs, mut memory) = (Self::default(), Memory::available());
         let mut owners: Vec<(&Path, WalIdentity)> = Vec::new();
@@ -240,5 +237,35 @@ impl Inputs {
                 .ok()?;
             MinorVersion::in_raft_snapshot(&bytes)
         })
+    }
+}
+
+/// The check recognizes a single file without meta pages only if it has the usual page size.
+fn inspect(path: &Path, watch: Watch<'_>) -> Result<FilesReport, DbError> {
+    let check = CheckOptions::for_this_machine();
+    let has_large_pages =
+        || Bolt::open(path).is_ok_and(|bolt| bolt.page_bytes > u64::from(USUAL_PAGE_BYTES));
+    match etcd_files::inspect(
+        path,
+        &InspectOptions {
+            check,
+            wal_dir: None,
+        },
+        watch,
+    ) {
+        Err(DbError::NotEtcd { .. }) if has_large_pages() => {
+            let database = check_file(path, check, watch)?;
+            Ok(FilesReport {
+                path: path.display().to_string(),
+                files: FilesKind::Database,
+                verdict: database.verdict,
+                changed: Vec::new(),
+                database: Some(database),
+                wal: None,
+                raft_snapshots: Vec::new(),
+                faults: Vec::new(),
+            })
+        }
+        report => report,
     }
 }

@@ -38,8 +38,8 @@ fn database(large: &[u8]) -> Vec<u8> {
     let records = [
         (10, "large", large),
         (20, "small", b"small"),
-        (30, "third", &[b'3'; 1000]),
-        (40, "last", &[b'4'; 1000]),
+        (30, "third", &[b'3'; 3400]),
+        (40, "last", &[b'4'; 100]),
     ];
     let name = |revision: u8| Revision::first_of(revision.into()).to_bytes();
     let written = writer.bucket(b"key", |bucket| {
