@@ -62,6 +62,8 @@ pub(crate) struct Found<'a> {
     /// Whether a verified tree links a damaged copy, and only an unconfirmed copy has this value.
     pub is_substitute: bool,
     pub dispute: Dispute,
+    /// The best intact copy with another value, if this one is torn or disputed.
+    pub alternative: Option<&'a Record>,
     pub skipped: Skipped,
     /// Whether it is known to be the last record of its transaction.
     pub ends_revision: bool,
@@ -271,6 +273,13 @@ fn choose<'a>(versions: &[Version<'a>]) -> Option<Found<'a>> {
         }
         false => Dispute::None,
     });
+    let dispute = disputes.fold(Dispute::None, Dispute::max);
+    let is_in_doubt = !best.is_intact || dispute != Dispute::None;
+    let alternatives = versions.iter().filter(|v| {
+        is_in_doubt && v.is_intact && v.name() == best.name() && !std::ptr::eq(*v, best)
+    });
+    let alternative =
+        alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.is_repeated, v.source));
     Some(Found {
         record: best.record,
         source: placed.source.max(if best.is_logged {
@@ -280,7 +289,8 @@ fn choose<'a>(versions: &[Version<'a>]) -> Option<Found<'a>> {
         }),
         is_torn: !best.is_intact,
         is_substitute: placed.is_linked() && !best.is_linked() && !best.is_logged,
-        dispute: disputes.fold(Dispute::None, Dispute::max),
+        dispute,
+        alternative: alternative.map(|version| version.record),
         skipped: Skipped::No,
         ends_revision: false,
     })

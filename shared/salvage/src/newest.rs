@@ -112,11 +112,21 @@ impl<'a> Newest<'a> {
             if !may_be_current || !found.is_compacted() {
                 self.doubts.remove(&key);
                 self.withheld.remove(&key);
+                self.withheld.extend(
+                    found
+                        .alternative
+                        .filter(|_| may_be_current)
+                        .map(|other| (key, other)),
+                );
                 return;
             }
             Doubt::Withheld
         };
         self.doubts.insert(key, doubt);
+        let record = found
+            .alternative
+            .filter(|_| found.is_torn)
+            .unwrap_or(record);
         if record.flaw < Flaw::Certain {
             self.withheld.insert(key, record);
         }
