@@ -6,15 +6,14 @@ use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
 use lab::{PATIENCE, until};
 
-use crate::data::{Data, QUOTA};
+use crate::data::Data;
 use crate::user::{User, printed};
 
 const REFUSED: i32 = 3;
 const ROOT: &str = "--user=root:s3cret";
 
 pub fn all(release: &EtcdRelease) {
-    let quota = format!("--quota-backend-bytes={QUOTA}");
-    let flags = ["--client-cert-auth=false", "--bcrypt-cost=4", &quota];
+    let flags = ["--client-cert-auth=false", "--bcrypt-cost=4"];
     let mut cluster = EtcdProcesses::start_with(release, 3, &flags).unwrap();
     let user = User::of(&cluster);
     let url = cluster.prepare_member().unwrap();
@@ -31,7 +30,7 @@ pub fn all(release: &EtcdRelease) {
     }
     cluster
         .flags
-        .push("--quota-backend-bytes=15000000".to_owned());
+        .push("--quota-backend-bytes=12000000".to_owned());
     cluster.join(3).unwrap();
     until("a healthy learner", PATIENCE, || {
         user.run(&user.health(&format!("{ROOT} -ojson > report")));

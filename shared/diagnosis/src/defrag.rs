@@ -203,6 +203,10 @@ impl ClusterView<'_> {
             );
         }
         blockers.extend(self.full_learner());
+        // During the alarm, a member that differs can only be replaced after the defragmentation.
+        if !self.has_nospace_alarm() {
+            blockers.extend(Candidate::new(self.clone(), Target::default()).disagreement());
+        }
         blockers.extend(self.voters().find_map(|member| self.defrag_defect(member)));
         blockers
     }

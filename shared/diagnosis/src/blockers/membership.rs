@@ -140,6 +140,12 @@ impl Candidate<'_> {
         )
     }
 
+    /// Returns the steps that retire `node` after the cluster was made smaller on purpose.
+    pub fn steps_to_retire(&self, node: &str) -> Vec<String> {
+        let procedures = self.view.observation.procedures();
+        with_caveat(procedures.retire_machine(&Vacancy::of(self, node)))
+    }
+
     /// The command that joins a machine which already has its etcd definition and certificates.
     pub fn join_command(&self) -> String {
         let command = self

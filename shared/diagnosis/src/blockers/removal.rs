@@ -100,18 +100,10 @@ impl Candidate<'_> {
             self.quorum_without_target(),
             self.may_be_running(member, machine),
             cluster::lists_differ(self),
+            self.disagreement(),
             cluster::removal_panic(&removing),
         ];
         blockers.into_iter().flatten().collect()
-    }
-
-    /// Returns the steps that retire `node` after the cluster was made smaller on purpose.
-    pub fn steps_to_retire(&self, node: &str) -> Vec<String> {
-        let text = "Take it out of your load balancers and of the configuration from which the nodes \
-                    are installed, and shut it down.";
-        let delete = self.steps_after_removal(node).into_iter();
-        let delete = delete.filter(|step| step.contains("delete node"));
-        [text.to_owned()].into_iter().chain(delete).collect()
     }
 
     /// Whether the target is an entry that never started, or a learner.

@@ -33,6 +33,17 @@ pub trait Procedures {
         ]
     }
 
+    /// Returns the steps that retire the machine of a removed member.
+    fn retire_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+        let text = "Take it out of your load balancers and of the configuration from which the nodes \
+                    are installed, and shut it down.";
+        let mut steps = vec![text.to_owned()];
+        if vacancy.candidate.view.observation.distribution().is_some() {
+            steps.extend(vacancy.after_deleting_node([]));
+        }
+        steps
+    }
+
     /// Returns a clause that says how to set the quota.
     fn raise_quota(&self, bytes: u64) -> String {
         format!(

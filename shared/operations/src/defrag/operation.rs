@@ -171,16 +171,20 @@ async fn connect(
     let cluster = environment.cluster().without_helper_pod();
     let observation = cluster.observe_without_hashes().await?;
     let view = ClusterView::new(&observation);
-    if cluster.etcdctl().is_none()
-        || view.has_nospace_alarm()
+    if view.has_nospace_alarm()
         || !view
             .voters()
             .any(|member| member.needs_defrag() || (is_named && member.may_shrink()))
     {
         return Ok((cluster, observation));
     }
+    // Nothing may be written to members whose data differs.
+    if cluster.etcdctl().is_none() {
+        let observation = cluster.observe_members(true).await?;
+        return Ok((cluster, observation));
+    }
     let cluster = environment.cluster();
-    let observation = cluster.observe_without_hashes().await?;
+    let observation = cluster.observe_fully().await?;
     Ok((cluster, observation))
 }
 
@@ -283,7 +287,7 @@ impl OnCluster for Defrag {
         self.recheck_space(&self.members).await
     }
 
-    /// A hash reads the whole database, so only the last step asks for one.
+    /// A hash reads the whole database, so only the plan and the last step ask for one.
     async fn observe(&mut self, _: bool) -> Result<(), Failure> {
         self.observation = self.context.observe(false).await?;
         Ok(())

@@ -48,7 +48,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let quorum = view.quorum;
     let cause = format!("{} that can reach each other", view.quorum_shortfall());
     let mut finding = LOST.finding(Subject::Cluster, cause);
-    if quorum.voters > 0 && quorum.unknown_voters >= quorum.quorum {
+    if quorum.voters == 0 {
+        finding = finding.titled("the members that answer have no quorum");
+    } else if quorum.unknown_voters >= quorum.quorum {
         finding = finding.titled("the members that answer have no quorum");
         finding.cause.push_str(&format!(
             "; the {} unreachable members may have a quorum if the network is split",

@@ -97,7 +97,7 @@ fn defragment(
         return finding
             .remedied("Wait until every member is healthy, then defragment one at a time.");
     }
-    if let Some(blocker) = view.full_learner() {
+    if let Some(blocker) = view.defrag_blockers().into_iter().next() {
         let remedy = format!(
             "Do not defragment yet: {}. {}",
             blocker.sentence, blocker.remedy

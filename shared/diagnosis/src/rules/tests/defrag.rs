@@ -132,3 +132,14 @@ fn only_k3s_may_exit_during_a_pause_of_ten_seconds() {
         assert_eq!(view.defrag_may_stop_k3s(&view.members[0]), may_exit);
     }
 }
+
+#[test]
+fn different_data_blocks_unless_the_alarm_blocks_its_repair() {
+    let mut observation = cluster(3);
+    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).hash_kv {
+        value.hash ^= 1;
+    }
+    assert_eq!(blockers(&observation), [RefusalId::HashUnequal]);
+    raise(&mut observation, AlarmKind::NoSpace);
+    assert_eq!(blockers(&observation), []);
+}
