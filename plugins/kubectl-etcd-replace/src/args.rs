@@ -11,23 +11,40 @@ use clap::Args;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{self, parse_duration};
+use diagnosis::model::RefusalId;
 use engine::command::Mode;
 use engine::interrupt::unless_stopped;
 use engine::journal::runs_directory;
 use engine::output::Format;
 use engine::{Choices, Environment, Network, Options};
 
-use crate::overrides::Overrides;
+use crate::overrides::{self, Overrides};
 
 /// Flags of all commands that may change something.
 #[derive(Args, Clone, Debug, Default)]
-pub struct ReplaceArgs {
+pub struct RunArgs {
     /// How to reach etcd and the engines.
     #[command(flatten)]
     pub access: AccessArgs,
     /// Save the snapshot in this directory (default: kubectl-etcd/snapshots in the XDG state directory)
-    #[arg(long, value_name = "DIRECTORY", help_heading = "Replacement")]
+    #[arg(long, value_name = "DIRECTORY", help_heading = "Operation")]
     pub snapshot_dir: Option<PathBuf>,
+    /// Run this helper binary on the node instead of the built-in one
+    #[arg(long, value_name = "FILE", help_heading = "Operation")]
+    pub helper_binary: Option<PathBuf>,
+    /// How long to wait for a member to be in sync, such as 90s or 2h [default: 30m]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Operation")]
+    pub wait: Option<Duration>,
+    #[command(flatten)]
+    pub overrides: Overrides,
+}
+
+/// The flags of a replacement, which include those of every other operation that can be resumed.
+#[derive(Args, Clone, Debug)]
+#[command(args = overrides::flags(RefusalId::ALL))]
+pub struct ReplaceArgs {
+    #[command(flatten)]
+    pub run: RunArgs,
     /// Move the old data to this directory on another disk of the node. The original is deleted only after the copy is verified
     #[arg(long, value_name = "DIRECTORY", value_parser = node_directory, help_heading = "Replacement")]
     pub aside_dir: Option<String>,
@@ -37,15 +54,6 @@ pub struct ReplaceArgs {
     /// Also remove this broken member, because etcd before 3.5.30 and 3.6.11 adds no member while another is down. Its data is kept; replace it next (repeatable)
     #[arg(long, value_name = "MEMBER", help_heading = "Replacement")]
     pub also_remove: Vec<String>,
-    /// Run this helper binary on the node instead of the built-in one
-    #[arg(long, value_name = "FILE", help_heading = "Replacement")]
-    pub helper_binary: Option<PathBuf>,
-    /// How long to wait for a member to be in sync, such as 90s or 2h [default: 30m]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Replacement")]
-    pub wait: Option<Duration>,
-    /// Overrides.
-    #[command(flatten)]
-    pub overrides: Overrides,
 }
 
 /// The flags that decide how far a command goes.
@@ -72,51 +80,41 @@ impl ModeArgs {
     }
 }
 
-/// Hides and rejects the overrides and the flags of `node`, except for those in `kept`.
-pub fn only(kept: &'static [&'static str]) -> impl Fn(clap::Arg) -> clap::Arg {
-    move |argument| {
-        let id = argument.get_id().as_str();
-        let of_node = [
-            "aside_dir",
-            "also_remove",
-            "no_learner",
-            "trust_image_version",
-        ];
-        match (id.starts_with("even_if_") || of_node.contains(&id)) && !kept.contains(&id) {
-            true => rejected(argument),
-            false => argument,
-        }
-    }
-}
-
-pub fn rejected(argument: clap::Arg) -> clap::Arg {
-    let reason = "this flag does not apply to this command";
-    match argument.get_action().takes_values() {
-        true => argument.value_parser(move |_: &str| Err::<String, _>(reason)),
-        false => argument
-            .value_parser(move |value: &str| (value == "false").then_some(false).ok_or(reason)),
-    }
-    .hide(true)
+/// Adds the remaining flags of a replacement as hidden ones, because earlier releases accepted them.
+pub fn accept_released_flags(command: clap::Command) -> clap::Command {
+    let all = ReplaceArgs::augment_args(clap::Command::new("node"));
+    let mut missing: Vec<_> = all.get_arguments().cloned().collect();
+    missing.retain(|flag| command.get_arguments().all(|own| own != flag));
+    command.args(missing.into_iter().map(|flag| flag.hide(true)))
 }
 
 impl ReplaceArgs {
+    pub fn options(&self) -> Result<Options, ShownError> {
+        let mut options = self.run.options()?;
+        options.aside_dir.clone_from(&self.aside_dir);
+        options.choices.no_learner = self.no_learner;
+        options.choices.also_remove.clone_from(&self.also_remove);
+        Ok(options)
+    }
+}
+
+impl RunArgs {
     pub fn options(&self) -> Result<Options, ShownError> {
         // `resume` may be run in another directory.
         let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
         Ok(Options {
             choices: Choices {
-                overridden: self.overrides.ids(),
-                no_learner: self.no_learner,
-                also_remove: self.also_remove.clone(),
+                overridden: self.overrides.0.clone(),
                 snapshot_dir: self.snapshot_dir.as_ref().map(absolute),
                 helper_binary: self.helper_binary.as_ref().map(absolute),
                 wait: self.wait,
                 dial_timeout: self.access.etcd.dial_timeout,
                 command_timeout: self.access.etcd.command_timeout,
                 request_timeout: self.access.kube.request_timeout,
+                ..Choices::default()
             },
             runs: runs_directory()?,
-            aside_dir: self.aside_dir.clone(),
+            aside_dir: None,
             access_flags: self.access.to_flags(),
         })
     }
@@ -156,7 +154,7 @@ pub async fn open<O>(
 
 /// An absolute path without trailing slashes. It is text, because the node may run another operating
 /// system than this machine.
-fn node_directory(text: &str) -> Result<String, String> {
+pub fn node_directory(text: &str) -> Result<String, String> {
     let directory = text.trim_end_matches('/');
     let mut parts = directory.split('/').skip(1);
     let is_plain = parts.all(|part| !matches!(part, "" | "." | ".."));

@@ -1,105 +1,85 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use clap::Args;
-use diagnosis::model::RefusalId;
+//! The flags that each override one refusal. There is no flag for all of them.
 
-/// One flag for each refusal that a person may overrule; there is no flag for all of them.
-#[derive(Args, Clone, Debug, Default)]
-#[command(next_help_heading = "Overrides (each for exactly one refusal)")]
-pub struct Overrides {
-    /// Replace a member that answers and is not known to be broken
-    #[arg(long)]
-    pub even_if_healthy: bool,
-    /// Replace a member whose process is only paused
-    #[arg(long)]
-    pub even_if_paused: bool,
-    /// Set the target's data aside although it serves a cluster of its own with newer data
-    #[arg(long)]
-    pub even_if_more_data: bool,
-    /// Continue although the member fails for a reason that new data does not fix
-    #[arg(long)]
-    pub even_if_would_fail: bool,
-    /// Continue although the image's etcd version could not be read
-    #[arg(long)]
-    pub trust_image_version: bool,
-    /// Continue although the survivors' data could not be compared
-    #[arg(long)]
-    pub even_if_not_compared: bool,
-    /// Add a learner beside a single voter although this version of etcd may not store its promotion everywhere
-    #[arg(long)]
-    pub even_if_unsafe_learner: bool,
-    /// Remove the member although etcd 3.6.0 to 3.6.3 can panic at the next restart
-    #[arg(long)]
-    pub even_if_unsafe_removal: bool,
-    /// Continue although disk space is low for the new data
-    #[arg(long)]
-    pub even_if_no_room: bool,
-    /// Continue although other containers refer to this one
-    #[arg(long)]
-    pub even_if_referred_to: bool,
-    /// Continue although the container runs in the foreground and a service may manage it
-    #[arg(long)]
-    pub even_if_held: bool,
-    /// Continue although the container belongs to a Compose project
-    #[arg(long)]
-    pub even_if_compose: bool,
-    /// Continue although the member's certificate is expired, lacks its address or is from another CA
-    #[arg(long)]
-    pub even_if_certificate: bool,
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
+use diagnosis::model::RefusalId::{self, *};
+
+/// Returns the flags of those `refusals` that can be overridden.
+pub fn flags(refusals: &[RefusalId]) -> Vec<Arg> {
+    let flag = |id: &RefusalId| {
+        let flag = Arg::new(id.as_str()).long(id.override_flag()?.strip_prefix("--")?);
+        let flag = flag.action(ArgAction::SetTrue).help(help(*id)?);
+        Some(flag.help_heading("Overrides (each for exactly one refusal)"))
+    };
+    refusals.iter().filter_map(flag).collect()
 }
 
-impl Overrides {
-    /// The ids of the refusals that are overridden.
-    pub fn ids(&self) -> Vec<RefusalId> {
-        let all = [
-            (self.even_if_healthy, RefusalId::TargetHealthy),
-            (self.even_if_paused, RefusalId::ProcessPaused),
-            (self.even_if_more_data, RefusalId::MoreDataThanHere),
-            (self.even_if_would_fail, RefusalId::WouldFail),
-            (self.trust_image_version, RefusalId::ImageVersionUnknown),
-            (self.even_if_not_compared, RefusalId::HashUnknown),
-            (self.even_if_unsafe_learner, RefusalId::VoterBesideOne),
-            (self.even_if_unsafe_removal, RefusalId::UnsafeRemoval),
-            (self.even_if_no_room, RefusalId::NoRoom),
-            (self.even_if_referred_to, RefusalId::ReferringContainers),
-            (self.even_if_held, RefusalId::HeldByAService),
-            (self.even_if_compose, RefusalId::ComposeProject),
-            (self.even_if_certificate, RefusalId::CertificateAddress),
-        ];
-        all.iter()
-            .filter(|(given, _)| *given)
-            .map(|(_, id)| *id)
-            .collect()
+#[rustfmt::skip]
+fn help(id: RefusalId) -> Option<&'static str> {
+    Some(match id {
+        TargetHealthy => "Replace a member that answers and is not known to be broken",
+        ProcessPaused => "Replace a member whose process is only paused",
+        MoreDataThanHere => "Set the target's data aside although it serves a cluster of its own with newer data",
+        WouldFail => "Continue although the member fails for a reason that new data does not fix",
+        ImageVersionUnknown => "Continue although the image's etcd version could not be read",
+        HashUnknown => "Continue although the survivors' data could not be compared",
+        VoterBesideOne => "Add a learner beside a single voter although this version of etcd may not store its promotion everywhere",
+        UnsafeRemoval => "Remove the member although etcd 3.6.0 to 3.6.3 can panic at the next restart",
+        NoRoom => "Continue although disk space is low for the new data",
+        ReferringContainers => "Continue although other containers refer to this one",
+        HeldByAService => "Continue although the container runs in the foreground and a service may manage it",
+        ComposeProject => "Continue although the container belongs to a Compose project",
+        CertificateAddress => "Continue although the member's certificate is expired, lacks its address or is from another CA",
+        _ => return None,
+    })
+}
+
+/// The refusals that the user has overridden. Each command declares its own [`flags`].
+#[derive(Clone, Debug, Default)]
+pub struct Overrides(pub Vec<RefusalId>);
+
+impl FromArgMatches for Overrides {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        let is_given =
+            |id: &RefusalId| matches!(matches.try_get_one::<bool>(id.as_str()), Ok(Some(true)));
+        let all = RefusalId::ALL.iter().copied();
+        Ok(Self(all.filter(is_given).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        Self::from_arg_matches(matches).map(|given| *self = given)
+    }
+}
+
+impl Args for Overrides {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::{CommandFactory as _, Parser};
-
     use super::*;
 
-    #[derive(Parser)]
-    struct Only {
-        #[command(flatten)]
-        overrides: Overrides,
-    }
-
+    /// `rollback` and `cleanup` need none, but earlier releases accepted them.
     #[test]
     fn every_override_that_a_refusal_names_exists_and_means_that_refusal() {
-        let mut flags = 0;
-        for kind in RefusalId::ALL {
-            let Some(flag) = kind.override_flag() else {
-                continue;
-            };
-            flags += 1;
-            let parsed = Only::try_parse_from(["x", flag]).unwrap();
-            assert_eq!(parsed.overrides.ids(), [*kind], "{flag}");
+        for command in ["node", "plan", "resume", "rollback", "cleanup"] {
+            for id in RefusalId::ALL
+                .iter()
+                .filter(|id| id.override_flag().is_some())
+            {
+                let flag = id.override_flag().unwrap();
+                let words = ["x", command, "n1", "--no-learner", "--wait=1s", flag];
+                let matches = crate::app::command().try_get_matches_from(words).unwrap();
+                let given = Overrides::from_arg_matches(matches.subcommand().unwrap().1);
+                assert_eq!(given.unwrap().0, [*id]);
+            }
         }
-        let all = Only::command()
-            .get_arguments()
-            .filter(|arg| arg.get_id() != "help")
-            .count();
-        assert_eq!(flags, all, "a flag that overrides nothing");
     }
 }

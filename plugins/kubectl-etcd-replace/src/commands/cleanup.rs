@@ -12,7 +12,7 @@ use engine::journal::{Outcome, Run, load_all};
 use node::Leftover;
 use operations::replace::Replacement;
 
-use crate::args::{ReplaceArgs, open};
+use crate::args::{RunArgs, open};
 use crate::{exit, show};
 
 const EXAMPLES: &str = "\
@@ -24,20 +24,32 @@ Examples:
 
 /// `cleanup NAME`.
 #[derive(Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, defer = crate::args::accept_released_flags)]
 pub struct CleanupArgs {
     /// A Kubernetes node, an etcd member's name or id, or its address
     pub name: String,
     /// Delete the item with this full name without asking (can be repeated)
     #[arg(long, value_name = "LEFTOVER")]
     pub confirm: Vec<String>,
+    /// Also list the old data that was moved to this directory on the node
+    #[arg(long, value_name = "DIRECTORY", value_parser = crate::args::node_directory)]
+    pub aside_dir: Option<String>,
+    /// Run this helper binary on the node instead of the built-in one
+    #[arg(long, value_name = "FILE")]
+    pub helper_binary: Option<std::path::PathBuf>,
     #[command(flatten)]
-    pub replace: ReplaceArgs,
+    pub access: cluster::access::args::AccessArgs,
 }
 
 /// Removes what earlier runs set aside, each confirmed by name.
 pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError> {
-    let environment = args.replace.environment(printer)?;
+    let flags = RunArgs {
+        access: args.access.clone(),
+        helper_binary: args.helper_binary.clone(),
+        ..RunArgs::default()
+    };
+    let mut environment = flags.environment(printer)?;
+    environment.options.aside_dir.clone_from(&args.aside_dir);
     let member = open(environment, async |it| {
         Replacement::open(it, &args.name).await
     })

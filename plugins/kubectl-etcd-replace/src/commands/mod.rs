@@ -33,15 +33,12 @@ pub enum Command {
     /// Show the plan with its equivalent manual commands (the same as `node NAME --dry-run`)
     Plan(plan::PlanArgs),
     /// Restore a cluster that has lost its quorum
-    #[command(mut_args(recover::without_node_flags))]
     Recover(recover::RecoverArgs),
     /// Rebuild a snapshot from damaged data directories, without a cluster
     Salvage(salvage::SalvageArgs),
     /// Remove a member whose machine is gone, whose join failed, or that is no longer needed
-    #[command(mut_args(crate::args::only(remove::FLAGS)))]
     Remove(remove::RemoveArgs),
     /// Reclaim free space in the databases, and clear a NOSPACE alarm
-    #[command(mut_args(crate::args::only(defrag::FLAGS)))]
     Defrag(defrag::DefragArgs),
     /// Save a verified snapshot
     Snapshot(snapshot::SnapshotArgs),

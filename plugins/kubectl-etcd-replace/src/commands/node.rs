@@ -6,7 +6,7 @@ use cli::output::Printer;
 use engine::command::{self, Mode};
 use operations::replace::Repair;
 
-use crate::args::{ReplaceArgs, open};
+use crate::args::{ReplaceArgs, environment, open};
 use crate::show::Format;
 
 const EXAMPLES: &str = "\
@@ -45,7 +45,11 @@ pub struct NodeArgs {
 }
 
 pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
-    let environment = args.replace.environment(printer)?;
+    let environment = environment(
+        args.replace.options()?,
+        args.replace.run.access.clone(),
+        printer,
+    )?;
     let repair = open(environment, async |it| Repair::open(it, &args.name).await).await?;
     let mode = Mode {
         dry_run: args.dry_run,

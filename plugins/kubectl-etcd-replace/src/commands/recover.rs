@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
-use engine::command::{self, Mode};
+use diagnosis::model::RefusalId;
+use engine::command;
 use engine::interrupt::unless_stopped;
 use operations::recover::{Choices, Recovery};
 
-use crate::args::ReplaceArgs;
-use crate::show::Format;
+use crate::args::{ModeArgs, RunArgs};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -23,27 +23,24 @@ Examples:
   # Restore a backup
   kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db";
 
-/// The flags of `node` that mean nothing in a recovery.
-const NODE_ONLY: [&str; 7] = [
-    "aside_dir",
-    "also_remove",
-    "no_learner",
-    "even_if_healthy",
-    "even_if_paused",
-    "even_if_more_data",
-    "even_if_unsafe_learner",
+const OVERRIDES: &[RefusalId] = &[
+    RefusalId::WouldFail,
+    RefusalId::ImageVersionUnknown,
+    RefusalId::HashUnknown,
+    RefusalId::UnsafeRemoval,
+    RefusalId::NoRoom,
+    RefusalId::ReferringContainers,
+    RefusalId::HeldByAService,
+    RefusalId::ComposeProject,
+    RefusalId::CertificateAddress,
 ];
 
 /// `recover`.
 #[derive(Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args = crate::overrides::flags(OVERRIDES))]
 pub struct RecoverArgs {
-    /// Show the plan and change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask for confirmation
-    #[arg(long, short = 'y')]
-    pub yes: bool,
+    #[command(flatten)]
+    pub mode: ModeArgs,
     /// Use this member's data instead of the most advanced; with --snapshot, replay its log on the snapshot
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
@@ -68,20 +65,8 @@ pub struct RecoverArgs {
     /// A Linux etcd binary of the cluster's version on this machine, if the node's own cannot be found
     #[arg(long, value_name = "FILE", value_parser = existing_file)]
     pub etcd_binary: Option<PathBuf>,
-    /// Output format of the report, or of the plan if nothing is changed
-    #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]
-    pub output: Format,
-    /// The flags shared with `node`.
     #[command(flatten)]
-    pub replace: ReplaceArgs,
-}
-
-/// Hides and rejects the flags that only apply to `node`.
-pub fn without_node_flags(argument: clap::Arg) -> clap::Arg {
-    match NODE_ONLY.contains(&argument.get_id().as_str()) {
-        true => crate::args::rejected(argument),
-        false => argument,
-    }
+    pub run: RunArgs,
 }
 
 /// An absolute path, because `resume` may be run in another directory.
@@ -104,12 +89,7 @@ pub async fn run(args: &RecoverArgs, printer: Printer) -> Result<u8, ShownError>
         etcdutl: args.etcdutl.clone(),
         etcd_binary: args.etcd_binary.clone(),
     };
-    let environment = args.replace.environment(printer)?;
+    let environment = args.run.environment(printer)?;
     let mut recovery = unless_stopped(Recovery::open(environment, choices)).await?;
-    let mode = Mode {
-        dry_run: args.dry_run,
-        yes: args.yes,
-        output: args.output,
-    };
-    command::start(&mut recovery, mode).await
+    command::start(&mut recovery, args.mode.mode()).await
 }

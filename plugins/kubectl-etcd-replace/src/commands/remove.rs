@@ -3,10 +3,11 @@
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
+use diagnosis::model::RefusalId;
 use engine::command;
 use operations::remove::{Removal, Request};
 
-use crate::args::{ModeArgs, ReplaceArgs, open};
+use crate::args::{ModeArgs, RunArgs, open};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -19,28 +20,29 @@ Examples:
   # Shrink the cluster: stop the member, remove it, and set its data aside
   kubectl etcd-replace remove cp5 --ssh ubuntu@{address}";
 
-/// The shared flags that apply to `remove`.
-pub const FLAGS: &[&str] = &[
-    "aside_dir",
-    "even_if_more_data",
-    "even_if_unsafe_removal",
-    "even_if_referred_to",
-    "even_if_held",
-    "even_if_compose",
+const OVERRIDES: &[RefusalId] = &[
+    RefusalId::MoreDataThanHere,
+    RefusalId::UnsafeRemoval,
+    RefusalId::ReferringContainers,
+    RefusalId::HeldByAService,
+    RefusalId::ComposeProject,
 ];
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args = crate::overrides::flags(OVERRIDES))]
 pub struct RemoveArgs {
     /// The node name, or the member's name, id or address
     pub name: String,
     /// State that this member's machine is permanently gone. Without a prompt, this is required if its node is unreachable
     #[arg(long, value_name = "NAME")]
     pub destroyed: Option<String>,
+    /// Move the old data to this directory on another disk of the node. The original is deleted only after the copy is verified
+    #[arg(long, value_name = "DIRECTORY", value_parser = crate::args::node_directory)]
+    pub aside_dir: Option<String>,
     #[command(flatten)]
     pub mode: ModeArgs,
     #[command(flatten)]
-    pub replace: ReplaceArgs,
+    pub run: RunArgs,
 }
 
 pub async fn run(args: &RemoveArgs, printer: Printer) -> Result<u8, ShownError> {
@@ -49,7 +51,8 @@ pub async fn run(args: &RemoveArgs, printer: Printer) -> Result<u8, ShownError> 
         destroyed: args.destroyed.as_slice(),
         is_prompted: !args.mode.yes,
     };
-    let environment = args.replace.environment(printer)?;
+    let mut environment = args.run.environment(printer)?;
+    environment.options.aside_dir.clone_from(&args.aside_dir);
     let mut removal = open(environment, async |it| Removal::open(it, request).await).await?;
     command::start(&mut removal, args.mode.mode()).await
 }

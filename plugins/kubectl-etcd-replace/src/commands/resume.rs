@@ -30,5 +30,6 @@ pub struct ResumeArgs {
 
 pub async fn run(args: &ResumeArgs, printer: Printer) -> Result<u8, ShownError> {
     let (name, how) = (args.name.as_deref(), Continuation::Resume);
-    unfinished::continue_run(name, &args.destroyed, &args.replace, how, printer).await
+    let (options, access) = (args.replace.options()?, args.replace.run.access.clone());
+    unfinished::continue_run(name, &args.destroyed, options, access, how, printer).await
 }

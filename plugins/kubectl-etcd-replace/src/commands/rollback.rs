@@ -6,7 +6,7 @@ use cli::output::Printer;
 use operations::Continuation;
 
 use super::unfinished;
-use crate::args::ReplaceArgs;
+use crate::args::RunArgs;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -15,7 +15,7 @@ Examples:
 
 /// `rollback [NAME]`.
 #[derive(Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, defer = crate::args::accept_released_flags)]
 pub struct RollbackArgs {
     /// The member name or run id. Required if several runs are unfinished, or if the run was started on another machine
     pub name: Option<String>,
@@ -26,7 +26,7 @@ pub struct RollbackArgs {
     #[arg(long, short = 'y')]
     pub yes: bool,
     #[command(flatten)]
-    pub replace: ReplaceArgs,
+    pub run: RunArgs,
 }
 
 pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError> {
@@ -34,5 +34,6 @@ pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError
         args.name.as_deref(),
         Continuation::RollBack { yes: args.yes },
     );
-    unfinished::continue_run(name, &args.destroyed, &args.replace, how, printer).await
+    let (options, access) = (args.run.options()?, args.run.access.clone());
+    unfinished::continue_run(name, &args.destroyed, options, access, how, printer).await
 }

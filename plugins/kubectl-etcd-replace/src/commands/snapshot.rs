@@ -10,7 +10,7 @@ use cluster::access::args::AccessArgs;
 use engine::interrupt::unless_stopped;
 use operations::backup;
 
-use crate::args::ReplaceArgs;
+use crate::args::RunArgs;
 use crate::exit;
 use crate::show::{self, Format};
 
@@ -35,9 +35,9 @@ pub struct SnapshotArgs {
 }
 
 pub async fn run(args: &SnapshotArgs, printer: Printer) -> Result<u8, ShownError> {
-    let flags = ReplaceArgs {
+    let flags = RunArgs {
         access: args.access.clone(),
-        ..ReplaceArgs::default()
+        ..RunArgs::default()
     };
     let saved = unless_stopped(backup::save(
         flags.environment(printer)?,

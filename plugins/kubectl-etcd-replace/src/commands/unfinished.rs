@@ -9,17 +9,17 @@ use cluster::access::args::AccessArgs;
 use engine::journal::{Run, load_all};
 use operations::{Continuation, Unfinished};
 
-use crate::args::{ReplaceArgs, environment};
+use crate::args::environment;
 
 /// Continues a run with the flags that it was started with, unless others are given.
 pub async fn continue_run(
     name: Option<&str>,
     destroyed: &[String],
-    args: &ReplaceArgs,
+    mut options: engine::Options,
+    mut access: AccessArgs,
     how: Continuation,
     printer: Printer,
 ) -> Result<u8, ShownError> {
-    let (mut options, mut access) = (args.options()?, args.access.clone());
     let run = find(load_all(&options.runs)?, name)?;
     if let Some(run) = &run {
         options.choices = options.choices.or(run.choices.clone());
