@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use node::MemberManager;
 use node::view::LockHolder;
 
-use crate::journal::{Event, Journal, Run};
+use crate::journal::{Event, Journal, Run, load_all};
 use crate::lock::Lease;
 use crate::peers::Peers;
 use crate::progress::Progress;
@@ -38,6 +38,24 @@ impl Environment {
         let mut settings = self.settings.clone();
         settings.helper.file = self.options.choices.helper_binary.clone();
         Cluster::new(Rc::clone(&self.backend), settings)
+    }
+
+    pub fn context(&self, cluster: Cluster, run: Run) -> Context {
+        Context::new(cluster, self.options.clone(), self.printer, run)
+    }
+
+    /// Returns the unfinished runs of one operation, the newest first.
+    pub fn unfinished(&self, operation: Kind) -> Result<Vec<Run>, ShownError> {
+        let mut runs = load_all(&self.options.runs)?;
+        runs.retain(|run| run.operation == operation && run.is_unfinished());
+        Ok(runs)
+    }
+
+    /// Returns the unfinished run with the operation, cluster and member of `new`, or else `new`.
+    pub fn resume_or_begin(&self, new: Run) -> Result<Run, ShownError> {
+        let mut runs = self.unfinished(new.operation)?.into_iter();
+        let found = runs.find(|run| run.cluster == new.cluster && run.old_id == new.old_id);
+        Ok(found.unwrap_or(new))
     }
 
     /// Adds the `--ssh` destination that [`Options::remember_node`] appended to the flags of `run`, if

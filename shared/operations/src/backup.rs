@@ -47,12 +47,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         );
     }
     let run = Run::new(Kind::default(), "snapshot");
-    let context = Context::new(
-        environment.cluster(),
-        environment.options,
-        environment.printer,
-        run,
-    );
+    let context = environment.context(environment.cluster(), run);
     let observation = context.cluster.observe_without_hashes().await?;
     if context.cluster.etcdctl().is_some() {
         return Err(ShownError::usage(

@@ -9,10 +9,10 @@ use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Observation, Refusal};
 use diagnosis::releases::UNSAFE_LEARNERS;
 use diagnosis::view::{ClusterView, MemberView, Target};
-use engine::journal::{Outcome, Run, load_all};
+use engine::journal::{Outcome, Run};
 use engine::{
-    Cluster, Context, Environment, Failure, Kind, Operation, Options, Report, Step, StepId,
-    StepText, Steps, Summary,
+    Cluster, Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps,
+    Summary,
 };
 use node::view::LockHolder;
 use serde_json::json;
@@ -36,7 +36,7 @@ impl Promotion {
     pub(crate) fn run_for(
         candidate: &Candidate<'_>,
         named: &str,
-        options: &Options,
+        environment: &Environment,
     ) -> Result<Option<Run>, ShownError> {
         let view = &candidate.view;
         let working = candidate
@@ -54,12 +54,8 @@ impl Promotion {
             old_id: Some(entry.id),
             ..Run::new(Kind::Promote, named)
         };
-        let unfinished = load_all(&options.runs)?.into_iter().find(|run| {
-            run.is_unfinished()
-                && (run.operation, &run.cluster, run.old_id)
-                    == (new.operation, &new.cluster, new.old_id)
-        });
-        Ok(unfinished.or(candidate.awaits_promotion().then_some(new)))
+        let run = environment.resume_or_begin(new)?;
+        Ok((run.begun_at.is_some() || candidate.awaits_promotion()).then_some(run))
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
@@ -79,7 +75,7 @@ impl Promotion {
         let mut promotion = Self {
             id: run.old_id.unwrap_or_default(),
             foreign_lock: lock.filter(|holder| holder.run != run.run),
-            context: Context::new(cluster, environment.options, environment.printer, run),
+            context: environment.context(cluster, run),
             observation,
         };
         let target = promotion.candidate().target;

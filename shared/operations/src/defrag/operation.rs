@@ -8,7 +8,7 @@ use base::error::ShownError;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Observation, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
-use engine::journal::{Outcome, Run, load_all};
+use engine::journal::{Outcome, Run};
 use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, target,
 };
@@ -66,32 +66,14 @@ impl Defrag {
                 .ok_or_else(|| ShownError::usage(format!("\"{name}\" is not a voting member")))?;
             (run.member, run.old_id) = (voter.name.clone(), Some(voter.id));
         }
-        let is_same = |other: &Run| {
-            other.is_unfinished()
-                && (other.operation, &other.cluster, other.old_id)
-                    == (run.operation, &run.cluster, run.old_id)
-        };
-        let unfinished = load_all(&environment.options.runs)?
-            .into_iter()
-            .find(is_same);
-        let context = Context::new(
-            cluster,
-            environment.options,
-            environment.printer,
-            unfinished.unwrap_or(run),
-        );
+        let context = environment.context(cluster, environment.resume_or_begin(run)?);
         Ok(Self::new(context, observation).await)
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
         let (cluster, observation) = connect(&environment, run.old_id.is_some()).await?;
         run.check_cluster(&observation)?;
-        let context = Context::new(
-            cluster,
-            environment.options,
-            environment.printer,
-            run.clone(),
-        );
+        let context = environment.context(cluster, run.clone());
         Ok(Self::new(context, observation).await)
     }
 

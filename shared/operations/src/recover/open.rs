@@ -26,12 +26,7 @@ impl Recovery {
             stamp: run.stamp.clone(),
             ..Record::default()
         };
-        let context = Context::new(
-            environment.cluster(),
-            environment.options,
-            environment.printer,
-            run,
-        );
+        let context = environment.context(environment.cluster(), run);
         let mut recovery = Self::observe(context, record).await?;
         recovery.make_plan().await?;
         Ok(recovery)
@@ -48,12 +43,7 @@ impl Recovery {
         if environment.options.access_flags == run.access_flags {
             pin_addresses(&mut environment.settings, &record.members);
         }
-        let mut context = Context::new(
-            environment.cluster(),
-            environment.options,
-            environment.printer,
-            run.clone(),
-        );
+        let mut context = environment.context(environment.cluster(), run.clone());
         // Opening a node takes over the run's helpers, so no other process may be using them.
         context.open_journal()?;
         let mut recovery = Self::observe(context, record).await?;

@@ -8,7 +8,7 @@ use base::error::ShownError;
 use diagnosis::blockers::{CLUSTER_API_DIRECTORY, Candidate, Machine};
 use diagnosis::model::Observation;
 use diagnosis::view::{ClusterView, Target};
-use engine::journal::{Run, definition_in, load_all};
+use engine::journal::{Run, definition_in};
 use engine::target::{self, Located};
 use engine::{Context, Environment, Kind};
 use node::NodeRequest;
@@ -55,8 +55,7 @@ impl Removal {
             is_prompted,
         } = request;
         let cluster = environment.cluster();
-        let mut runs = load_all(&environment.options.runs)?;
-        runs.retain(|run| run.operation == Kind::Remove && run.is_unfinished());
+        let runs = environment.unfinished(Kind::Remove)?;
         let found = target::locate(&cluster, name, None, |_| None).await;
         let is_same = |run: &&Run| match &found {
             Ok((observation, _, located)) => located.is_of(run, name, observation.cluster_id),
@@ -88,7 +87,7 @@ impl Removal {
             ..Run::new(Kind::Remove, name)
         };
         let (node, is_optional) = (candidate.node_name(), candidate.is_joining());
-        let context = Context::new(cluster, environment.options, environment.printer, run);
+        let context = environment.context(cluster, run);
         let record = Record {
             target: located.target.clone(),
             node,
@@ -129,12 +128,7 @@ impl Removal {
             ..located
         };
         check_destroyed(&observation, &located, &run.named, destroyed)?;
-        let mut context = Context::new(
-            cluster,
-            environment.options,
-            environment.printer,
-            run.clone(),
-        );
+        let mut context = environment.context(cluster, run.clone());
         context.open_journal()?;
         // Until the member is removed, a newer snapshot is a better one.
         let is_listed = observation

@@ -54,7 +54,7 @@ impl Repair {
         );
         if found.unfinished.is_none()
             && !environment.options.overrides(RefusalId::TargetHealthy)
-            && let Some(run) = Promotion::run_for(&candidate, name, &environment.options)?
+            && let Some(run) = Promotion::run_for(&candidate, name, &environment)?
         {
             let promotion =
                 Promotion::new(environment, found.cluster, found.observation, run).await;
@@ -83,8 +83,7 @@ impl Found {
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        let mut runs = load_all(&environment.options.runs)?;
-        runs.retain(|run| run.operation == Kind::Node && run.is_unfinished());
+        let runs = environment.unfinished(Kind::Node)?;
         let same_name = || runs.iter().filter(|run| run.is_called(name));
         same_name().for_each(|run| environment.reach_node_of(run));
         let cluster = environment.cluster();
