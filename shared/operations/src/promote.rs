@@ -4,7 +4,6 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::retry::Retry;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Observation, Refusal};
 use diagnosis::releases::UNSAFE_LEARNERS;
@@ -243,19 +242,19 @@ impl Step<Promotion> for Promote {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        let mut retry = Retry::for_seconds(SECONDS);
-        loop {
+        engine::poll(promotion, SECONDS, async |promotion| {
             // etcd also promotes a learner that has just stopped, which can cost the quorum.
             promotion.recheck().await?;
             // The response to an earlier attempt may have been lost.
             if promotion.is_voter() {
-                return Ok(());
+                return Ok(None);
             }
             match request_promotion(promotion, promotion.id).await {
-                Err(Failure::Failed(_)) if retry.again() => promotion.context.pause().await?,
-                result => return result,
+                Err(failure @ Failure::Failed(_)) => Ok(Some(failure)),
+                result => result.map(|()| None),
             }
-        }
+        })
+        .await
     }
 }
 
@@ -297,22 +296,12 @@ impl Step<Promotion> for Verify {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        let mut retry = Retry::for_seconds(SECONDS);
-        loop {
+        engine::poll(promotion, SECONDS, async |promotion| {
             promotion.observe(true).await?;
             let options = &promotion.context.options;
-            match new_voter_fault(&promotion.candidate(), options) {
-                None => return Ok(()),
-                Some(_) if retry.again() => promotion.context.pause().await?,
-                Some(fault) => {
-                    return Err(fault
-                        .hinted(format!(
-                            "For the next step, run:\n  {}",
-                            options.health_command()
-                        ))
-                        .into());
-                }
-            }
-        }
+            let hint = format!("For the next step, run:\n  {}", options.health_command());
+            Ok(new_voter_fault(&promotion.candidate(), options).map(|fault| fault.hinted(hint)))
+        })
+        .await
     }
 }

@@ -42,6 +42,7 @@ impl Recovery {
             .await?;
         let what = format!("waiting for {} to start", self.first().name());
         let (client, header) = self
+            .context
             .wait_for(&what, async || {
                 let view = node.manager.observe().await?;
                 let answer = async {
@@ -199,18 +200,19 @@ impl Recovery {
 
     async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {
         let seed = self.joined_member().unwrap_or(self.first());
-        self.wait_for("waiting for the new cluster", async || {
-            let cluster = self.context.cluster.rediscover();
-            let observation = cluster.observe_at(vec![self.endpoint_of(seed)?]).await?;
-            match observation.cluster_id == self.record.new_cluster {
-                true => Ok((cluster, observation)),
-                false => Err(ShownError::failed(format!(
-                    "{} does not answer as its member",
-                    seed.name()
-                ))),
-            }
-        })
-        .await
+        self.context
+            .wait_for("waiting for the new cluster", async || {
+                let cluster = self.context.cluster.rediscover();
+                let observation = cluster.observe_at(vec![self.endpoint_of(seed)?]).await?;
+                match observation.cluster_id == self.record.new_cluster {
+                    true => Ok((cluster, observation)),
+                    false => Err(ShownError::failed(format!(
+                        "{} does not answer as its member",
+                        seed.name()
+                    ))),
+                }
+            })
+            .await
     }
 
     /// A member through which others can join, preferably the first one.

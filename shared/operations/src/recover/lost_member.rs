@@ -36,6 +36,7 @@ impl Recovery {
         let retry = SILENCE.min(self.context.options.wait());
         let began = Instant::now();
         let (list, has_quorum) = self
+            .context
             .wait_for("removing the destroyed members", async || {
                 match self.member_list().await {
                     Some((client, list)) => Ok((list.clone(), self.remove(&client, &list).await?)),

@@ -200,6 +200,7 @@ impl Recovery {
         let dialer = Dialer::new(tls, timeout).over(Arc::new(socket));
         let endpoint = Endpoint::parse("http://replay:2379", false)?;
         let mut client = self
+            .context
             .wait_for("replaying the log", async || {
                 let client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
                 // etcd answers nothing, not even with a denial, until it has replayed the log.
@@ -224,14 +225,15 @@ impl Recovery {
     /// The kernel closes the socket when the last thread of the process has ended.
     async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
         let UnixSocket(machine, path) = UnixSocket::of_replay(workspace);
-        self.wait_for("waiting for the replay to exit", async || {
-            match in_time(machine.connect(Socket::Unix(&path))).await {
-                Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
-                Err(error) => Err(workspace.error("check the replay's socket", error)),
-                Ok(_) => Err(ShownError::failed("its etcd is still running")),
-            }
-        })
-        .await
+        self.context
+            .wait_for("waiting for the replay to exit", async || {
+                match in_time(machine.connect(Socket::Unix(&path))).await {
+                    Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
+                    Err(error) => Err(workspace.error("check the replay's socket", error)),
+                    Ok(_) => Err(ShownError::failed("its etcd is still running")),
+                }
+            })
+            .await
     }
 }
 

@@ -3,7 +3,6 @@
 //! The steps of a recovery, except for the restore and the joins.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use diagnosis::model::{Refusal, RefusalId};
@@ -296,31 +295,6 @@ impl Recovery {
             .map(|member| member.record.clone())
             .collect();
         self.record.store(self.context.journal()?)
-    }
-
-    /// Repeats `attempt` until it succeeds or `--wait` has passed.
-    pub(crate) async fn wait_for<T>(
-        &self,
-        what: &str,
-        attempt: impl AsyncFn() -> Result<T, ShownError>,
-    ) -> Result<T, ShownError> {
-        let (progress, began) = (self.context.progress(what, None), Instant::now());
-        loop {
-            match attempt().await {
-                Ok(value) => return Ok(value),
-                Err(error) if began.elapsed() > self.context.options.wait() => {
-                    return Err(
-                        ShownError::failed(format!("timed out {what}")).caused_by(error.message())
-                    );
-                }
-                // Failures are expected at first, while etcd is starting.
-                Err(error) if began.elapsed() > Duration::from_secs(10) => {
-                    progress.set_message(format!("{what}: {}", error.message()));
-                }
-                Err(_) => {}
-            }
-            self.context.pause().await?;
-        }
     }
 
     /// Streams a member's snapshot to `path`, which only ever holds a verified one.

@@ -4,7 +4,6 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::retry::Retry;
 use diagnosis::blockers::{Candidate, Machine, cluster_api_refusal};
 use diagnosis::model::{ApiServer, MemberId, Refusal, RefusalId};
 use engine::journal::Outcome;
@@ -273,11 +272,8 @@ impl Step<Removal> for Verify {
     }
 
     async fn run(&self, removal: &mut Removal) -> Result<(), Failure> {
-        let (old_id, mut retry) = (
-            removal.context.run().old_id,
-            Retry::for_seconds(VERIFY_SECONDS),
-        );
-        loop {
+        let old_id = removal.context.run().old_id;
+        engine::poll(removal, VERIFY_SECONDS, async |removal| {
             removal.observe(false).await?;
             let has_disarmed = disarm_stale_alarms(removal).await?;
             let error = match removal.context.current_list().await {
@@ -285,14 +281,11 @@ impl Step<Removal> for Verify {
                     ShownError::failed("the member is still listed")
                 }
                 Ok(_) if has_disarmed => ShownError::failed("the member's alarm is still active"),
-                Ok(_) => break,
+                Ok(_) => return Ok(None),
                 Err(error) => error,
             };
-            if !retry.again() {
-                return Err(error.into());
-            }
-            removal.context.pause().await?;
-        }
-        Ok(())
+            Ok(Some(error))
+        })
+        .await
     }
 }

@@ -55,46 +55,31 @@ impl Step<Replacement> for Add {
     }
 
     async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
-        let (learner, target) = (
-            replacement.candidate().adds_learner(),
-            &replacement.state.target,
-        );
-        let mut retry = Retry::for_seconds(ADD_SECONDS);
-        loop {
-            replacement.context.may_change().await?;
+        let learner = replacement.candidate().adds_learner();
+        engine::poll(replacement, ADD_SECONDS, async |replacement| {
+            let (context, target) = (&replacement.context, &replacement.state.target);
+            context.may_change().await?;
             let urls = target.peer_urls.clone();
-            let response = async {
-                Ok(replacement
-                    .context
-                    .survivor()
-                    .await?
-                    .member_add(urls, learner)
-                    .await?)
-            }
-            .await;
+            let request = async { Ok(context.survivor().await?.member_add(urls, learner).await?) };
+            let response: Result<_, ShownError> = request.await;
             // The response can be lost, so only the member list decides whether the member was added.
-            let error = match replacement.context.current_list().await {
-                Ok(list) => match list.iter().find(|entry| target.is_at(&entry.peer_urls)) {
-                    Some(entry) => {
-                        replacement.context.write(Event::Added {
-                            id: entry.id,
-                            learner,
-                        })?;
-                        return replacement.observe(false).await;
-                    }
-                    None => response.err().unwrap_or_else(|| {
-                        ShownError::failed(
-                            "the new member is not in the member list after it was added",
-                        )
-                    }),
-                },
-                Err(error) => error,
+            let list = match context.current_list().await {
+                Ok(list) => list,
+                Err(error) => return Ok(Some(error)),
             };
-            if !retry.again() {
-                return Err(error.into());
-            }
-            replacement.context.pause().await?;
-        }
+            let Some(id) = list
+                .iter()
+                .find(|it| target.is_at(&it.peer_urls))
+                .map(|it| it.id)
+            else {
+                let missing = "the new member is not in the member list after it was added";
+                return Ok(response.err().or(Some(ShownError::failed(missing))));
+            };
+            context.write(Event::Added { id, learner })?;
+            Ok(None)
+        })
+        .await?;
+        replacement.observe(false).await
     }
 }
 

@@ -2,7 +2,6 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::retry::Retry;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::RefusalId;
 use diagnosis::view::ClusterView;
@@ -70,22 +69,17 @@ impl Step<Replacement> for Verify {
 
 async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     let progress = replacement.context.progress("checking the members", None);
-    let mut wrong = ShownError::failed("the alarms of removed members could not be disarmed");
-    let mut retry = Retry::for_seconds(SECONDS);
-    while retry.again() {
+    engine::poll(replacement, SECONDS, async |replacement| {
         replacement.observe(true).await?;
         if disarm_stale_alarms(replacement).await? {
             // Only now are writes accepted again.
-            continue;
+            let message = "the alarms of removed members could not be disarmed";
+            return Ok(Some(ShownError::failed(message)));
         }
-        match fault(&replacement.state, &replacement.context.options) {
-            None => return Ok(()),
-            Some(fault) => wrong = fault,
-        }
-        progress.set_message(wrong.message().to_owned());
-        replacement.context.pause().await?;
-    }
-    Err(wrong.into())
+        let fault = fault(&replacement.state, &replacement.context.options);
+        Ok(fault.inspect(|fault| progress.set_message(fault.message().to_owned())))
+    })
+    .await
 }
 
 /// What keeps this replacement from being complete. Another member that is down does not: it can be

@@ -7,7 +7,6 @@ mod retire;
 mod snapshot;
 
 use async_trait::async_trait;
-use base::retry::Retry;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Refusal, RefusalId};
 use engine::{Failure, Operation};
@@ -55,17 +54,17 @@ pub(crate) trait OnCluster: Operation {
 
     /// Observes again and checks every refusal. Those that an election causes are waited out.
     async fn recheck(&mut self) -> Result<(), Failure> {
-        let mut retry = Retry::for_seconds(SETTLE_SECONDS);
-        loop {
-            self.observe_again(true).await?;
-            let checked = Failure::unless_overridden(self.refusals());
-            let is_temporary = matches!(&checked, Err(Failure::Refused(refusals))
-                if refusals.iter().all(|refusal| is_temporary(refusal, &self.candidate())));
-            if !is_temporary || !retry.again() {
-                return checked;
+        engine::poll(self, SETTLE_SECONDS, async |operation| {
+            operation.observe_again(true).await?;
+            let may_pass = |refusal: &Refusal| is_temporary(refusal, &operation.candidate());
+            match Failure::unless_overridden(operation.refusals()) {
+                Err(Failure::Refused(all)) if !all.iter().all(may_pass) => {
+                    Err(Failure::Refused(all))
+                }
+                checked => Ok(checked.err()),
             }
-            self.context().pause().await?;
-        }
+        })
+        .await
     }
 }
 

@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::retry::Retry;
 use diagnosis::model::{Alarm, AlarmKind, MemberId};
 use diagnosis::view::ClusterView;
 use engine::journal::Event;
@@ -131,33 +130,27 @@ impl<O: OnMember> Step<O> for RemoveMembers {
 
 /// Only the current member list decides whether a removal worked, because the response can be lost.
 pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Result<(), Failure> {
-    let mut retry = Retry::for_seconds(REMOVAL_SECONDS);
-    loop {
+    engine::poll(operation, REMOVAL_SECONDS, async |operation| {
         let context = operation.context();
         context.may_change().await?;
         let response = async { Ok(context.survivor().await?.member_remove(id).await?) }.await;
-        if !is_listed(context, id).await? {
-            return operation.observe(false).await;
-        }
-        if !retry.again() {
-            let listed =
-                || Failure::failed(format!("member {id} is still listed after its removal"));
-            return Err(response.err().unwrap_or_else(listed));
-        }
-        context.pause().await?;
-    }
+        let listed = Failure::failed(format!("member {id} is still listed after its removal"));
+        let problem = response.err().unwrap_or(listed);
+        Ok(is_listed(operation, id).await?.then_some(problem))
+    })
+    .await?;
+    operation.observe(false).await
 }
 
 /// Waits until the healthy members agree on their list.
-async fn is_listed(context: &Context, id: MemberId) -> Result<bool, ShownError> {
-    let mut retry = Retry::for_seconds(CONFIRMATION_SECONDS);
-    loop {
-        match context.current_list().await {
-            Ok(list) => return Ok(list.iter().any(|member| member.id == id)),
-            Err(_) if retry.again() => context.pause().await?,
-            Err(error) => return Err(error),
-        }
-    }
+async fn is_listed(operation: &mut impl OnCluster, id: MemberId) -> Result<bool, Failure> {
+    let mut list = Vec::new();
+    engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
+        let agreed = operation.context().current_list().await;
+        Ok(agreed.map(|agreed| list = agreed).err())
+    })
+    .await?;
+    Ok(list.iter().any(|member| member.id == id))
 }
 
 /// The alarms of removed members. An alarm without a member (id 0) may concern any member.

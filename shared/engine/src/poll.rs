@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The loops with which a step waits. Both end at Ctrl-C.
+
+use std::time::{Duration, Instant};
+
+use base::error::ShownError;
+use base::retry::Retry;
+
+use crate::{Context, Failure, Operation};
+
+/// Repeats `attempt` while it returns a problem, and fails with that problem after `seconds`. An error
+/// ends the loop at once.
+pub async fn poll<O: Operation, Problem: Into<Failure>>(
+    operation: &mut O,
+    seconds: u32,
+    mut attempt: impl AsyncFnMut(&mut O) -> Result<Option<Problem>, Failure>,
+) -> Result<(), Failure> {
+    let mut retry = Retry::for_seconds(seconds);
+    while let Some(problem) = attempt(operation).await? {
+        if !retry.again() {
+            return Err(problem.into());
+        }
+        operation.context().pause().await?;
+    }
+    Ok(())
+}
+
+impl Context {
+    /// Repeats `attempt` until it succeeds or `--wait` has passed.
+    pub async fn wait_for<T>(
+        &self,
+        what: &str,
+        attempt: impl AsyncFn() -> Result<T, ShownError>,
+    ) -> Result<T, ShownError> {
+        let (progress, began) = (self.progress(what, None), Instant::now());
+        loop {
+            match attempt().await {
+                Ok(value) => return Ok(value),
+                Err(error) if began.elapsed() > self.options.wait() => {
+                    return Err(
+                        ShownError::failed(format!("timed out {what}")).caused_by(error.message())
+                    );
+                }
+                // Failures are expected at first, while etcd is starting.
+                Err(error) if began.elapsed() > Duration::from_secs(10) => {
+                    progress.set_message(format!("{what}: {}", error.message()));
+                }
+                Err(_) => {}
+            }
+            self.pause().await?;
+        }
+    }
+}
