@@ -20,7 +20,7 @@ use node::view::LockHolder;
 use node::{NodeRequest, Opened};
 use tokio::sync::mpsc;
 
-use crate::lock::key;
+use crate::lock;
 use crate::{Backend, Options, endpoints};
 
 /// How long the members may be silent while only another cluster responds.
@@ -103,7 +103,7 @@ impl Cluster {
         let member = members.next().ok_or_else(|| {
             ShownError::unknown("no member answers a linearizable read: the lock cannot be read")
         })?;
-        Ok(key::holder(&self.client(member.endpoint()).await?).await?)
+        Ok(lock::holder(&self.client(member.endpoint()).await?).await?)
     }
 
     /// Verifies certificates against the CA in use, if there is one.

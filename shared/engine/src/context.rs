@@ -2,6 +2,12 @@
 
 //! The state of one run that the engine manages: its journal, its locks and its terminal.
 
+mod election;
+mod lease;
+mod local_lock;
+mod locks;
+mod peers;
+
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::rc::Rc;
@@ -18,9 +24,9 @@ use jiff::Timestamp;
 use node::MemberManager;
 use node::view::LockHolder;
 
+use self::lease::Lease;
+use self::peers::Peers;
 use crate::journal::{Event, Journal, Run, load_all};
-use crate::lock::Lease;
-use crate::peers::Peers;
 use crate::progress::Progress;
 use crate::{Backend, Cluster, Failure, Kind, Options, stamp};
 

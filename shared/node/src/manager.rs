@@ -10,11 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::NodeError;
 use crate::data::{self, Places};
 use crate::transport::HelperRunner;
-use crate::view::{LockHolder, MemberDefinition, NodeView, RunRecord};
-
-/// A progress callback, given the bytes done and the total. Returning false interrupts the work, which
-/// can be repeated.
-pub type Watch<'a> = &'a dyn Fn(u64, u64) -> bool;
+use crate::view::{Leftover, LockHolder, MemberDefinition, NodeView, RunRecord, Watch};
 
 /// Stops, configures and starts etcd on one node.
 ///
@@ -175,27 +171,6 @@ pub enum NodeStep<'a> {
         new: &'a NewStart,
         stamp: &'a str,
     },
-}
-
-/// Something that an earlier run set aside.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Leftover {
-    pub kind: LeftoverKind,
-    /// A description that precedes the name, such as "the stopped container".
-    pub what: String,
-    /// The name of a definition, or a path on the node.
-    pub name: String,
-    /// The path as the helper sees it; empty for a definition.
-    pub inner_path: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum LeftoverKind {
-    /// A stopped container or a manifest.
-    Definition,
-    /// A directory with a member's data.
-    Data,
 }
 
 /// The settings that change when the member is started again.

@@ -13,6 +13,10 @@ pub const RESCUE_BEFORE: &str = "rescue-before.sh";
 /// The script that re-creates the process with its new settings.
 pub const RESCUE_AFTER: &str = "rescue-after.sh";
 
+/// The directory beside the data in which a recovery works. It is named like data that was set
+/// aside, so that `cleanup` finds it if the recovery's journal is lost.
+pub const RECOVERY_DIRECTORY: &str = ".kubectl-etcd-recover";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockHolder {
     pub run: String,
@@ -170,6 +174,31 @@ pub struct Obstacle {
     pub remedy: String,
 }
 
+/// Something that an earlier run set aside.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leftover {
+    pub kind: LeftoverKind,
+    /// A description that precedes the name, such as "the stopped container".
+    pub what: String,
+    /// The name of a definition, or a path on the node.
+    pub name: String,
+    /// The path as the helper sees it; empty for a definition.
+    pub inner_path: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LeftoverKind {
+    /// A stopped container or a manifest.
+    Definition,
+    /// A directory with a member's data.
+    Data,
+}
+
+/// A progress callback, given the bytes done and the total. Returning false interrupts the work, which
+/// can be repeated.
+pub type Watch<'a> = &'a dyn Fn(u64, u64) -> bool;
+
 impl LockHolder {
     /// The refusal that every other run gets.
     pub fn refusal(&self) -> Refusal {
@@ -189,7 +218,7 @@ impl DataView {
             let stamp = path.rsplit_once(".before-").map(|(_, stamp)| stamp);
             stamp.is_some_and(|stamp| stamp >= since)
         };
-        let is_data = |path: &&String| !path.contains(crate::RECOVERY_DIRECTORY);
+        let is_data = |path: &&String| !path.contains(RECOVERY_DIRECTORY);
         self.aside.is_some() && self.set_aside.iter().filter(is_data).any(is_of_run)
     }
 }

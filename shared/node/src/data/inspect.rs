@@ -157,7 +157,7 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 if stat.path.starts_with(&format!("{member}/")) {
                     seen.view.disk_bytes += stat.disk_bytes;
                 } else if names::is_aside(&stat.path, &member)
-                    || names::is_aside(&stat.path, &places.beside(names::RECOVERY_DIRECTORY))
+                    || names::is_aside(&stat.path, &places.beside(crate::RECOVERY_DIRECTORY))
                 {
                     seen.view.set_aside.push(stat.path.clone());
                 }

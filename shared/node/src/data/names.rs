@@ -8,10 +8,6 @@ pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
 
 pub const RECORD_FILE: &str = ".kubectl-etcd-replace.run";
 
-/// The directory beside the data in which a recovery works. It is named like data that was set
-/// aside, so that `cleanup` finds it if the recovery's journal is lost.
-pub const RECOVERY_DIRECTORY: &str = ".kubectl-etcd-recover";
-
 pub fn aside(path: &str, stamp: &str) -> String {
     format!("{}.before-{stamp}", path.trim_end_matches('/'))
 }

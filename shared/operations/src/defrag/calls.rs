@@ -8,7 +8,7 @@
 use base::error::ShownError;
 use cluster::access::api::etcdctl::PodEtcdctl;
 use diagnosis::model::{Alarm, MemberId};
-use engine::lock::key::KEY;
+use engine::lock::KEY;
 use engine::{Context, Failure};
 use etcd_api::{Endpoint, EtcdClient, EtcdError};
 

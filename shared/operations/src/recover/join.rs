@@ -10,7 +10,7 @@ use base::error::ShownError;
 use diagnosis::model::{AlarmKind, Observation, RefusalId};
 use diagnosis::recovery::{Loss, REVISION_BUMP, Uncertainty};
 use engine::journal::{Event, Run, load_all};
-use engine::lock::key;
+use engine::lock;
 use engine::run::execute;
 use engine::{Cluster, Failure};
 use etcd_api::{Endpoint, EtcdClient};
@@ -106,10 +106,10 @@ impl Recovery {
         }
         // A write proves that the cluster works. The release also removes a lock from the old data.
         let written = async {
-            key::take(client, &self.context.holder, &[]).await?;
-            key::release(client, |_| true).await
+            lock::take(client, &self.context.holder, &[]).await?;
+            lock::release(client, |_| true).await
         };
-        written.await.map_err(|error| match key::writes_are_forbidden(&error) {
+        written.await.map_err(|error| match lock::writes_are_forbidden(&error) {
             true => ShownError::from(error).hinted("the data exceeds etcd's quota even after compaction. Delete keys or raise `--quota-backend-bytes` on every member"),
             false => error.into(),
         })

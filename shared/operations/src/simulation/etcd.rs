@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use diagnosis::model::{AlarmKind, ListedMember, MemberId};
 use diagnosis::recovery::REVISION_BUMP;
-use engine::lock::key::KEY;
+use engine::lock::KEY;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory, wire};
 use prost::Message;
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use diagnosis::model::MemberId;
 use diagnosis::view::MemberView;
 use engine::journal::{Event, Outcome, Run, definition_in, load_all};
-use engine::lock::key::KEY;
+use engine::lock::KEY;
 use engine::{Failure, Step, StepId, StepText};
 use jiff::{SignedDuration, Timestamp};
 use node::{MemberDefinition, MemberManager, NodeStep};

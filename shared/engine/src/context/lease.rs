@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::key::TIME_TO_LIVE;
 use crate::Cluster;
+use crate::lock::TIME_TO_LIVE;
 
 /// The time that a renewal may take, regardless of `--command-timeout`.
 const ANSWER: Duration = Duration::from_secs(5);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Takes, checks and releases the locks of a run.
+//! Takes, checks and releases the locks of a run: a leased key in etcd, and a file beside the member's
+//! data. A run takes them before its first change, and reads them again before every change.
 
 use std::time::{Duration, Instant};
 
@@ -10,14 +11,14 @@ use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
 use node::NodeError;
 use node::view::LockHolder;
 
-use super::key::{self, Attempt};
+use crate::lock::{self, Attempt};
 use crate::{Context, Failure, refuse};
 
 /// How long a failed request for the lock is repeated, apart from the wait for an election.
 const RETRY_SECONDS: u32 = 15;
 
 /// The lease of a process that has exited expires within this time, even if a new leader restarts it.
-const EXPIRY: Duration = key::TIME_TO_LIVE.saturating_mul(2);
+const EXPIRY: Duration = lock::TIME_TO_LIVE.saturating_mul(2);
 
 impl Context {
     pub fn is_locked(&self) -> bool {
@@ -79,7 +80,7 @@ impl Context {
         let mut progress = None;
         loop {
             let attempt = match self.cluster.client(self.survivor_endpoint()?).await {
-                Ok(client) => key::take(&client, &self.holder, &exited).await,
+                Ok(client) => lock::take(&client, &self.holder, &exited).await,
                 Err(error) => Err(error),
             };
             match attempt {
@@ -97,7 +98,7 @@ impl Context {
                     let text = "waiting for the lock of the previous process to expire";
                     progress.get_or_insert_with(|| self.progress(text, None));
                 }
-                Err(error) if key::writes_are_forbidden(&error) => {
+                Err(error) if lock::writes_are_forbidden(&error) => {
                     self.lock_locally()?;
                     self.warn_without_key(&format!("etcd rejects writes ({error})"));
                     return Ok(());
@@ -184,7 +185,7 @@ impl Context {
         }
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
         loop {
-            let holder = async { Ok::<_, Failure>(key::holder(&self.survivor().await?).await?) };
+            let holder = async { Ok::<_, Failure>(lock::holder(&self.survivor().await?).await?) };
             match holder.await {
                 Ok(holder) => {
                     return self
@@ -256,8 +257,8 @@ impl Context {
         let (client, tokens) = (self.survivor().await?, self.run().tokens);
         let is_ours =
             |holder: &LockHolder| holder.run == self.holder.run && tokens.contains(&holder.token);
-        match key::release(&client, is_ours).await {
-            Err(error) if !key::writes_are_forbidden(&error) => return Err(error.into()),
+        match lock::release(&client, is_ours).await {
+            Err(error) if !lock::writes_are_forbidden(&error) => return Err(error.into()),
             _ => {}
         }
         if let Some(lease) = self.lease.id.take() {
