@@ -5,8 +5,8 @@
 //! The public checks that take only a `Stand` run in `faults.rs`, after the diagnosis of their fault.
 
 use lab::{Node, PATIENCE};
+use operations::member::state::{EntryState, ProcessState};
 use operations::replace::start::{ENTRIES, PROCESSES, start};
-use operations::replace::state::{EntryState, ProcessState};
 use serde_json::Value;
 
 use crate::stand::Stand;

@@ -23,6 +23,13 @@ pub struct Mode {
     pub output: Format,
 }
 
+/// How an unfinished run is continued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Continuation {
+    Resume,
+    RollBack { yes: bool },
+}
+
 /// Shows the plan, asks for confirmation and runs the operation. A plan without steps succeeds at once.
 pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, ShownError> {
     let (context, mut plan) = (operation.context(), Plan::of(operation));

@@ -6,8 +6,9 @@
 
 pub mod backup;
 pub mod defrag;
+pub mod member;
+mod member_files;
 mod nodes;
-pub mod promote;
 pub mod recover;
 mod registry;
 pub mod remove;
@@ -16,4 +17,5 @@ pub mod replace;
 mod simulation;
 mod steps;
 
-pub use registry::{Continuation, Unfinished};
+pub use engine::command::Continuation;
+pub use registry::Unfinished;

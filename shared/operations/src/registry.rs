@@ -3,21 +3,16 @@
 //! Reopens an unfinished run of any operation.
 
 use base::error::ShownError;
+use engine::command::Continuation;
 use engine::interrupt::unless_stopped;
 use engine::journal::Run;
 use engine::{Environment, Kind, Operation, command};
 
 use crate::defrag::Defrag;
-use crate::promote::Promotion;
 use crate::recover::Recovery;
 use crate::remove::Removal;
 use crate::replace::Replacement;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Continuation {
-    Resume,
-    RollBack { yes: bool },
-}
+use crate::replace::promote::Promotion;
 
 /// An unfinished run, as the user named it.
 pub struct Unfinished<'a> {

@@ -20,8 +20,8 @@ use node::Places;
 
 use super::Recovery;
 use super::distributions::has_own_procedure;
-use super::files::{append_checksum, blocking, check_database, local_error, sound};
-use super::workspace::Workspace;
+use crate::member_files::files::{append_checksum, blocking, check_database, local_error, sound};
+use crate::member_files::workspace::Workspace;
 
 /// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
 const DIRECTORIES: [&str; 4] = [
@@ -362,7 +362,7 @@ async fn files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, Metadat
         found.extend(files.map(|(name, metadata)| (format!("{directory}/{name}"), metadata)));
     }
     for (parent, prefix, file) in DATED {
-        let names = super::workspace::in_time(node.machine.list(parent)).await;
+        let names = crate::member_files::workspace::in_time(node.machine.list(parent)).await;
         for name in names
             .unwrap_or_default()
             .iter()

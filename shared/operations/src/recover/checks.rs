@@ -14,7 +14,7 @@ use node::LOCK_FILE;
 use super::Recovery;
 use super::member::Member;
 use super::plan::rejoins;
-use crate::replace::refusals::certificate::fault;
+use crate::member::refusals::certificate::fault;
 use engine::refuse;
 
 /// A log segment and the next one, which etcd preallocates.

@@ -19,9 +19,9 @@ use futures_util::future::try_join_all;
 use node::view::RuntimeState;
 
 use super::Recovery;
-use super::files::{self, MemberFiles, local_error};
 use super::member::{Member, advertised};
 use super::record::MemberRecord;
+use crate::member_files::files::{self, MemberFiles, listed, local_error};
 use engine::refuse;
 
 impl Recovery {
@@ -299,16 +299,6 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
         has_full_history: replay.is_some_and(|replay| replay.has_full_history)
             && replayable_from == Some(0),
     })
-}
-
-pub(super) fn listed(member: &etcd_files::Member) -> ListedMember {
-    ListedMember {
-        id: member.id.parse().unwrap_or_default(),
-        name: member.name.clone(),
-        peer_urls: member.peer_urls.clone(),
-        client_urls: member.client_urls.clone(),
-        is_learner: member.is_learner,
-    }
 }
 
 fn database_facts(summary: &DatabaseSummary) -> Option<DatabaseFacts> {

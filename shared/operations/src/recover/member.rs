@@ -17,9 +17,9 @@ use node::{MemberManager, NodeRequest, Opened, Places};
 
 use super::Recovery;
 use super::distributions;
-use super::files::MemberFiles;
 use super::record::MemberRecord;
-use super::workspace::Workspace;
+use crate::member_files::files::MemberFiles;
+use crate::member_files::workspace::Workspace;
 
 #[derive(Default)]
 pub(crate) struct Member {

@@ -10,11 +10,11 @@ use engine::{Context, Environment, Kind, StepId};
 use futures_util::future::join_all;
 
 use super::Recovery;
-use super::files::CopyDirectory;
 use super::member::Member;
 use super::plan::Plan;
 use super::programs::Programs;
 use super::record::{Choices, MemberRecord, Record};
+use crate::member_files::files::CopyDirectory;
 
 impl Recovery {
     /// Reads every member's files and checks every refusal. Nothing is changed.

@@ -14,11 +14,11 @@ use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps,
 use etcd_files::DatabaseSummary;
 use salvage::Salvage;
 
-use super::files::CopyDirectory;
 use super::member::Member;
 use super::plan::{Plan, rejoins};
 use super::programs::Programs;
 use super::record::Record;
+use crate::member_files::files::CopyDirectory;
 
 pub struct Recovery {
     pub(super) context: Context,

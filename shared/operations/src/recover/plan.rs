@@ -14,10 +14,10 @@ use etcd_files::DatabaseSummary;
 
 use super::Recovery;
 use super::distributions;
-use super::files::sound;
 use super::member::Member;
 use super::programs::{Needs, Programs};
 use super::record::Salvaged;
+use crate::member_files::files::sound;
 
 /// What a recovery would do.
 #[derive(Debug, Default)]

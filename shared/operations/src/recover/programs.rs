@@ -16,7 +16,7 @@ use salvage::MinorVersion;
 
 use super::member::Member;
 use super::record::Choices;
-use super::workspace::{Workspace, in_time};
+use crate::member_files::workspace::{Workspace, in_time};
 
 const DIRECTORIES: [&str; 7] = [
     "/usr/local/bin",

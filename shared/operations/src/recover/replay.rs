@@ -17,7 +17,7 @@ use salvage::{HASHES_PASSWORDS, MinorVersion, REPLAY_FLAGS, REPLAY_SOCKET, STAGE
 
 use super::Recovery;
 use super::programs::failure;
-use super::workspace::{Workspace, in_time};
+use crate::member_files::workspace::{Workspace, in_time};
 
 const CHECKSUM_BYTES: u64 = 32;
 

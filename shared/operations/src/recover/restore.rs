@@ -13,10 +13,10 @@ use etcd_files::DatabaseSummary;
 use salvage::{STAGED_DATABASE, write_bumped};
 
 use super::Recovery;
-use super::files::{append_checksum, blocking, check_database, local_error};
 use super::programs::failure;
 use super::record::RecoveredData;
-use super::workspace::Workspace;
+use crate::member_files::files::{append_checksum, blocking, check_database, local_error};
+use crate::member_files::workspace::Workspace;
 
 /// The new member directory, below the scratch directory.
 pub(crate) const RESTORED: &str = "restored/member";

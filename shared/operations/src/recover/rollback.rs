@@ -10,8 +10,8 @@ use engine::stamp;
 use jiff::{SignedDuration, Timestamp};
 
 use super::Recovery;
-use super::files::read_history;
 use super::plan::rejoins;
+use crate::member_files::files::read_history;
 use engine::StepId;
 use engine::refuse;
 

@@ -14,9 +14,8 @@ use salvage::{
 };
 
 use super::Recovery;
-use super::evidence::listed;
-use super::files::{blocking, local_error, sound};
 use super::record::Salvaged;
+use crate::member_files::files::{blocking, listed, local_error, sound};
 
 impl Recovery {
     pub(super) fn salvage(&self) -> Option<&Salvage> {

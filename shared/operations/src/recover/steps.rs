@@ -15,11 +15,11 @@ use node::view::RuntimeState;
 use node::{MemberDefinition, NewStart};
 
 use super::Recovery;
-use super::files::sound;
 use super::member::Node;
 use super::plan::Plan;
 use super::record::RecoveredData;
 use super::restore::RESTORED;
+use crate::member_files::files::sound;
 use crate::replace::api_server;
 use crate::steps::save_snapshot;
 

@@ -16,8 +16,8 @@ use node::view::{NodeView, RuntimeState};
 use serde::{Deserialize, Serialize};
 
 use super::Removal;
+use crate::member::state::ReplacementState;
 use crate::nodes;
-use crate::replace::state::ReplacementState;
 
 /// A member that was just added connects within this time, if its process has been started.
 const JOIN_TIME: Duration = Duration::from_secs(5);

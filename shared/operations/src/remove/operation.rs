@@ -13,8 +13,8 @@ use node::{MemberDefinition, NewStart};
 
 use super::api_servers::ApiClients;
 use super::open::Record;
-use crate::replace::refusals;
-use crate::replace::state::{ReplacementState, UnfinishedRun};
+use crate::member::refusals;
+use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::steps::{
     Lock, MoveLeader, Observe, OnCluster, OnMember, RemoveMembers, Save, SetAside, Snapshot, Stop,
     disarm_stale_alarms,

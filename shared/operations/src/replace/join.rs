@@ -16,8 +16,8 @@ use node::NodeStep;
 use node::view::RuntimeState;
 
 use super::Replacement;
-use super::state::{ProcessState, ReplacementState};
-use crate::promote::request_promotion;
+use crate::member::state::{ProcessState, ReplacementState};
+use crate::replace::promote::request_promotion;
 use crate::steps::{OnCluster as _, OnMember as _};
 
 /// After a removal, etcd accepts a new member only when all connections have lasted for five seconds.

@@ -6,11 +6,10 @@ pub(crate) mod api_server;
 mod join;
 mod open;
 mod operation;
-pub mod refusals;
+pub mod promote;
 mod report;
 mod rollback;
 pub mod start;
-pub mod state;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -18,4 +17,3 @@ mod verify;
 pub(crate) use open::Joiner;
 pub use open::Repair;
 pub use operation::Replacement;
-pub(crate) use verify::new_voter_fault;

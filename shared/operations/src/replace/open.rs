@@ -14,15 +14,15 @@ use engine::journal::{Event, Journal, Outcome, Run, definition_in, is_in_use, lo
 use engine::target::{self, Located};
 use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
 use jiff::Timestamp;
-use node::view::{LockHolder, NodeView};
+use node::view::LockHolder;
 use node::{LOCK_FILE, MemberDefinition, MemberManager, NodeRequest, Opened, RunRecord};
 use node::{RECORD_FILE, RESCUE_AFTER, RESCUE_BEFORE};
 
 use super::Replacement;
-use super::state::{ReplacementState, UnfinishedRun};
 use crate::Continuation;
-use crate::promote::Promotion;
-use crate::recover::{other_data, unreplicated_writes};
+use crate::member::state::ReplacementState;
+use crate::member_files::forced::{other_data, unreplicated_writes};
+use crate::replace::promote::Promotion;
 
 /// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
 const HASH_ATTEMPTS: u32 = 3;
@@ -500,42 +500,6 @@ fn from_record(record: &RunRecord, named: &str) -> Run {
         begun_at: Some(record.since.parse().unwrap_or_else(|_| Timestamp::now())),
         furthest: Some(StepId::Verify),
         ..Run::default()
-    }
-}
-
-impl ReplacementState {
-    async fn read(
-        cluster: &Cluster,
-        node: &dyn MemberManager,
-        observation: Observation,
-        mut target: Target,
-    ) -> Result<Self, ShownError> {
-        let view = node.observe().await?;
-        target::complete(&mut target, &view.settings);
-        Ok(Self::new(cluster, observation, target, view).await)
-    }
-
-    pub(crate) async fn new(
-        cluster: &Cluster,
-        observation: Observation,
-        target: Target,
-        node: NodeView,
-    ) -> Self {
-        Self {
-            foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
-            ca: cluster.ca(),
-            unreplicated_writes: 0,
-            other_data: None,
-            earlier: None,
-            observation,
-            target,
-            node,
-        }
-    }
-
-    pub(crate) fn continue_run(&mut self, run: &Run) {
-        self.earlier = Some(UnfinishedRun::of(run));
-        self.foreign_lock.take_if(|holder| holder.run == run.run);
     }
 }
 

@@ -16,9 +16,9 @@ use node::view::NodeView;
 use node::{MemberDefinition, MemberManager, NewStart, RunRecord};
 
 use super::join::{Add, Recreate, Wait};
-use super::refusals;
-use super::state::{ReplacementState, UnfinishedRun};
 use super::verify::Verify;
+use crate::member::refusals;
+use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::steps::{
     Lock, MoveLeader, Observe, OnCluster, OnMember, RemoveMembers, Save, SetAside, Snapshot, Stop,
 };

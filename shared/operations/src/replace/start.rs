@@ -5,7 +5,7 @@
 use diagnosis::model::RefusalId;
 use serde::Serialize;
 
-use super::state::{EntryState, ProcessState};
+use crate::member::state::{EntryState, ProcessState};
 use engine::StepId;
 
 /// Where a replacement starts.

@@ -7,8 +7,8 @@ use diagnosis::model::RefusalId;
 use diagnosis::view::ClusterView;
 use engine::{Failure, Options, Step, StepId, StepText};
 
-use super::state::ReplacementState;
 use super::{Replacement, api_server};
+use crate::member::state::ReplacementState;
 use crate::steps::{OnCluster as _, disarm_stale_alarms};
 
 /// The members may be electing a leader, or the new one may serve clients late.

@@ -13,7 +13,7 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::fixtures::{incident, options};
-use crate::replace::refusals;
+use crate::member::refusals;
 use Fault::{
     Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
     Unreachable, Unstarted,

@@ -11,7 +11,7 @@ use diagnosis::model::{
 };
 use jiff::Timestamp;
 
-use crate::replace::state::{ReplacementState, Target};
+use crate::member::state::{ReplacementState, Target};
 use engine::Options;
 use node::view::{DataView, NodeTerms, NodeView, RuntimeState, WalIdentity};
 

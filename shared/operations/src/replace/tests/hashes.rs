@@ -6,7 +6,7 @@ use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, Refusal
 
 use super::fixtures::{dead, header, healthy, options, state};
 
-use crate::replace::refusals;
+use crate::member::refusals;
 use crate::steps::is_temporary;
 use node::view::RuntimeState;
 

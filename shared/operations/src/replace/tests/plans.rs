@@ -6,8 +6,8 @@ use std::time::Duration;
 use diagnosis::model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
 
 use super::fixtures::{CLUSTER, dead, healthy, id, incident, options, state};
+use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::replace::Replacement;
-use crate::replace::state::{ReplacementState, UnfinishedRun};
 use crate::simulation::{Simulator, World};
 use engine::journal::Run;
 use engine::stamp;

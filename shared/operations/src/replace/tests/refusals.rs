@@ -9,8 +9,8 @@ use diagnosis::model::{
 };
 
 use super::fixtures::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
-use crate::replace::refusals::check;
-use crate::replace::state::{ReplacementState, UnfinishedRun};
+use crate::member::refusals::check;
+use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::steps::is_temporary;
 use engine::Options;
 use node::RunRecord;

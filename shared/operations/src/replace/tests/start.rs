@@ -2,8 +2,8 @@
 
 use super::fixtures::{CLUSTER, dead, healthy, id, incident, listed, options, state};
 
+use crate::member::state::{EntryState, ProcessState};
 use crate::replace::start::{Start, start};
-use crate::replace::state::{EntryState, ProcessState};
 use engine::StepId;
 use node::view::{RuntimeState, WalIdentity};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use diagnosis::model::{Alarm, AlarmKind, MemberId, Probe};
 
 use super::fixtures::{dead, healthy, id, options, state};
-use crate::replace::state::ReplacementState;
+use crate::member::state::ReplacementState;
 use crate::replace::{join::awaited, verify::fault};
 use crate::steps::stale_alarms;
 

@@ -11,7 +11,7 @@ use rustls::CertificateError::{
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::Refusal;
-use crate::replace::state::ReplacementState;
+use crate::member::state::ReplacementState;
 
 /// Checks the certificate files, which can be read even if the member is down.
 pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
@@ -103,7 +103,7 @@ fn day(at: Timestamp) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::replace::refusals;
+    use crate::member::refusals;
     use crate::replace::tests::fixtures::{incident, options};
     use diagnosis::model::CertificateFacts;
     use node::view::OwnCertificate;

@@ -9,7 +9,7 @@ mod target;
 
 pub use diagnosis::model::{Refusal, RefusalId};
 
-use crate::replace::state::{ProcessState, ReplacementState};
+use crate::member::state::{ProcessState, ReplacementState};
 use engine::Options;
 
 /// All refusals that apply, with the overridden ones marked.

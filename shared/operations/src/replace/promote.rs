@@ -16,7 +16,7 @@ use engine::{
 use node::view::LockHolder;
 use serde_json::json;
 
-use crate::replace::new_voter_fault;
+use super::verify::new_voter_fault;
 use crate::steps::{Lock, Observe, OnCluster};
 
 /// How long each step is repeated. The members may be electing a leader.

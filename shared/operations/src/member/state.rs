@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The observed state of a member that is being replaced, and what follows from it.
+//! The observed state of a member that is being replaced or removed, and what follows from it.
 
 use std::sync::Arc;
 
@@ -15,10 +15,11 @@ use diagnosis::view::{ClusterView, MemberView, Responder};
 use rustls::client::danger::ServerCertVerifier;
 use serde::{Deserialize, Serialize};
 
-use engine::Options;
+use base::error::ShownError;
 use engine::journal::Run;
-use node::fatal_line;
+use engine::{Cluster, Options, target};
 use node::view::{LockHolder, NodeView, RuntimeState};
+use node::{MemberManager, fatal_line};
 
 /// The cluster, the target's node and the unfinished run at one moment.
 #[derive(Clone, Debug)]
@@ -33,7 +34,7 @@ pub struct ReplacementState {
     /// How many writes only this member has, after `--force-new-cluster` removed it.
     pub unreplicated_writes: usize,
     /// What its files showed before the run began, if they have another cluster id.
-    pub(crate) other_data: Option<crate::recover::OtherData>,
+    pub(crate) other_data: Option<crate::member_files::forced::OtherData>,
     /// `None` until the run has begun.
     pub earlier: Option<UnfinishedRun>,
 }
@@ -82,6 +83,40 @@ pub enum EntryState {
 }
 
 impl ReplacementState {
+    pub(crate) async fn read(
+        cluster: &Cluster,
+        node: &dyn MemberManager,
+        observation: Observation,
+        mut target: Target,
+    ) -> Result<Self, ShownError> {
+        let view = node.observe().await?;
+        target::complete(&mut target, &view.settings);
+        Ok(Self::new(cluster, observation, target, view).await)
+    }
+
+    pub(crate) async fn new(
+        cluster: &Cluster,
+        observation: Observation,
+        target: Target,
+        node: NodeView,
+    ) -> Self {
+        Self {
+            foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
+            ca: cluster.ca(),
+            unreplicated_writes: 0,
+            other_data: None,
+            earlier: None,
+            observation,
+            target,
+            node,
+        }
+    }
+
+    pub(crate) fn continue_run(&mut self, run: &Run) {
+        self.earlier = Some(UnfinishedRun::of(run));
+        self.foreign_lock.take_if(|holder| holder.run == run.run);
+    }
+
     pub(crate) fn view(&self) -> ClusterView<'_> {
         ClusterView::new(&self.observation)
     }

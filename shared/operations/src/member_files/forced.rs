@@ -10,8 +10,7 @@ use engine::target::Located;
 use etcd_files::{EntryKind, WalHistory};
 use node::Places;
 
-use super::evidence::listed;
-use super::files::{CopyDirectory, MemberFiles, read_history};
+use super::files::{CopyDirectory, MemberFiles, listed, read_history};
 use super::workspace::Workspace;
 use crate::nodes::{self, ReachedNode};
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{Lock, create_private_dir, private_file};
-use diagnosis::model::MemberId;
+use diagnosis::model::{ListedMember, MemberId};
 use diagnosis::recovery::Database;
 use engine::Context;
 use etcd_files::{
@@ -278,6 +278,16 @@ pub(crate) async fn read_history(
     blocking(move || Ok(sound_history(&directory)?)).await
 }
 
+pub(crate) fn listed(member: &etcd_files::Member) -> ListedMember {
+    ListedMember {
+        id: member.id.parse().unwrap_or_default(),
+        name: member.name.clone(),
+        peer_urls: member.peer_urls.clone(),
+        client_urls: member.client_urls.clone(),
+        is_learner: member.is_learner,
+    }
+}
+
 pub(crate) fn local_error(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
     move |error| {
         ShownError::failed(format!("cannot use \"{}\" on this machine", path.display()))
@@ -285,7 +295,7 @@ pub(crate) fn local_error(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
     }
 }
 
-pub(super) async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ShownError> + Send + 'static,
 ) -> Result<T, ShownError> {
     let result = tokio::task::spawn_blocking(work).await;

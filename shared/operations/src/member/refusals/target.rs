@@ -7,7 +7,7 @@ use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::view::{ClusterView, InitialPeers, bootstrap_ids};
 use etcd_api::Endpoint;
 
-use crate::replace::state::{ProcessState, ReplacementState};
+use crate::member::state::{ProcessState, ReplacementState};
 
 pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<Refusal> {
     let (node, target) = (&state.node, &state.target);

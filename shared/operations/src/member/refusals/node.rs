@@ -6,7 +6,7 @@ use diagnosis::blockers::Candidate;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::releases::{flag_removed_in, minimum_before_upgrade_to};
 
-use crate::replace::state::{ProcessState, ReplacementState};
+use crate::member::state::{ProcessState, ReplacementState};
 use engine::Options;
 use node::LOCK_FILE;
 use node::view::RuntimeState;

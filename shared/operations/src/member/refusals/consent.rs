@@ -8,7 +8,7 @@ use diagnosis::model::{Choice, Refusal, RefusalId};
 use diagnosis::recovery::supersedes;
 use engine::Options;
 
-use crate::replace::state::ReplacementState;
+use crate::member::state::ReplacementState;
 
 /// The member's files hold writes that the cluster may lack.
 pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
