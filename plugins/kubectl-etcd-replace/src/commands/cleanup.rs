@@ -24,7 +24,7 @@ Examples:
 
 /// `cleanup NAME`.
 #[derive(Args)]
-#[command(after_help = EXAMPLES, defer = crate::args::accept_released_flags)]
+#[command(after_help = EXAMPLES, defer(crate::args::accept_released_flags))]
 pub struct CleanupArgs {
     /// A Kubernetes node, an etcd member's name or id, or its address
     pub name: String,
