@@ -75,7 +75,7 @@ fn space_is_checked_before_each_use(lab: &ServiceLab, user: &User, defrag: &str)
     leave(60_000);
     user.expect(defrag, REFUSED, &["(no-room)", "the disk of n1"]);
     // This is enough for the snapshot or for the copy, but not for both.
-    leave(149_000);
+    leave(145_000);
     let beside = format!(
         "{defrag} --snapshot-dir /proc/{}/root/mnt/snapshots",
         lab.node(0).init_pid().unwrap()
