@@ -73,7 +73,7 @@ fn catalogue(lab: &ServiceLab, operator: &Operator) {
             "etcd gateway" | "etcd grpc-proxy" => "start >&2 & sleep 1; kill $!",
             "etcdutl defrag" => "--data-dir copy",
             "etcdutl snapshot restore" => {
-                "FILE --initial-cluster-token new --bump-revision=1000000000 --mark-compacted"
+                "FILE --data-dir new --initial-cluster-token new --bump-revision=1000000000 --mark-compacted"
             }
             "fuser -v" => "DATA_DIR/member/wal/*.wal",
             _ => "",
@@ -94,6 +94,14 @@ fn catalogue(lab: &ServiceLab, operator: &Operator) {
         let output = operator.succeed(&on_node(&line));
         assert!(!command.starts_with("fio") || output.contains("sync percentiles"));
     }
+    let restore = procedure(Distribution::K0s, "salvaged snapshot")
+        .commands
+        .remove(0);
+    operator.succeed(&on_node(
+        &restore
+            .replace("etcdutl", &etcdutl)
+            .replace("ADDRESS", "127.0.0.1"),
+    ));
     let files = lab.shell(0, &format!("ls {}", lab.style(0).data_dir()));
     assert_eq!(files.unwrap().trim(), "member");
 }

@@ -12,7 +12,7 @@ use crate::model::{
     ProcessState, Via,
 };
 use crate::releases::ETCDCTL_API_VARIABLE;
-use crate::script::bracketed;
+use crate::script::{bracketed, chain_if_any};
 
 /// Flags of etcdctl, and the variables that stand for them. Where a variable is exported, its flag beside
 /// it is a fatal error (pkg/flags/flag.go, verifyEnv): another value of the variable is none.
@@ -411,7 +411,9 @@ impl Commands<'_> {
             let (docker, name) = (self.docker_client(process), &process.name);
             return vec![
                 format!("{docker} cp {name}:{there} {to}"),
-                format!("empty=$(mktemp) && {docker} cp \"$empty\" {name}:{there}; rm \"$empty\""),
+                format!(
+                    "empty=$(mktemp) && {docker} cp \"$empty\" {name}:{there} && rm \"$empty\""
+                ),
             ];
         }
         let node = member.node.as_ref().map(|node| node.name.as_str());
@@ -438,7 +440,7 @@ impl Commands<'_> {
         let mut commands = self.snapshot(member.id(), format!("{name}.snapshot").as_ref());
         // The check can wait until the snapshot is needed.
         commands.pop();
-        commands
+        Vec::from_iter(chain_if_any(commands))
     }
 
     /// The member's container, where a command can run in it.

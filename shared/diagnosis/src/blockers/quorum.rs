@@ -29,7 +29,7 @@ pub(crate) const RESTORE_STEPS: &[&str] = &[
     "Run `kubectl etcd-health db DIRECTORY` on each copy. Among the intact ones, choose the \
      highest term, then the highest index, of the last log entry.",
     "Restore that member's snapshot as a single-member cluster with `etcdutl snapshot restore`, a \
-     new --initial-cluster-token, --bump-revision=1000000000 and --mark-compacted. Writes that \
+     new --data-dir and --initial-cluster-token, --bump-revision=1000000000 and --mark-compacted. Writes that \
      this member never applied are lost. Restoring the db file of a crashed member also loses its \
      last writes.",
     "Add the other members one at a time, each with an empty data directory. Never start a member \

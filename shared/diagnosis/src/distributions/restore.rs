@@ -39,7 +39,8 @@ pub fn restore_snapshot(distribution: Option<Distribution>, path: &str) -> Remed
         Some(Distribution::K0s) => Remedy::new(
             "k0s itself restores only a whole backup archive. Instead, stop k0s on every controller, and move \
              /var/lib/k0s/etcd aside. Run this command on one controller with its peer ADDRESS, and give the new \
-             directory the owner of the old one. Then start that controller, and join the others again.",
+             directory the owner of the old one. Then start that controller, and join the others again. \
+             We have not run these steps on k0s.",
             [format!(
                 "sudo etcdutl snapshot restore {file} --data-dir /var/lib/k0s/etcd --name \"$(hostname)\" \
                  --initial-cluster \"$(hostname)=https://ADDRESS:2380\" --initial-advertise-peer-urls https://ADDRESS:2380"

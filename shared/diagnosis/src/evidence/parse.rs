@@ -51,12 +51,13 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
 /// Returns the commands in a text: those in backticks, and those on the lines below a numbered step.
 pub fn in_text(text: &str) -> impl Iterator<Item = &str> {
     let is_command = |span: &&str| {
-        span.split_once(' ').is_some_and(|(program, _)| {
-            program.starts_with(|c: char| c.is_ascii_lowercase())
-                && program
-                    .chars()
-                    .all(|c| c.is_ascii_alphanumeric() || c == '-')
-        })
+        span.contains(".sh")
+            || span.split_once(' ').is_some_and(|(program, _)| {
+                program.starts_with(|c: char| c.is_ascii_lowercase())
+                    && program
+                        .chars()
+                        .all(|c| c.is_ascii_alphanumeric() || c == '-')
+            })
     };
     let quoted = text.split('`').skip(1).step_by(2).filter(is_command);
     quoted.chain(text.lines().filter_map(|line| line.strip_prefix("     ")))

@@ -19,7 +19,6 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     (
         Test("etcd_procedures/remedies.rs", "on_a_node"),
         &[
-            "awk",
             "containerd config dump",
             "etcd --help",
             "etcd gateway",
@@ -39,6 +38,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "fio --name --directory",
             "fuser -v",
             "grep",
+            "hostname",
             "journalctl --unit",
             "mkdir",
             "ping -c",
@@ -147,6 +147,12 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
+        Source(
+            "k3s-io/docs: docs/upgrades/killall.md, and rancher/rke2: bundle/bin/rke2-killall.sh",
+        ),
+        &["k3s-killall.sh", "rke2-killall.sh"],
+    ),
+    (
         Source("k3s-io/docs: docs/cli/certificate.md"),
         &["k3s certificate rotate", "k3s certificate rotate-ca"],
     ),
@@ -185,13 +191,14 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     ),
     (
         Source(
-            "Talos documentation: the talosctl reference, Disaster Recovery and Resetting a Machine",
+            "Talos documentation: the talosctl reference, Disaster Recovery, Networking Resources and Resetting a Machine",
         ),
         &[
             "talosctl bootstrap",
             "talosctl etcd leave",
             "talosctl etcd remove-member",
             "talosctl etcd snapshot",
+            "talosctl get addresses",
             "talosctl reset",
         ],
     ),

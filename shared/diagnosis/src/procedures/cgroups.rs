@@ -22,7 +22,7 @@ impl ClusterView<'_> {
             format!("umask 077; new=config.toml{}", self.temporary_suffix()),
             "dump=$(containerd config dump)".to_owned(),
             // A dump expands the patterns in `imports`, and adds the old file to them.
-            r#"{ test ! -e config.toml || awk "/^ *imports/,/]/" config.toml; } > $new"#.to_owned(),
+            r#"{ test ! -e config.toml || sed -n "/^ *imports/{:a;p;/]/q;n;ba}" config.toml; } > $new"#.to_owned(),
             format!(
                 r#"echo "$dump" | sed -e /^imports/d -e "s/{wrong}/{right}/" -e "{OPTIONS},/\[/{{/SystemdCgroup/d}}" -e "{OPTIONS}a {right}" >> $new"#
             ),

@@ -83,6 +83,14 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
             text(removed.steps_after_removal("etcd-n2").join("\n")),
         ));
     }
+    all.push((
+        "retired machine",
+        text(removed.steps_to_retire("n2").join("\n")),
+    ));
+    all.push((
+        "salvaged snapshot",
+        crate::distributions::restore_snapshot(distribution, "/var/lib/FILE"),
+    ));
     let procedures = full.procedures();
     all.push(("backup", text(procedures.backup_also_needs().to_owned())));
     if let Some((distribution, own)) = distribution.zip(procedures.recovery()) {

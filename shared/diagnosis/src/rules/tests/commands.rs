@@ -269,7 +269,7 @@ fn a_snapshot_comes_here_and_nothing_of_it_stays_with_the_member() {
         "mkdir -p -m 700 /s",
         "docker -H unix:///a exec --user 0 --env ETCDCTL_API=3 etcd etcdctl snapshot save /a.db",
         "docker -H unix:///a cp etcd:/a.db /s/a.db",
-        "empty=$(mktemp) && docker -H unix:///a cp \"$empty\" etcd:/a.db; rm \"$empty\"",
+        "empty=$(mktemp) && docker -H unix:///a cp \"$empty\" etcd:/a.db && rm \"$empty\"",
         "kubectl etcd-health db /s/a.db",
     ];
     assert_eq!(of(&observation), in_container);

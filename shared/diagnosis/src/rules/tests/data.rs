@@ -37,9 +37,10 @@ fn the_minority_of_differing_hashes_is_named() {
             .contains("the data of etcd-n3 differs from the majority (etcd-n1, etcd-n2)")
     );
     // In the container alone it would be gone with it.
-    assert!(finding.remedy.commands[0].ends_with("snapshot save /etcd-n3.snapshot"));
+    let steps = Vec::from_iter(finding.remedy.commands[0].split(" &&\n"));
+    assert!(steps[0].ends_with("snapshot save /etcd-n3.snapshot"));
     assert_eq!(
-        finding.remedy.commands[1],
+        steps[1],
         "docker -H ssh://root@10.0.0.3 cp etcd:/etcd-n3.snapshot etcd-n3.snapshot"
     );
 }
