@@ -198,10 +198,6 @@ pub fn one_node_then_different_backups() {
     user.kill_at(&words, &step("choose", false));
     user.expect(&["resume"], 0, "the log of n3");
     units.assert_healthy(&["a", "b", "c", "d", "e"]);
-    println!(
-        "RECORD {}",
-        fs::read_to_string(user.run_directory().unwrap().join("recovery.json")).unwrap()
-    );
 }
 
 pub fn with_other_flags() {

@@ -31,7 +31,10 @@ impl<'a> ClusterView<'a> {
             return finding
                 .remedied("Do not replace it: nothing shows that it belonged to this cluster.");
         }
-        if member.listed().is_some() && member.health.is_unknown() && !self.node_fails_with(member)
+        if member.listed().is_some()
+            && member.health.is_unknown()
+            && !self.node_fails_with(member)
+            && !self.logs_another_cluster(member)
         {
             return finding.remedied(
                 "Do not replace it yet: it is unreachable and may still be running. Check its \

@@ -160,6 +160,12 @@ impl<'a> ClusterView<'a> {
         .contains(&logged)
     }
 
+    /// Whether the log on its node shows that it is not running as a member of this cluster.
+    pub(crate) fn logs_another_cluster(&self, member: &MemberView<'_>) -> bool {
+        let ids = member.logged_cluster().zip(self.observation.cluster_id);
+        member.is_seen_on_node() && ids.is_some_and(|(logged, cluster)| logged != cluster)
+    }
+
     /// Whether the nodes hold several histories, and no working majority agrees on one of them.
     pub fn is_divided(&self) -> bool {
         let histories = self.histories();
@@ -220,16 +226,11 @@ impl MemberView<'_> {
     }
 
     fn logged_cluster(&self) -> Option<ClusterId> {
-        let diagnosis = &self.log()?.diagnosis;
-        let rejected = diagnosis
-            .cause
-            .as_ref()
-            .and_then(|it| it.captured.get("local_cluster"));
-        diagnosis
+        self.log()?
+            .diagnosis
             .identity
             .cluster_id
-            .as_ref()
-            .or(rejected)?
+            .as_ref()?
             .parse()
             .ok()
     }

@@ -79,7 +79,9 @@ impl Recovery {
 
     /// Adds the command that accepts the loss which a refusal describes.
     pub(super) fn with_consent(&self, refusal: Refusal) -> Refusal {
-        let asks = refusal.id == RefusalId::NewerDataExists && refusal.commands.is_empty();
+        let asks = refusal.id == RefusalId::NewerDataExists
+            && refusal.commands.is_empty()
+            && !self.is_resumed;
         refusal.with(asks.then(|| self.command("recover", |flags| flags.accept_data_loss = true)))
     }
 
@@ -106,6 +108,7 @@ impl Recovery {
         ] {
             words.extend(path.map(|path| format!("{flag} {}", quote(&path.to_string_lossy()))));
         }
+        words.extend(flags.auth_was_off.then(|| "--auth-was-off".to_owned()));
         words.extend(flags.salvage.then(|| "--salvage".to_owned()));
         words.extend(
             flags

@@ -109,6 +109,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_record_of_compared_members_is_read() {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/compared");
+        let members = Record::load(&directory).unwrap().members;
+        let shared: Vec<_> = members.iter().map(|it| it.shared_revision).collect();
+        assert_eq!(shared, [Some(8), Some(9), None]);
+    }
+
+    #[test]
     fn a_record_of_a_salvage_is_read() {
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/salvaged");
         let record = Record::load(&directory).unwrap();

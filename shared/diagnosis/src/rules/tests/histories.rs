@@ -162,3 +162,17 @@ fn a_member_that_is_one_write_ahead_is_not_replaced_without_consent() {
 fn members_that_agree_are_asked_for_no_further_hash() {
     assert_eq!(ClusterView::new(&cluster(3)).hashes_to_request(), []);
 }
+
+#[test]
+fn a_member_that_was_restored_with_another_token_is_recognized_by_its_log() {
+    let mut observation = cluster(3);
+    let member = at(&mut observation, 2);
+    silence(member, ProbeErrorKind::Other);
+    let line = format!(
+        "2026-11-22 07:59:58.000000 E | rafthttp: request cluster ID mismatch (got {CLUSTER} want 377139b5dd260e8e)"
+    );
+    set_log(member, &[&line, &line]);
+    let choices = choices(&findings(observation)[0].remedy);
+    assert!(choices[0].starts_with("node etcd-n2: any writes"));
+    assert!(choices[1].starts_with("recover --source etcd-n2: any writes"));
+}
