@@ -61,3 +61,50 @@ async fn take(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError
         }
     }
 }
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::fs::{self, File};
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::transport::MachineRunner;
+
+    #[tokio::test]
+    async fn the_lock_is_held_in_a_process_of_its_own_until_it_is_ended() {
+        let machine = Arc::new(machine::LocalMachine::new(Default::default()));
+        let runner = MachineRunner {
+            place: "here".to_owned(),
+            machine,
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let places = Places {
+            is_nested: false,
+            data_dir: folder.path().display().to_string(),
+            wal_dir: None,
+            certificates: Vec::new(),
+            tls_files: Vec::new(),
+            aside: None,
+        };
+        let database = folder.path().join("member/snap/db");
+        fs::create_dir_all(database.parent().unwrap()).unwrap();
+        let held = File::create(&database).unwrap();
+        held.try_lock().unwrap();
+        let refused = lock_database(&runner, &places).await.unwrap_err();
+        assert!(refused.to_string().ends_with("(data-in-use)"), "{refused}");
+        held.unlock().unwrap();
+        lock_database(&runner, &places).await.unwrap();
+        assert!(held.try_lock().is_err());
+        runner.end_holder().await.unwrap();
+        held.try_lock().unwrap();
+
+        // Shorter content replaces longer content completely.
+        let file = folder.path().join("f").display().to_string();
+        let words = ["write", &file, "--from", machine::HELPER_INPUT];
+        for content in ["a longer text", "short"] {
+            runner.run(&words, Some(content.as_bytes())).await.unwrap();
+            assert_eq!(fs::read_to_string(&file).unwrap(), content);
+        }
+    }
+}

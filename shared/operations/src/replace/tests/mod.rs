@@ -3,7 +3,8 @@
 //! The pure parts over worlds made by hand.
 
 mod advice;
-pub(super) mod fixtures;
+mod certificates;
+mod fixtures;
 mod hashes;
 mod plans;
 mod refusals;

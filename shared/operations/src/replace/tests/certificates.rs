@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use super::fixtures::{incident, options};
+use crate::member::refusals;
+use diagnosis::model::CertificateFacts;
+use node::view::OwnCertificate;
+
+fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
+    CertificateFacts {
+        subject: "CN=n2".to_owned(),
+        issuer: "CN=etcd-ca".to_owned(),
+        not_before: from.parse().unwrap(),
+        not_after: to.parse().unwrap(),
+        dns_names: vec!["localhost".to_owned()],
+        ip_addresses: addresses.iter().map(|a| (*a).to_owned()).collect(),
+        server_auth: Some(true),
+        client_auth: Some(true),
+        is_ca: false,
+        sha256: String::new(),
+    }
+}
+
+/// What is said of a dead member whose files hold this.
+fn said(setting: &str, facts: CertificateFacts) -> Option<String> {
+    let mut state = incident();
+    state.observation.taken_at = "2026-11-22T08:00:00Z".parse().unwrap();
+    state.node.words.certificates = "make it anew".to_owned();
+    state.node.data.certificates = vec![OwnCertificate {
+        setting: setting.to_owned(),
+        path: "/pki/it.crt".to_owned(),
+        facts,
+        chain: Vec::new(),
+    }];
+    let mut all = refusals::check(&state, &options()).into_iter();
+    let refusal = all.find(|refusal| refusal.id == refusals::RefusalId::CertificateAddress)?;
+    assert_eq!(refusal.remedy, "make it anew");
+    Some(refusal.sentence)
+}
+
+#[test]
+fn a_dead_members_certificate_is_judged_by_its_file() {
+    let (from, to) = ("2026-01-01T00:00:00Z", "2027-01-01T00:00:00Z");
+    for setting in ["cert-file", "peer-cert-file"] {
+        let good = facts(&["127.0.0.1", "10.0.0.2"], from, to);
+        assert_eq!(said(setting, good), None);
+        let moved = said(setting, facts(&["10.0.0.9"], from, to)).unwrap();
+        assert!(
+            moved.ends_with("/pki/it.crt does not name 10.0.0.2, but 10.0.0.9, localhost"),
+            "{moved}"
+        );
+        let old = said(setting, facts(&["10.0.0.2"], from, "2026-11-01T00:00:00Z")).unwrap();
+        assert!(old.ends_with("expired on 2026-11-01"), "{old}");
+        let new = said(setting, facts(&["10.0.0.2"], "2026-12-01T00:00:00Z", to)).unwrap();
+        assert!(new.ends_with("only from 2026-12-01 on"), "{new}");
+    }
+}
