@@ -62,7 +62,7 @@ fn other_users_are_told_what_is_missing(user: &User) {
                 REFUSED,
                 &["(not-permitted)"],
             );
-            assert!(!text.contains("quorum-lost") && !text.contains("nothing worth"));
+            assert!(!text.contains("quorum") && !text.contains("nothing worth"));
         }
     }
     for login in ["", "--user=root:wrong", "--user=app:app"] {
@@ -72,7 +72,11 @@ fn other_users_are_told_what_is_missing(user: &User) {
             &["root role", "--user"],
         );
     }
-    let text = user.expect(&user.replace("defrag --yes --user=app:app"), REFUSED, &[]);
+    let text = user.expect(
+        &user.replace("defrag --yes --user=app:app"),
+        REFUSED,
+        &["(not-permitted)"],
+    );
     assert!(!text.contains("nothing worth"));
 }
 

@@ -2,7 +2,7 @@
 
 //! The plan that the user sees before anything is changed.
 
-use diagnosis::model::{ClusterId, Refusal};
+use diagnosis::model::{ClusterId, Refusal, RefusalId};
 use serde::Serialize;
 
 use crate::{Kind, Operation, StepId, StepText};
@@ -77,9 +77,16 @@ impl Plan {
                 commands,
             }
         });
+        let mut summary = operation.summary();
+        // Everything else would follow from what this user cannot read.
+        let is_rejected = |refusal: &Refusal| refusal.id == RefusalId::NotPermitted;
+        if summary.refusals.iter().any(is_rejected) {
+            summary.refusals.retain(is_rejected);
+            summary.title.clear();
+        }
         Self {
             operation: operation.context().run().operation,
-            summary: operation.summary(),
+            summary,
             steps: steps.collect(),
         }
     }

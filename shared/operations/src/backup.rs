@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{create_private_dir, sync_dir};
-use diagnosis::model::ClusterId;
+use diagnosis::model::{ClusterId, RefusalId};
 use diagnosis::view::ClusterView;
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
@@ -94,6 +94,9 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     // The advice of these refusals concerns the operations, which keep a damaged file.
     let saved = saved.await.map_err(|failure| match failure {
         Failure::Refused(refusals) => {
+            if let Some(it) = refusals.iter().find(|it| it.id == RefusalId::NotPermitted) {
+                return ShownError::failed(&it.sentence).hinted(&it.remedy);
+            }
             let sentences: Vec<_> = refusals
                 .into_iter()
                 .map(|refusal| refusal.sentence)

@@ -228,11 +228,13 @@ fn unwritable(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn failed(from: &str, error: &ShownError) -> Failure {
-    let check = "Check that member with `kubectl etcd-health`, then try again.";
+    if error.message().contains("permission denied") {
+        return Failure::Refused(vec![Refusal::not_permitted(error.message())]);
+    }
     Failure::Refused(vec![Refusal::new(
         RefusalId::SnapshotFailed,
         format!("the snapshot of \"{from}\" failed: {}", error.message()),
-        error.hints().first().map_or(check, String::as_str),
+        "Check that member with `kubectl etcd-health`, then try again.",
     )])
 }
 
