@@ -91,7 +91,7 @@ impl Procedures for Kubeadm {
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,
-        member: &MemberView<'_>,
+        _: &MemberView<'_>,
         files: &[String],
         edit: String,
     ) -> Vec<String> {
@@ -100,16 +100,12 @@ impl Procedures for Kubeadm {
             .iter()
             .map(String::as_str)
             .filter(|it| !it.starts_with(DIRECTORY));
-        let copies = Vec::from_iter(outside.chain([DIRECTORY]).map(|it| view.keep_copy(it)));
+        let copies = outside.chain([DIRECTORY]).map(|it| view.keep_copy(it));
         let restarts = [
             "systemctl try-restart kubelet".to_owned(),
             restart(CONTROLLERS),
         ];
-        vec![
-            view.script(member, &copies),
-            edit,
-            view.script(member, &restarts),
-        ]
+        copies.chain([edit]).chain(restarts).collect()
     }
 
     fn other_users_of_address(&self) -> &'static str {

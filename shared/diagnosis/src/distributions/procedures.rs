@@ -83,7 +83,7 @@ pub trait Procedures {
         None
     }
 
-    /// Copies `files`, runs `edit`, and restarts whatever reads them.
+    /// Returns the script lines that copy `files`, run `edit`, and restart whatever reads them.
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,
@@ -91,10 +91,10 @@ pub trait Procedures {
         files: &[String],
         edit: String,
     ) -> Vec<String> {
-        let copies = Vec::from_iter(files.iter().map(|file| view.keep_copy(file)));
-        [view.script(member, &copies), edit]
-            .into_iter()
-            .chain(view.restart_service(member))
+        let copies = files.iter().map(|file| view.keep_copy(file));
+        copies
+            .chain([edit])
+            .chain(view.restart_service(member).unwrap_or_default())
             .collect()
     }
 

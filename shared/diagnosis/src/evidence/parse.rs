@@ -25,7 +25,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
     for line in text.lines() {
         let words = Vec::from_iter(
             line.split_whitespace()
-                .map(|it| it.trim_matches(['(', ')'])),
+                .map(|it| it.trim_start_matches('(').split(')').next().unwrap_or(it)),
         );
         let mut rest = &words[..];
         while let [program, arguments @ ..] = rest {

@@ -54,7 +54,7 @@ false => "Correct the member list. The data is not changed.",
                 commands.extend(self.member_update(member, moved));
             }
             if moved.has_old_settings {
-                commands.extend(self.rewrite_settings(member, moved, moves));
+                commands.push(self.rewrite_settings(member, moved, moves));
             }
         }
         let needs_recovery = self.have_all_moved() && !self.quorum_holds();
@@ -160,7 +160,7 @@ false => "Correct the member list. The data is not changed.",
         member: &MemberView<'_>,
         own: &Move,
         moves: &[(&MemberView<'_>, Move)],
-    ) -> Vec<String> {
+    ) -> String {
         let all = moves
             .iter()
             .map(|(_, it)| it)
@@ -171,21 +171,20 @@ false => "Correct the member list. The data is not changed.",
             .any(|a| all.clone().any(|b| a.new.as_ref() == Some(&b.old)));
         let substitutions = all
             .filter(|it| !is_chained || *it == own)
-            .filter_map(|it| Some(substitution(&it.old, it.new.as_ref()?)));
-        let script = quote(&substitutions.collect::<Vec<_>>().join(";"));
+            .filter_map(|it| substitution(&it.old, it.new.as_ref()?));
+        let script = substitutions.collect::<Vec<_>>().join(";");
         let files = member.host().map_or(&[][..], |host| &host.settings_files);
         // sed writes each file under another name, and then renames it.
         let edit = format!(
-            "sed -E --follow-symlinks -i {script} {}",
+            "sed -E --follow-symlinks -i \"{script}\" {}",
             join(files.iter().map(String::as_str))
         );
-        let edit = self.commands().on_member(member.seen, &edit);
-        self.observation
-            .procedures()
-            .edit_settings(self, member, files, edit)
+        let procedures = self.observation.procedures();
+        self.script(member, &procedures.edit_settings(self, member, files, edit))
     }
 
-    pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<String> {
+    /// Returns the script lines that restart the member's unit.
+    pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<Vec<String>> {
         let unit = quote(member.host()?.unit.as_ref()?);
         let mut commands = vec!["systemctl daemon-reload".to_owned()];
         if self.quorum_holds() || self.quorum.voters == 1 {
@@ -195,16 +194,21 @@ false => "Correct the member list. The data is not changed.",
             commands.push(format!("systemctl stop {unit}"));
             commands.push(format!("systemctl start --no-block {unit}"));
         }
-        Some(self.script(member, &commands))
+        Some(commands)
     }
 }
 
 /// Returns a sed command that replaces an address, but no longer address that contains it.
-fn substitution(old: &str, new: &str) -> String {
-    match old.contains(':') {
-        true => format!(r"s/(^|[^0-9a-f:]){old}\b($|[^:])/\1{new}\2/gI"),
-        false => format!(r"s/\b{}\b/{new}/g", old.replace('.', r"\.")),
-    }
+fn substitution(old: &str, new: &str) -> Option<String> {
+    // Both become part of a sed script inside double quotes.
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || ".:-".contains(c);
+    old.chars()
+        .chain(new.chars())
+        .all(is_plain)
+        .then(|| match old.contains(':') {
+            true => format!(r"s/(^|[^0-9a-f:]){old}\b($|[^:])/\1{new}\2/gI"),
+            false => format!(r"s/\b{}\b/{new}/g", old.replace('.', r"\.")),
+        })
 }
 
 // The nodes have GNU sed.
@@ -214,6 +218,7 @@ mod tests {
 
     #[test]
     fn sed_replaces_only_the_whole_address() {
+        assert_eq!(substitution("10.0.0.1", "$(id)"), None);
         let cases = [
             (
                 "fd00::1",
@@ -228,9 +233,9 @@ mod tests {
         ];
         for (old, new, text) in cases {
             let line = format!(
-                "echo '{}' | sed -E '{}'",
+                "echo '{}' | sed -E \"{}\"",
                 text.replace('@', old),
-                substitution(old, new)
+                substitution(old, new).unwrap()
             );
             let output = std::process::Command::new("sh")
                 .args(["-c", &line])

@@ -43,7 +43,9 @@ impl<'a> ClusterView<'a> {
             text += " etcd reads its CA only at startup, so restart the members afterwards, and \
                      give the new CA file to every client.";
             let restarts = due.iter().filter(|_| manual.is_empty());
-            commands.extend(restarts.filter_map(|(member, _)| self.restart_service(member)));
+            commands.extend(restarts.filter_map(|(member, _)| {
+                Some(self.script(member, &self.restart_service(member)?))
+            }));
         }
         Remedy::new(text, commands)
     }

@@ -102,9 +102,7 @@ fn a_moved_member_gets_certificates_then_the_list_then_its_settings() {
         let steps = [
             "IP:127.0.0.1,IP:192.168.0.2",
             "member update a100000000000002 --peer-urls=https://192.168.0.2:2380",
-            "cp -aH /etc/etcd.env",
-            r"'s/\b10\.0\.0\.2\b/192.168.0.2/g' /etc/etcd.env",
-            "systemctl restart etcd.service",
+            r#"s/\b10\.0\.0\.2\b/192.168.0.2/g" /etc/etcd.env; systemctl daemon-reload; systemctl restart etcd.service"#,
             "kubectl etcd-health",
         ];
         let commands = steps_of(&found[0].remedy.commands);
