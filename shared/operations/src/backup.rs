@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{create_private_dir, sync_dir};
-use diagnosis::model::ClusterId;
+use diagnosis::model::{ClusterId, RefusalId};
 use diagnosis::view::ClusterView;
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
@@ -47,12 +47,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         );
     }
     let run = Run::new(Kind::default(), "snapshot");
-    let context = Context::new(
-        environment.cluster(),
-        environment.options,
-        environment.printer,
-        run,
-    );
+    let context = environment.context(environment.cluster(), run);
     let observation = context.cluster.observe_without_hashes().await?;
     if context.cluster.etcdctl().is_some() {
         return Err(ShownError::usage(
@@ -99,6 +94,9 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     // The advice of these refusals concerns the operations, which keep a damaged file.
     let saved = saved.await.map_err(|failure| match failure {
         Failure::Refused(refusals) => {
+            if let Some(it) = refusals.iter().find(|it| it.id == RefusalId::NotPermitted) {
+                return ShownError::failed(&it.sentence).hinted(&it.remedy);
+            }
             let sentences: Vec<_> = refusals
                 .into_iter()
                 .map(|refusal| refusal.sentence)

@@ -33,6 +33,17 @@ pub trait Procedures {
         ]
     }
 
+    /// Returns the steps that retire the machine of a removed member.
+    fn retire_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+        let text = "Take it out of your load balancers and of the configuration from which the nodes \
+                    are installed, and shut it down.";
+        let mut steps = vec![text.to_owned()];
+        if vacancy.candidate.view.observation.distribution().is_some() {
+            steps.extend(vacancy.after_deleting_node([]));
+        }
+        steps
+    }
+
     /// Returns a clause that says how to set the quota.
     fn raise_quota(&self, bytes: u64) -> String {
         format!(
@@ -72,7 +83,7 @@ pub trait Procedures {
         None
     }
 
-    /// Copies `files`, runs `edit`, and restarts whatever reads them.
+    /// Returns the script lines that copy `files`, run `edit`, and restart whatever reads them.
     fn edit_settings(
         &self,
         view: &ClusterView<'_>,
@@ -80,10 +91,10 @@ pub trait Procedures {
         files: &[String],
         edit: String,
     ) -> Vec<String> {
-        let copies = Vec::from_iter(files.iter().map(|file| view.keep_copy(file)));
-        [view.script(member, &copies), edit]
-            .into_iter()
-            .chain(view.restart_service(member))
+        let copies = files.iter().map(|file| view.keep_copy(file));
+        copies
+            .chain([edit])
+            .chain(view.restart_service(member).unwrap_or_default())
             .collect()
     }
 

@@ -10,7 +10,7 @@ use base::error::ShownError;
 use diagnosis::model::{AlarmKind, Observation, RefusalId};
 use diagnosis::recovery::{Loss, REVISION_BUMP, Uncertainty};
 use engine::journal::{Event, Run, load_all};
-use engine::lock::key;
+use engine::lock;
 use engine::run::execute;
 use engine::{Cluster, Failure};
 use etcd_api::{Endpoint, EtcdClient};
@@ -42,6 +42,7 @@ impl Recovery {
             .await?;
         let what = format!("waiting for {} to start", self.first().name());
         let (client, header) = self
+            .context
             .wait_for(&what, async || {
                 let view = node.manager.observe().await?;
                 let answer = async {
@@ -105,10 +106,10 @@ impl Recovery {
         }
         // A write proves that the cluster works. The release also removes a lock from the old data.
         let written = async {
-            key::take(client, &self.context.holder, &[]).await?;
-            key::release(client, |_| true).await
+            lock::take(client, &self.context.holder, &[]).await?;
+            lock::release(client, |_| true).await
         };
-        written.await.map_err(|error| match key::writes_are_forbidden(&error) {
+        written.await.map_err(|error| match lock::writes_are_forbidden(&error) {
             true => ShownError::from(error).hinted("the data exceeds etcd's quota even after compaction. Delete keys or raise `--quota-backend-bytes` on every member"),
             false => error.into(),
         })
@@ -199,18 +200,19 @@ impl Recovery {
 
     async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {
         let seed = self.joined_member().unwrap_or(self.first());
-        self.wait_for("waiting for the new cluster", async || {
-            let cluster = self.context.cluster.rediscover();
-            let observation = cluster.observe_at(vec![self.endpoint_of(seed)?]).await?;
-            match observation.cluster_id == self.record.new_cluster {
-                true => Ok((cluster, observation)),
-                false => Err(ShownError::failed(format!(
-                    "{} does not answer as its member",
-                    seed.name()
-                ))),
-            }
-        })
-        .await
+        self.context
+            .wait_for("waiting for the new cluster", async || {
+                let cluster = self.context.cluster.rediscover();
+                let observation = cluster.observe_at(vec![self.endpoint_of(seed)?]).await?;
+                match observation.cluster_id == self.record.new_cluster {
+                    true => Ok((cluster, observation)),
+                    false => Err(ShownError::failed(format!(
+                        "{} does not answer as its member",
+                        seed.name()
+                    ))),
+                }
+            })
+            .await
     }
 
     /// A member through which others can join, preferably the first one.

@@ -10,11 +10,11 @@ use engine::{Context, Environment, Kind, StepId};
 use futures_util::future::join_all;
 
 use super::Recovery;
-use super::files::CopyDirectory;
 use super::member::Member;
 use super::plan::Plan;
 use super::programs::Programs;
 use super::record::{Choices, MemberRecord, Record};
+use crate::member_files::files::CopyDirectory;
 
 impl Recovery {
     /// Reads every member's files and checks every refusal. Nothing is changed.
@@ -26,12 +26,7 @@ impl Recovery {
             stamp: run.stamp.clone(),
             ..Record::default()
         };
-        let context = Context::new(
-            environment.cluster(),
-            environment.options,
-            environment.printer,
-            run,
-        );
+        let context = environment.context(environment.cluster(), run);
         let mut recovery = Self::observe(context, record).await?;
         recovery.make_plan().await?;
         Ok(recovery)
@@ -48,12 +43,7 @@ impl Recovery {
         if environment.options.access_flags == run.access_flags {
             pin_addresses(&mut environment.settings, &record.members);
         }
-        let mut context = Context::new(
-            environment.cluster(),
-            environment.options,
-            environment.printer,
-            run.clone(),
-        );
+        let mut context = environment.context(environment.cluster(), run.clone());
         // Opening a node takes over the run's helpers, so no other process may be using them.
         context.open_journal()?;
         let mut recovery = Self::observe(context, record).await?;

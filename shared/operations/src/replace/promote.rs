@@ -4,20 +4,19 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::retry::Retry;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Observation, Refusal};
 use diagnosis::releases::UNSAFE_LEARNERS;
 use diagnosis::view::{ClusterView, MemberView, Target};
-use engine::journal::{Outcome, Run, load_all};
+use engine::journal::{Outcome, Run};
 use engine::{
-    Cluster, Context, Environment, Failure, Kind, Operation, Options, Report, Step, StepId,
-    StepText, Steps, Summary,
+    Cluster, Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps,
+    Summary,
 };
 use node::view::LockHolder;
 use serde_json::json;
 
-use crate::replace::new_voter_fault;
+use super::verify::new_voter_fault;
 use crate::steps::{Lock, Observe, OnCluster};
 
 /// How long each step is repeated. The members may be electing a leader.
@@ -36,7 +35,7 @@ impl Promotion {
     pub(crate) fn run_for(
         candidate: &Candidate<'_>,
         named: &str,
-        options: &Options,
+        environment: &Environment,
     ) -> Result<Option<Run>, ShownError> {
         let view = &candidate.view;
         let working = candidate
@@ -54,12 +53,8 @@ impl Promotion {
             old_id: Some(entry.id),
             ..Run::new(Kind::Promote, named)
         };
-        let unfinished = load_all(&options.runs)?.into_iter().find(|run| {
-            run.is_unfinished()
-                && (run.operation, &run.cluster, run.old_id)
-                    == (new.operation, &new.cluster, new.old_id)
-        });
-        Ok(unfinished.or(candidate.awaits_promotion().then_some(new)))
+        let run = environment.resume_or_begin(new)?;
+        Ok((run.begun_at.is_some() || candidate.awaits_promotion()).then_some(run))
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
@@ -79,7 +74,7 @@ impl Promotion {
         let mut promotion = Self {
             id: run.old_id.unwrap_or_default(),
             foreign_lock: lock.filter(|holder| holder.run != run.run),
-            context: Context::new(cluster, environment.options, environment.printer, run),
+            context: environment.context(cluster, run),
             observation,
         };
         let target = promotion.candidate().target;
@@ -247,19 +242,19 @@ impl Step<Promotion> for Promote {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        let mut retry = Retry::for_seconds(SECONDS);
-        loop {
+        engine::poll(promotion, SECONDS, async |promotion| {
             // etcd also promotes a learner that has just stopped, which can cost the quorum.
             promotion.recheck().await?;
             // The response to an earlier attempt may have been lost.
             if promotion.is_voter() {
-                return Ok(());
+                return Ok(None);
             }
             match request_promotion(promotion, promotion.id).await {
-                Err(Failure::Failed(_)) if retry.again() => promotion.context.pause().await?,
-                result => return result,
+                Err(failure @ Failure::Failed(_)) => Ok(Some(failure)),
+                result => result.map(|()| None),
             }
-        }
+        })
+        .await
     }
 }
 
@@ -301,22 +296,12 @@ impl Step<Promotion> for Verify {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        let mut retry = Retry::for_seconds(SECONDS);
-        loop {
+        engine::poll(promotion, SECONDS, async |promotion| {
             promotion.observe(true).await?;
             let options = &promotion.context.options;
-            match new_voter_fault(&promotion.candidate(), options) {
-                None => return Ok(()),
-                Some(_) if retry.again() => promotion.context.pause().await?,
-                Some(fault) => {
-                    return Err(fault
-                        .hinted(format!(
-                            "For the next step, run:\n  {}",
-                            options.health_command()
-                        ))
-                        .into());
-                }
-            }
-        }
+            let hint = format!("For the next step, run:\n  {}", options.health_command());
+            Ok(new_voter_fault(&promotion.candidate(), options).map(|fault| fault.hinted(hint)))
+        })
+        .await
     }
 }
