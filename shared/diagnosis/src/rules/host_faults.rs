@@ -11,6 +11,8 @@ use crate::view::{ClusterView, MemberView};
 
 /// At its start, etcd can allocate two log segments of 64 MB.
 const NEEDED_BYTES: u64 = 128 << 20;
+/// A running member has allocated its log, and its database grows in steps of this size.
+const GROWTH_BYTES: u64 = 16 << 20;
 /// A mistaken `--data-dir` must not give one of these to etcd's user.
 const SYSTEM_DIRECTORIES: &[&str] = &[
     "/", "/etc", "/home", "/mnt", "/opt", "/root", "/run", "/srv", "/tmp", "/usr", "/var",
@@ -161,7 +163,7 @@ fn full(
 /// The warning for a working member whose log has reported a full disk, if it is still full.
 pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let system = member.storage()?.file_system.as_ref()?;
-    let is_full = system.is_out_of_inodes || system.free_bytes < NEEDED_BYTES / 2;
+    let is_full = system.is_out_of_inodes || system.free_bytes < GROWTH_BYTES;
     let finding = NO_ROOM.finding(
         member.subject(),
         "etcd fails as soon as its database or its log must grow",
