@@ -8,7 +8,7 @@ use base::shell::quote;
 
 use super::{Candidate, cluster, quorum};
 use crate::model::{Refusal, RefusalId};
-use crate::rules::has_caught_up;
+use crate::view::learners::has_caught_up;
 use crate::view::{ClusterView, MemberView, Target};
 
 impl ClusterView<'_> {

@@ -6,7 +6,7 @@ use base::shell::quote;
 
 use super::{Candidate, cluster, quorum, target};
 use crate::model::{ProcessState, Refusal, RefusalId};
-use crate::rules::is_stalled_learner;
+use crate::view::learners::is_stalled_learner;
 use crate::view::{ClusterView, MemberView, Target, labels, quorum_size};
 
 /// What is known about the machine of a member that is to be removed.

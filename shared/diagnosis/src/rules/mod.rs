@@ -20,7 +20,6 @@ mod summary;
 mod tests;
 
 pub use assess::assess;
-pub(crate) use family::learners::{has_caught_up, is_stalled_learner};
 pub(crate) use family::space::{is_fragmented, is_near_quota, may_shrink, quota_bytes};
 pub use grouping::{Group, grouped};
 pub use rule::{Rule, rank};

@@ -9,6 +9,7 @@ mod hashes;
 pub(crate) mod health;
 mod histories;
 mod identity;
+pub(crate) mod learners;
 pub(crate) mod log_reading;
 mod login;
 mod missing;

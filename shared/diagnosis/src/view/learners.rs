@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Whether a learner is making progress.
+
+use super::{ClusterView, MemberView};
+
+/// Share of the leader's index from which the leader lets a learner be promoted (etcd
+/// server/etcdserver/server.go, readyPercentThreshold).
+const READY_SHARE: f64 = 0.9;
+/// How long a learner may take; k3s evicts one that makes no progress for this long.
+const STALLED_SECONDS: i64 = 300;
+
+/// Why a learner is not on its way to becoming a voter.
+pub(crate) enum Stall {
+    Unhealthy,
+    NoLeader,
+    CutOff { source: String, text: String },
+    Behind,
+    NotPromoted,
+}
+
+pub(crate) fn stall(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Stall> {
+    if !member.health.is_healthy() {
+        return Some(Stall::Unhealthy);
+    }
+    let status = member.seen.status.value();
+    if status.is_some_and(|s| s.leader.0 == 0 || s.errors.iter().any(|e| e.contains("no leader"))) {
+        return Some(Stall::NoLeader);
+    }
+    let is_old = started_long_ago(view, member);
+    if share_of_leader(view, member).is_none_or(|share| share >= READY_SHARE) {
+        return is_old.then_some(Stall::NotPromoted);
+    }
+    match cut_off(view, member) {
+        Some((source, text)) => Some(Stall::CutOff { source, text }),
+        None => is_old.then_some(Stall::Behind),
+    }
+}
+
+/// Whether it is a learner whose promotion etcd would accept.
+pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    member
+        .listed()
+        .is_some_and(|entry| entry.is_learner && entry.is_started())
+        && matches!(stall(view, member), None | Some(Stall::NotPromoted))
+        && share_of_leader(view, member).is_some_and(|share| share >= READY_SHARE)
+}
+
+pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    member.seen.is_learner() && stall(view, member).is_some()
+}
+
+/// What shows that nothing gets from the leader to the learner: source and text.
+fn cut_off(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(String, String)> {
+    if let Some(error) = member.seen.peer_tls.error() {
+        return Some((
+            format!("peer port of {}", member.label()),
+            error.message.clone(),
+        ));
+    }
+    // 0 streams to it, by the leader's own metrics (from 3.4).
+    let id = member.seen.id()?;
+    let leader = view.leader()?;
+    let metrics = leader.seen.metrics.value()?;
+    let remote = format!("Remote=\"{id}\"");
+    let (name, streams) = metrics.now.values.iter().find(|(name, _)| {
+        name.starts_with("etcd_network_active_peers") && name.contains(&remote)
+    })?;
+    (*streams < 1.0).then(|| {
+        (
+            format!("metrics of {}", leader.label()),
+            format!("{name} 0"),
+        )
+    })
+}
+
+fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let by_process = member.seen.process.as_ref().and_then(|p| p.started_at);
+    let started = by_process.map(|t| t.as_second()).or_else(|| {
+        let metrics = member.seen.metrics.value()?;
+        // Whole seconds are plenty here.
+        #[allow(clippy::cast_possible_truncation)]
+        let second = metrics.now.process_start_seconds as i64;
+        (second > 0).then_some(second)
+    });
+    started.is_some_and(|s| view.now().as_second().saturating_sub(s) > STALLED_SECONDS)
+}
+
+fn share_of_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<f64> {
+    let own = member.seen.status.value()?.raft_index;
+    let leader = leader_index(view)?;
+    #[allow(clippy::cast_precision_loss)]
+    (leader > 0).then(|| own as f64 / leader as f64)
+}
+
+pub(crate) fn leader_index(view: &ClusterView<'_>) -> Option<u64> {
+    Some(view.leader()?.seen.status.value()?.raft_index)
+}
