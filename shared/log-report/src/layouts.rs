@@ -3,7 +3,8 @@
 //! Recognizes the files about etcd in a directory or a support bundle.
 //!
 //! The layouts come from `rancher2_logs_collector.sh` in rancherlabs/support-tools, `gather_etcd` in
-//! openshift/must-gather, `collectors.go` in siderolabs/go-talos-support and `etcd.py` in sosreport/sos.
+//! openshift/must-gather, `inspect/pod.go` in openshift/oc, `collectors.go` in
+//! siderolabs/go-talos-support, and `etcd.py`, `crio.py` and `plugins/__init__.py` in sosreport/sos.
 
 use etcd_logs::Platform;
 use memchr::memmem;
@@ -109,6 +110,13 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
             if name.contains("journalctl") || name.contains("log") =>
         {
             Kind::Log(None)
+        }
+        // sos saves the end of a large file under its path with dots for slashes, and links to that.
+        [.., "sos_strings", _]
+            if starts(&["var.log.pods.kube-system_", "var.log.pods.openshift-etcd_"])
+                && name.contains(".etcd.") =>
+        {
+            Kind::Log(name.split('_').nth(1))
         }
         [.., "sos_commands" | "sos_strings", "logs"] => Kind::SystemLog,
         _ if starts(&["syslog", "messages", "dmesg.log"]) => Kind::SystemLog,

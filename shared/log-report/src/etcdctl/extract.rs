@@ -15,9 +15,11 @@ pub(crate) fn may_be_output(text: &[u8]) -> bool {
     const MARKERS: &[&str] = &[
         "started, ",
         "started |",
+        "started │",
         "B, true",
         "B, false",
         "B |",
+        "B │",
         " HEALTH ",
         "healthy: ",
         "status of endpoint",

@@ -8,10 +8,13 @@ use etcd_logs::sanitize;
 
 use super::row::{Row, alarms_in};
 
+/// Some builds, such as Debian's etcdctl 3.5.30, draw tables with box-drawing characters.
+const BARS: [char; 2] = ['|', '│'];
+
 /// Adds the result in a line to `rows`. Returns `None` if the line is not part of etcdctl's output.
 pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
-    if let Some(inner) = line.strip_prefix('|') {
-        let cells = Vec::from_iter(inner.strip_suffix('|')?.split('|').map(str::trim));
+    if let Some(inner) = line.strip_prefix(BARS) {
+        let cells = Vec::from_iter(inner.strip_suffix(BARS)?.split(BARS).map(str::trim));
         match (cells.as_slice(), rows.last_mut()) {
             (["ENDPOINT" | "ID", ..], _) => {}
             // A table wraps a long error onto further lines.
@@ -25,7 +28,7 @@ pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
         }
     } else if line.starts_with("memberID:") || line.starts_with("alarm:CORRUPT") {
         rows.extend(alarms_in(line).into_iter().map(Row::Alarm));
-    } else if !line.starts_with("+--") {
+    } else if !line.starts_with("+--") && !line.starts_with(['┌', '├', '└']) {
         let cells = || {
             Vec::from_iter(
                 line.split(", ")

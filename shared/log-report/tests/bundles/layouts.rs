@@ -63,6 +63,14 @@ fn bundles(stage: &Stage) -> Vec<Files> {
             )],
         ),
         with(
+            "sos-@/sos_strings/kubernetes/var.log.pods.kube-system_etcd-@_0a1b.etcd.0.log.tailed",
+            "sos-m1/sos_strings/kubernetes/var.log.pods.shop_etcd-0_0a1b.etcd.0.log.tailed",
+            &[(
+                "sos-m1/sos_commands/etcd/crictl_exec_0a1b_etcdctl_member_list",
+                "member-list.simple",
+            )],
+        ),
+        with(
             "sos-@/sos_commands/logs/journalctl_--no-pager",
             "sos-m1/sos_logs/sos.log",
             &[],

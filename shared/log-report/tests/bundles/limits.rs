@@ -23,6 +23,7 @@ fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
     let line = HEALTHY.log(1).lines().last().unwrap().to_owned();
     for (input, limit) in [
         (nested(4), "3 levels"),
+        (zip(&vec![file("a", ""); 500_001]), "500000 entries"),
         (header(Regular, 65 << 30), "64 GiB"),
         (
             [gzip(&header(Regular, 1 << 30)), zeros.clone()].concat(),
@@ -37,6 +38,17 @@ fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
         let error = as_file(input).unwrap_err();
         assert!(error.causes()[0].contains(limit), "{error:?}");
     }
+}
+
+#[test]
+fn directories_are_read_to_a_depth_of_64() {
+    let nested = |levels| as_directory(&HEALTHY.logs(&("d/".repeat(levels) + "@.log")));
+    HEALTHY.check(&nested(64).unwrap());
+    let error = nested(65).unwrap_err();
+    assert!(
+        error.causes()[0].contains("64 levels of directories"),
+        "{error:?}"
+    );
 }
 
 #[test]
