@@ -62,9 +62,9 @@ impl Report {
                 {
                     Verdict::Warning
                 }
-                _ if !unread.is_empty() || members.is_empty() && !cluster.shows_leader => {
-                    Verdict::Unknown
-                }
+                // Logs that are passed by name need not cover a cluster.
+                ClusterVerdict::Unknown if is_bundle || !outputs.is_empty() => Verdict::Unknown,
+                _ if !unread.is_empty() => Verdict::Unknown,
                 _ => Verdict::Sound,
             });
         }

@@ -126,8 +126,21 @@ impl Roster {
                         SavedState::Conflicting,
                         "has a leader according to etcdctl, but its log ends with a failure",
                     ),
+                Some(SavedState::Unreachable) if state.shows_leader() => member.set(
+                    SavedState::Conflicting,
+                    "answered etcdctl, but is unreachable according to a peer's log",
+                ),
                 Some(SavedState::Down | SavedState::NoLeader | SavedState::NotServing) => {}
                 _ => member.set(state, detail),
+            }
+        }
+        // etcdctl may have run earlier or on an isolated node, so it cannot disprove the logs' leader.
+        if !self.shows_leader() {
+            for (member, logged) in self.members.iter_mut().zip(from_logs) {
+                if logged.shows_leader() && (member.is_voter || member.id.is_none()) {
+                    member.state = SavedState::Conflicting;
+                    member.detail += ", but its log ends with a leader";
+                }
             }
         }
     }

@@ -53,10 +53,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     let observation = roster.observation(&alarms);
     let view = ClusterView::new(&observation);
     let findings = roster.findings(&view);
-    let shows_leader = roster
-        .members
-        .iter()
-        .any(|member| member.state.shows_leader());
+    let shows_leader = roster.shows_leader();
     let (mut verdict, mut summary) = match shows_leader {
         true => with_leader(&roster),
         false => without_leader(&roster, &view),
@@ -74,15 +71,15 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         (Some(finding), _) if !is_damaged => Some((Verdict::Warning, finding.title.clone())),
         _ => logs
             .iter()
-            .find_map(|log| log.diagnosis.cause.as_ref())
-            .map(|cause| {
+            .find_map(|log| Some((name_of(log), log.diagnosis.cause.as_ref()?)))
+            .map(|(name, cause)| {
                 (
                     if is_damaged {
                         Verdict::Degraded
                     } else {
                         Verdict::Warning
                     },
-                    cause.cause.clone(),
+                    format!("{name}: {}", cause.cause),
                 )
             }),
     };
@@ -155,6 +152,20 @@ fn roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     roster.add_member_list(lists.max_by_key(|list| list.len()).unwrap_or_default());
     roster.add_logs(&logs);
     roster.add_answers(&answers);
+    // If all members lose power at once, their logs end without a failure.
+    if outputs.iter().any(|output| !output.answers.is_empty())
+        && !outputs.iter().any(EtcdctlOutput::reached_etcd)
+    {
+        roster.doubts.push(
+            "etcdctl reached no member, so either its flags were wrong or the members were down"
+                .to_owned(),
+        );
+    }
+    if !foreign.is_empty() {
+        roster
+            .doubts
+            .push("some of the input comes from another cluster".to_owned());
+    }
     for (id, name) in foreign {
         let member = roster.member(id, name);
         if !member.state.shows_leader() {
@@ -181,7 +192,7 @@ fn with_leader(roster: &Roster) -> (Verdict, String) {
         return (
             Verdict::Unknown,
             format!(
-                "etcdctl shows a leader, but disagrees with the log of {names}; they may have been saved at different times"
+                "the input shows a leader, but the files disagree about {names}; they may have been saved at different times, or the cluster may be split"
             ),
         );
     }
@@ -202,14 +213,27 @@ fn with_leader(roster: &Roster) -> (Verdict, String) {
             format!("the cluster has a leader, but the input does not show the state of {names}"),
         );
     }
-    let members = counted(roster.voters().count() as u64, "working member");
+    if !roster.doubts.is_empty() {
+        return (
+            Verdict::Unknown,
+            format!("the input shows a leader, but {}", roster.doubts.join("; ")),
+        );
+    }
+    let count = roster.voters().count();
+    let members = counted(count as u64, "working member");
+    // `endpoint status` asks one member by default, and reports a failed member only on stderr.
+    let seems_partial = !roster.is_complete && (count == 1 || count.is_multiple_of(2));
     let caveat = if roster.is_complete {
         ""
     } else {
         "; the input has no member list, so there may be others"
     };
     (
-        Verdict::Healthy,
+        if seems_partial {
+            Verdict::Unknown
+        } else {
+            Verdict::Healthy
+        },
         format!("the cluster has a leader and {members}{caveat}"),
     )
 }
@@ -242,7 +266,7 @@ fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
         (_, Some(Platform::Talos)) => (CHECK, "talosctl etcd status"),
         (_, Some(Platform::Workload)) => (CHECK, "etcdctl endpoint status --cluster"),
         (Verdict::QuorumLost, _) => (
-            "Keep every data directory. This command changes nothing, and shows how to restore the quorum:",
+            "Keep every data directory, and first start any member that was only stopped. This command changes nothing, and shows how to restore the quorum:",
             "kubectl etcd-replace recover --dry-run",
         ),
         _ => (CHECK, "kubectl etcd-health"),

@@ -3,7 +3,7 @@
 //! Derives each member's state from all the logs together. The log of a member that was killed just
 //! ends, so only the other logs show that it is outdated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_logs::{Finding, MemberLog, MemberState, Wrapper};
 use jiff::{SignedDuration, Timestamp};
@@ -110,6 +110,30 @@ impl Roster {
         }
         self.discard_outdated_leaders(&latest);
         self.mark_unreachable(&latest);
+        self.compare_voters(&latest);
+    }
+
+    /// `--force-new-cluster` keeps the cluster ID, so only the voters show that a cluster has split.
+    fn compare_voters(&mut self, latest: &Latest<'_>) {
+        let voters = BTreeSet::from_iter(self.voters().filter_map(|member| member.id));
+        let mut names = Vec::new();
+        for (position, log) in latest {
+            let own = BTreeSet::from_iter(log.voters.iter().copied().map(MemberId));
+            let member = &mut self.members[*position];
+            if member.state == SavedState::Working && !own.is_empty() && own != voters {
+                member.set(
+                    SavedState::Conflicting,
+                    "has a log that ends with a different member list",
+                );
+                names.push(name_of(log));
+            }
+        }
+        if !names.is_empty() {
+            self.doubts.push(format!(
+                "the member list of {} differs, so either a file is outdated or the cluster has split",
+                names.join(", ")
+            ));
+        }
     }
 
     /// After a member lost its leader or a majority exited, a log shows a leader only if it continues.

@@ -20,7 +20,7 @@ pub enum SavedState {
     Down,
     /// A peer or etcdctl cannot reach the member, which may still be running.
     Unreachable,
-    /// etcdctl and the member's log disagree, probably because they were saved at different times.
+    /// One file shows that the member has a leader, and another contradicts that file.
     Conflicting,
     #[default]
     Unknown,
@@ -75,6 +75,8 @@ pub(super) struct Roster {
     pub(super) members: Vec<SavedMember>,
     /// Whether the input lists all voting members.
     pub(super) is_complete: bool,
+    /// Reasons not to call the cluster healthy even if every voter is working.
+    pub(super) doubts: Vec<String>,
 }
 
 impl Roster {
@@ -104,6 +106,12 @@ impl Roster {
     pub(super) fn member(&mut self, id: Option<MemberId>, name: &str) -> &mut SavedMember {
         let position = self.position(id, name);
         &mut self.members[position]
+    }
+
+    pub(super) fn shows_leader(&self) -> bool {
+        self.members
+            .iter()
+            .any(|member| member.state.shows_leader())
     }
 
     pub(super) fn voters(&self) -> impl Iterator<Item = &SavedMember> {

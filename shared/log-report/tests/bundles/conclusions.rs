@@ -68,6 +68,9 @@ fn a_member_without_evidence_is_unknown() {
         outcome(&report),
         (Verdict::Unknown, vec![Unknown, Working, Working])
     );
+    assert_eq!(report.exit_code(), 0);
+    let bundle = as_directory(&HEALTHY.logs("@.log")[..2].to_vec()).unwrap();
+    assert_unknown(&bundle, 1, "does not show the state");
 }
 
 #[test]
@@ -75,6 +78,8 @@ fn the_leader_of_another_cluster_does_not_count() {
     let mut files = TWO_LOST.logs("@.log");
     files.push(file("other.log", "2040-01-01 00:00:00.000000 I | etcdserver: starting member 5e1f in cluster 7a2c\n2040-01-01 00:00:01.000000 I | embed: ready to serve client requests\n"));
     assert_eq!(outcome(&as_files(&files).unwrap()).0, Verdict::QuorumLost);
+    files[..3].clone_from_slice(&HEALTHY.logs("@.log"));
+    assert_unknown(&as_directory(&files).unwrap(), 1, "another cluster");
 }
 
 #[test]
@@ -85,4 +90,23 @@ fn a_status_that_contradicts_the_log_is_neither_healthy_nor_a_lost_quorum() {
         (Verdict::Unknown, 4)
     );
     assert!(!report.text().contains("recover"));
+}
+
+#[test]
+fn etcdctl_on_an_isolated_node_does_not_mean_a_lost_quorum() {
+    let mut files = HEALTHY.logs("@.log");
+    files[0].1 = TWO_LOST.log(1).into();
+    files.push(file("status", TWO_LOST.output("endpoint-status.json")));
+    let report = with_line(files, &[2, 3], &last_line("info", "compact tree index"));
+    assert_unknown(&report, 4, "disagree about m2, m3");
+}
+
+#[test]
+fn a_forced_member_beside_its_former_peers_is_not_healthy() {
+    let forced = last_line(
+        "info",
+        "866b099dbb43bd6a switched to configuration voters=(9685845996646677866)",
+    );
+    let report = with_line(HEALTHY.logs("@.log"), &[1], &forced);
+    assert_unknown(&report, 1, "the cluster has split");
 }

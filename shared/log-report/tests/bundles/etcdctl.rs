@@ -27,13 +27,17 @@ fn a_member_list_alone_does_not_show_health() {
 }
 
 #[test]
-fn an_etcdctl_that_reaches_nothing_does_not_override_the_logs() {
+fn an_etcdctl_that_reaches_nothing_is_neither_healthy_nor_a_lost_quorum() {
     let mut files = HEALTHY.logs("@.log");
     files.push(file(
         "etcd/endpointhealth",
         TWO_LOST.output("endpoint-health.simple"),
     ));
-    HEALTHY.check(&as_directory(&files).unwrap());
+    assert_unknown(
+        &as_directory(&files).unwrap(),
+        1,
+        "etcdctl reached no member",
+    );
 }
 
 #[test]
@@ -72,5 +76,37 @@ fn the_rules_of_a_live_check_apply() {
             "{}",
             report.text()
         );
+    }
+}
+
+#[test]
+fn tables_with_box_drawing_characters_are_read() {
+    for stage in [HEALTHY, ONE_LOST, TWO_LOST] {
+        let files = ["endpoint-status.table", "member-list.table"].map(|name| {
+            file(
+                name,
+                stage.output(name).replace('|', "│").replace("+--", "├──"),
+            )
+        });
+        stage.check(&as_directory(&files.to_vec()).unwrap());
+    }
+}
+
+#[test]
+fn a_status_without_its_stderr_does_not_hide_a_lost_member() {
+    let output = ONE_LOST.output("endpoint-status.json");
+    assert_unknown(
+        &as_file(output.lines().last().unwrap()).unwrap(),
+        1,
+        "there may be others",
+    );
+}
+
+#[test]
+fn output_from_another_time_does_not_override_the_logs() {
+    for (logs, output, exit_code) in [(HEALTHY, TWO_LOST, 1), (ONE_LOST, HEALTHY, 3)] {
+        let mut files = logs.logs("@.log");
+        files.push(file("status", output.output("endpoint-status.json")));
+        assert_unknown(&as_files(&files).unwrap(), exit_code, "disagree about");
     }
 }

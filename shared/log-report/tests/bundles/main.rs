@@ -99,6 +99,20 @@ fn outcome(report: &Report) -> (Verdict, Vec<SavedState>) {
     )
 }
 
+#[track_caller]
+fn assert_unknown(report: &Report, exit_code: u8, reason: &str) {
+    let (cluster, text) = (report.cluster.as_ref().unwrap(), report.text());
+    assert_eq!(
+        (cluster.verdict, report.exit_code()),
+        (Verdict::Unknown, exit_code),
+        "{text}"
+    );
+    assert!(
+        cluster.summary.contains(reason) && !text.contains("recover"),
+        "{text}"
+    );
+}
+
 fn recorded(name: &str) -> String {
     fs::read_to_string(format!("{}/tests/data/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
