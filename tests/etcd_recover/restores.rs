@@ -228,7 +228,13 @@ pub fn with_other_flags() {
     units.back_up(0);
     units.restore(&[0], |node| units.cluster_flags(node, "two"));
     units.put(1, "b");
-    follow(user, &remedy(user, "cluster-id-mismatch"));
+    let advice = remedy(user, "cluster-id-mismatch");
+    let removal = command(&advice).replace(" node ", " remove ");
+    refusal(user, &removal, "more-data-than-here");
+    follow(
+        user,
+        &refusal(user, command(&advice), "more-data-than-here"),
+    );
     units.assert_healthy(&["a", "b"]);
 
     // Each of two nodes becomes a cluster of its own, and the third loses its quorum.
@@ -236,7 +242,7 @@ pub fn with_other_flags() {
     units.restore(&[0, 1], |_| String::new());
     units.put(0, "unwanted");
     units.put(1, "c");
-    let choices = remedy(user, "foreign-cluster")["choices"].take();
+    let choices = user.health()["findings"][0]["remedy"]["choices"].take();
     let mut choices = choices.as_array().unwrap().iter();
     accept(
         choices

@@ -90,8 +90,10 @@ impl Evidence {
     /// Whether a salvage may recover more than the files that are sound. It cannot choose between
     /// histories, and is never better than the replay of the best log on a sound database.
     pub fn may_gain_from_salvage(&self) -> bool {
-        let is_best = |source: Source| {
-            source.log.is_some() && (self.is_split() || self.ahead_of(source).is_empty())
+        let is_best = |source: Source| match self.is_split() {
+            // A sound database is the data that was chosen. The log beside it may be of a later start.
+            true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
+            false => source.log.is_some() && self.ahead_of(source).is_empty(),
         };
         !self.source().is_some_and(is_best) && (self.requested.is_some() || !self.is_split())
     }

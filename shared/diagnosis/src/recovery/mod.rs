@@ -26,10 +26,8 @@ pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};
 
 use crate::commands::Commands;
 use crate::model::{Observation, ProcessObservation};
+pub use crate::view::REVISION_BUMP;
 use crate::view::followed_leader;
-
-/// The bump that etcd's documentation suggests: a week at 1500 writes a second.
-pub const REVISION_BUMP: i64 = 1_000_000_000;
 
 /// Whether a cluster at revision `new` is the recovered successor of one at revision `old` that
 /// shares an address with it. The margin allows for writes that the old one has accepted since.

@@ -292,3 +292,13 @@ fn a_member_that_does_not_sync_proves_nothing() {
             .ends_with("--unsafe-no-fsync: a.")
     );
 }
+
+#[test]
+fn the_sound_database_of_a_chosen_history_is_not_salvaged() {
+    // Its log was deleted, and a new start wrote a short one.
+    let mut evidence = cluster([member(2, 10, Some(600)), member(2, 600, Some(590))]);
+    evidence.candidates[1].history = super::Lineage::Different;
+    evidence.requested = Some(0);
+    assert_eq!(evidence.source().unwrap().log, None);
+    assert!(!evidence.may_gain_from_salvage());
+}

@@ -11,6 +11,9 @@ use crate::model::{ClusterId, ListedMember, ProbeErrorKind};
 /// The revision of a database to which nothing was ever written.
 pub(crate) const EMPTY_REVISION: i64 = 1;
 
+/// The bump that etcd's documentation suggests: a week at 1500 writes a second.
+pub const REVISION_BUMP: i64 = 1_000_000_000;
+
 /// Running members whose data is not known to differ. There is at least one.
 #[derive(Clone, Debug)]
 pub struct History<'v>(Vec<&'v MemberView<'v>>);
@@ -84,6 +87,16 @@ impl<'a> ClusterView<'a> {
             }
         }
         histories
+    }
+
+    /// Whether hashes show that the running cluster has every write of the target.
+    pub fn has_writes_of(&self, target: &Target) -> bool {
+        let (histories, member) = (self.histories(), self.member_of(target));
+        let own = histories
+            .iter()
+            .find(|it| member.is_some_and(|m| it.has(m)));
+        let main = histories.iter().find(|it| it.source().is_own);
+        own.zip(main).is_some_and(|(own, main)| main.contains(own))
     }
 
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {

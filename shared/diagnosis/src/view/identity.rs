@@ -124,7 +124,7 @@ impl<'a> ClusterView<'a> {
     /// looks the same whether it was scaled down or this member lost its data and started over.
     pub(crate) fn lone_founder(&self) -> Option<&MemberView<'a>> {
         // A recovery also starts with one member, but never with empty data.
-        if self.revision() >= Some(crate::recovery::REVISION_BUMP) {
+        if self.revision() >= Some(super::REVISION_BUMP) {
             return None;
         }
         let voter = self.voters().next().filter(|_| self.quorum.voters == 1)?;

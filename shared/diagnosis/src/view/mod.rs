@@ -26,7 +26,7 @@ pub use etcd_ids::{bootstrap_ids, cluster_id, parse_initial_cluster};
 pub use hashes::HashComparison;
 pub use health::{member_health, process_state};
 pub(crate) use histories::EMPTY_REVISION;
-pub use histories::{History, is_made_for};
+pub use histories::{History, REVISION_BUMP, is_made_for};
 pub use identity::{InitialPeers, Responder, Target};
 use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};

@@ -21,6 +21,8 @@ pub struct OtherData {
     pub revision: Option<i64>,
     /// Whether its log does not lead from an empty database to its data.
     pub is_restored: bool,
+    /// Whether hashes showed that the running cluster has all of its data.
+    pub is_in_cluster: bool,
     /// The number of writes in its log.
     pub writes: Option<usize>,
 }
@@ -52,6 +54,7 @@ pub async fn other_data(
             .log()
             .and_then(|log| log.replay.as_ref())
             .is_some_and(|it| !it.has_full_history),
+        is_in_cluster: ClusterView::new(observation).has_writes_of(&located.target),
         writes: files.log().filter(|log| log.ending.is_whole()).map(|log| {
             log.history
                 .entries()

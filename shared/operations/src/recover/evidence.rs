@@ -30,7 +30,7 @@ impl Recovery {
         let mut unknown = self.observed_list();
         let view = ClusterView::new(&self.observation);
         // The list of a restored or forced member leaves out the nodes that have the other data.
-        if has_quorum(&self.observation) || view.is_divided() {
+        if has_quorum(&self.observation) || view.is_divided() || view.quorum.voters == 1 {
             unknown.extend(view.unlisted_relatives());
         }
         unknown.retain(|entry| !self.members.iter().any(|m| m.is_at(&entry.peer_urls)));

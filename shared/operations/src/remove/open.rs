@@ -100,6 +100,9 @@ impl Removal {
         removal
             .reach_node(&located, destroyed.is_empty(), is_optional)
             .await?;
+        if let Some(node) = &removal.context.node {
+            removal.state.compare_files(&removal.context, node).await;
+        }
         removal.record.stops_member = removal.context.node.is_some();
         if removal.machine == Machine::Unreachable && (is_prompted || !destroyed.is_empty()) {
             removal.machine = Machine::Destroyed;

@@ -21,7 +21,6 @@ use node::{RECORD_FILE, RESCUE_AFTER, RESCUE_BEFORE};
 use super::Replacement;
 use crate::Continuation;
 use crate::member::state::ReplacementState;
-use crate::member_files::forced::{other_data, unreplicated_writes};
 use crate::replace::promote::Promotion;
 
 /// A compaction or a lagging member can prevent the comparison of the members' data for a moment.
@@ -62,7 +61,10 @@ impl Repair {
         }
         let replacement = Replacement::on_node(found, name, false).await?;
         let mut replacement = replacement.unless_overtaken(environment, name).await?;
-        replacement.compare_logs().await;
+        replacement
+            .state
+            .compare_files(&replacement.context, &replacement.node)
+            .await;
         Ok(Self::Replace(Box::new(replacement)))
     }
 }
@@ -133,41 +135,6 @@ impl Replacement {
         let outcome = Outcome::Overtaken;
         Journal::open(&environment.options.runs, &run.run)?.write(Event::Finished { outcome })?;
         Self::find(environment, name, false).await
-    }
-
-    /// Compares the log of a member that is no longer listed with the cluster's. Only a command that is
-    /// about to set this data aside needs that.
-    async fn compare_logs(&mut self) {
-        let Self {
-            context,
-            state,
-            node,
-            ..
-        } = self;
-        let identity = state.node.data.identity.filter(|identity| {
-            Some(identity.cluster) != state.observation.cluster_id
-                || state.view().member(identity.member).is_none()
-        });
-        let Some(identity) = identity.filter(|_| state.earlier.is_none()) else {
-            return;
-        };
-        let located = Located {
-            target: state.target.clone(),
-            process: None,
-        };
-        if Some(identity.cluster) != state.observation.cluster_id {
-            let data = other_data(context, &state.observation, &located, Rc::clone(node)).await;
-            state.other_data = Some(data.unwrap_or_default());
-            return;
-        }
-        match unreplicated_writes(context, &state.observation, (&located, identity.member), Rc::clone(node)).await {
-            Some(count) => state.unreplicated_writes = count,
-            None => state.node.notes.push(
-                "Its log could not be compared with the cluster's. If `--force-new-cluster` removed this \
-                 member, its old data may hold writes that the cluster lacks."
-                    .to_owned(),
-            ),
-        }
     }
 
     /// Opens the unfinished run called `name`, which may have been started on another machine.

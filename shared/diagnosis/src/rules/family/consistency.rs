@@ -165,7 +165,7 @@ fn hashes(view: &ClusterView<'_>) -> Option<Finding> {
         // The replacement saves the majority's data itself.
         [one] => {
             finding.subject = one.subject();
-            let remedy = "Save a snapshot of this member for analysis, then replace it.";
+            let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has.";
             view.advise_replacement(
                 finding.remedied(remedy).with_commands(run.backup(one.seen)),
                 one,

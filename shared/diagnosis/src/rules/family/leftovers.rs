@@ -112,7 +112,8 @@ fn has_bitten(view: &ClusterView<'_>, member: &MemberView<'_>, source: &str) -> 
         )
         .titled("force-new-cluster reduced the cluster to one member")
         .remedied(
-            "Keep every data directory. Remove the flag from this member and restart it. Then \
+            "Keep every data directory. Remove the flag from this member's configuration, if it is \
+             still there, and restart it. Then check again, and \
              replace the other members one at a time. Their old data can hold acknowledged writes \
              that this member lacks.",
         )
@@ -124,5 +125,12 @@ fn has_bitten(view: &ClusterView<'_>, member: &MemberView<'_>, source: &str) -> 
     if !thrown_out.is_empty() {
         finding = finding.shown_by("unlisted processes", thrown_out.join(", "));
     }
-    Some(finding)
+    let restart = view
+        .restart_service(member)
+        .map(|commands| view.script(member, &commands));
+    Some(
+        finding
+            .with_commands(restart)
+            .with_command(view.commands().health_command()),
+    )
 }

@@ -83,6 +83,7 @@ fn sick(
         };
     } else if stopped
         || (view.waits_for_quorum(member) && id(found).starts_with("slow-"))
+        || (member.process_state() == ProcessState::Exited && id(found).starts_with("slow-"))
         || is_slow_and_out_of_reach(member, found)
     {
         rank::SYMPTOM

@@ -176,3 +176,18 @@ fn a_member_that_was_restored_with_another_token_is_recognized_by_its_log() {
     assert!(choices[0].starts_with("node etcd-n2: any writes"));
     assert!(choices[1].starts_with("recover --source etcd-n2: any writes"));
 }
+
+#[test]
+fn slow_requests_before_a_kill_do_not_hide_the_start_command() {
+    let mut observation = cluster(3);
+    let member = at(&mut observation, 2);
+    silence(member, ProbeErrorKind::Refused);
+    member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
+    let line = r#"2026-11-22 07:59:58.000000 W | etcdserver: request "put" with result "size:5" took too long (104.8ms) to execute"#;
+    set_log(member, &[line; 10]);
+    let remedy = findings(observation).remove(0).remedy;
+    assert!(
+        remedy.commands.concat().contains(" start etcd"),
+        "{remedy:?}"
+    );
+}

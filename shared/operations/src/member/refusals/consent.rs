@@ -31,7 +31,7 @@ fn writes_in_other_cluster(state: &ReplacementState) -> Option<String> {
     let here = state.view().revision()?;
     // A recovery has already decided against the data of the members that it left out.
     if Some(cluster) == state.observation.cluster_id
-        || data.revision.is_some_and(|old| supersedes(here, old))
+        || (!data.is_restored && supersedes(here, data.revision.unwrap_or(0)))
     {
         return None;
     }
@@ -50,10 +50,13 @@ fn writes_in_other_cluster(state: &ReplacementState) -> Option<String> {
     let live = state
         .target_seen()
         .and_then(|seen| Some(seen.header()?.revision));
+    // An empty log says nothing about what a restored database holds.
+    let is_covered = (live.max(data.revision) <= Some(1) && !data.is_restored)
+        || (data.is_in_cluster && live <= data.revision);
     match data.writes {
-        Some(0) if live <= data.revision => None,
+        Some(0) if is_covered => None,
         Some(0) | None => Some(format!(
-            "{name} may have accepted writes as part of cluster {cluster}"
+            "{name} has data of cluster {cluster}, and nothing shows that the running cluster has all of it"
         )),
         Some(count) => Some(format!(
             "the log of {name} has {} from cluster {cluster}, which the running cluster may lack",
@@ -66,13 +69,14 @@ pub(super) fn with_choices(
     refusal: Refusal,
     state: &ReplacementState,
     options: &Options,
+    verb: &str,
 ) -> Refusal {
     let asks = refusal.id.asks_for_consent() && !options.overrides(refusal.id);
     let Some(flag) = refusal.id.override_flag().filter(|_| asks) else {
         return refusal;
     };
     let name = quote(&state.target.name);
-    let consent = options.command_with_flags(&format!("node {name} {flag}"));
+    let consent = options.command_with_flags(&format!("{verb} {name} {flag}"));
     if refusal.id == RefusalId::VoterBesideOne {
         let remedy = format!(
             "{} Or add a learner now, although etcd may not store its promotion:",

@@ -55,7 +55,7 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     }
     let found = found
         .into_iter()
-        .map(|it| consent::with_choices(it, state, options));
+        .map(|it| consent::with_choices(it, state, options, "node"));
     options.mark_overridden(found.collect())
 }
 
@@ -69,6 +69,10 @@ pub(crate) fn before_stop(
     found.extend(node::another_run(state, options));
     if is_reached && state.process_state() != ProcessState::Absent {
         found.extend(target::check(state, &state.candidate(options)));
+    }
+    if let Some(refusal) = consent::own_writes(state) {
+        found.retain(|other| other.id != refusal.id);
+        found.push(consent::with_choices(refusal, state, options, "remove"));
     }
     // These only concern a new start.
     let irrelevant = [

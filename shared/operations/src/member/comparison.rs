@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Compares the files of a member that has left the cluster with the cluster's data.
+
+use std::rc::Rc;
+
+use engine::Context;
+use engine::target::Located;
+use node::MemberManager;
+
+use super::state::ReplacementState;
+use crate::member_files::forced::{other_data, unreplicated_writes};
+
+impl ReplacementState {
+    /// Only a command that is about to set the member's data aside needs this.
+    pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
+        let identity = self.node.data.identity.filter(|identity| {
+            Some(identity.cluster) != self.observation.cluster_id
+                || self.view().member(identity.member).is_none()
+        });
+        let Some(identity) = identity.filter(|_| self.earlier.is_none()) else {
+            return;
+        };
+        let located = Located {
+            target: self.target.clone(),
+            process: None,
+        };
+        if Some(identity.cluster) != self.observation.cluster_id {
+            let data = other_data(context, &self.observation, &located, Rc::clone(node)).await;
+            self.other_data = Some(data.unwrap_or_default());
+            return;
+        }
+        match unreplicated_writes(context, &self.observation, (&located, identity.member), Rc::clone(node)).await {
+            Some(count) => self.unreplicated_writes = count,
+            None => self.node.notes.push(
+                "Its log could not be compared with the cluster's. If `--force-new-cluster` removed this \
+                 member, its old data may hold writes that the cluster lacks."
+                    .to_owned(),
+            ),
+        }
+    }
+}
