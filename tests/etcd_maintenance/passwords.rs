@@ -42,6 +42,7 @@ pub fn all(release: &EtcdRelease) {
             .ok_or(report["findings"].to_string())
     })
     .unwrap();
+    a_learner_alone_is_explained(&cluster);
     let data = Data(&|| cluster.etcdctl(0).arg(ROOT));
     data.fill(1);
     other_users_are_told_what_is_missing(&user);
@@ -51,6 +52,16 @@ pub fn all(release: &EtcdRelease) {
     user.expect(&defrag, REFUSED, &["m1 unknown", "(member-unhealthy)"]);
     cluster.kill(2);
     a_lost_quorum_is_diagnosed(&User::of(&cluster));
+}
+
+fn a_learner_alone_is_explained(cluster: &EtcdProcesses) {
+    let mut user = User::of(cluster);
+    user.access = user
+        .access
+        .replace(&(cluster.endpoints()[..3].join(",") + ","), "");
+    user.expect(&user.health(""), 1, &["access-learner"]);
+    let defrag = user.replace(&format!("defrag {ROOT} --command-timeout 3s"));
+    user.expect(&defrag, REFUSED, &["Add a voting member"]);
 }
 
 fn other_users_are_told_what_is_missing(user: &User) {

@@ -270,7 +270,7 @@ fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
 }
 
 fn unknown(observation: &Observation, name: &str) -> ShownError {
-    if let Some(refusal) = ClusterView::new(observation).list_needs_login() {
+    if let Some(refusal) = ClusterView::new(observation).list_refusal() {
         return refusal.to_error();
     }
     let mut known: Vec<String> = observation

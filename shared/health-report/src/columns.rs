@@ -75,7 +75,13 @@ pub(crate) fn status_word(seen: &MemberObservation, judged: &MemberAssessment) -
 
 fn role(seen: &MemberObservation) -> String {
     let Some(listed) = &seen.listed else {
-        return "not listed".to_owned();
+        let is_unknown = seen.cannot_log_in() && seen.member_list.value().is_none();
+        return if is_unknown {
+            "<unknown>"
+        } else {
+            "not listed"
+        }
+        .to_owned();
     };
     let leads = seen.status.value().is_some_and(|s| s.leader == listed.id);
     match (leads, listed.is_learner, listed.is_started()) {

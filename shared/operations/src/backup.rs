@@ -131,7 +131,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
 }
 
 fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownError> {
-    if let Some(refusal) = view.login_refusal() {
+    if let Some(refusal) = view.access_refusal() {
         return Err(ShownError::failed(refusal.sentence).hinted(refusal.remedy));
     }
     if view.quorum.healthy_voters > 0 || !view.members.iter().any(|m| m.seen.cannot_log_in()) {

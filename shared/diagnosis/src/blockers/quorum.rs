@@ -68,6 +68,14 @@ impl ClusterView<'_> {
         }
     }
 
+    /// The refusal for any operation if members respond, but do not show their list.
+    pub fn list_refusal(&self) -> Option<Refusal> {
+        let responds =
+            self.access_refusal().is_some() || self.members.iter().any(|m| m.seen.cannot_log_in());
+        lost(&Candidate::new(self.clone(), Default::default()))
+            .filter(|_| responds && self.quorum.voters == 0)
+    }
+
     /// The second voter, if it was added to a cluster of one and never started.
     pub(crate) fn failed_join(&self) -> Option<&ListedMember> {
         let mut voters = self.voters().filter_map(MemberView::listed);
@@ -172,7 +180,7 @@ impl ClusterView<'_> {
 
 pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, id) = (&candidate.view, RefusalId::QuorumLost);
-    if let Some(refusal) = view.login_refusal() {
+    if let Some(refusal) = view.access_refusal() {
         return Some(refusal);
     }
     if view.quorum_holds() {

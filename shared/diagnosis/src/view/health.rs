@@ -128,6 +128,7 @@ fn failed(
         ProbeErrorKind::Refused if all_refuse(observation) => unknown("refuses connections"),
         ProbeErrorKind::Refused => unhealthy("nothing listens on its client port"),
         ProbeErrorKind::Auth => unknown("requires a user and password"),
+        _ if member.listed.is_none() && member.learner_error().is_some() => unknown("is a learner"),
         _ if member.cannot_log_in() => {
             match member.answered() || member.has_leader() == Some(false) {
                 true => unhealthy("is running but cannot reach a quorum"),

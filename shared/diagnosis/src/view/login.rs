@@ -5,8 +5,7 @@
 //! etcd confirms a linearizable read before it checks a password, so nobody can log in without a
 //! quorum. Recent releases then report neither their status nor their member list.
 
-use super::{ClusterView, MemberView, Target};
-use crate::blockers::{Candidate, quorum};
+use super::{ClusterView, MemberView};
 use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, RefusalId};
 
 impl MemberObservation {
@@ -18,6 +17,12 @@ impl MemberObservation {
             reads.map(|read| read.error().map(|error| error.kind)),
             [Some(Auth), Some(NoAnswer | NoLeader)]
         )
+    }
+
+    /// The error with which a learner rejects a linearizable read. It rejects a login too.
+    pub(crate) fn learner_error(&self) -> Option<&ProbeError> {
+        let error = self.linearizable_read.error();
+        error.filter(|error| error.message.contains("not supported for learner"))
     }
 
     /// Whether it has a leader according to its metrics, which need no login.
@@ -35,7 +40,8 @@ impl<'a> MemberView<'a> {
             self.seen.linearizable_read.error(),
         ];
         let mut errors = errors.into_iter().flatten();
-        errors.find(|error| error.kind == ProbeErrorKind::Auth && !self.seen.cannot_log_in())
+        let accepts_login = !self.seen.cannot_log_in() && self.seen.learner_error().is_none();
+        errors.find(|error| error.kind == ProbeErrorKind::Auth && accepts_login)
     }
 }
 
@@ -69,15 +75,22 @@ impl<'a> ClusterView<'a> {
         error.filter(|_| !is_accepted)
     }
 
-    /// The refusal for any operation if the member list is unknown for lack of a login.
-    pub fn list_needs_login(&self) -> Option<Refusal> {
-        let needs_login =
-            self.login_error().is_some() || self.members.iter().any(|m| m.seen.cannot_log_in());
-        quorum::lost(&Candidate::new(self.clone(), Target::default()))
-            .filter(|_| needs_login && self.quorum.voters == 0)
+    /// The error of a learner, if no voter is known. A learner does not list the members.
+    pub(crate) fn only_learner(&self) -> Option<&'a ProbeError> {
+        let error = self.members.iter().find_map(|m| m.seen.learner_error());
+        let has_voter = self.quorum.voters > 0
+            || self.login_error().is_some()
+            || self.members.iter().any(|m| m.seen.cannot_log_in());
+        error.filter(|_| !has_voter)
     }
 
-    pub fn login_refusal(&self) -> Option<Refusal> {
+    /// The refusal if the given user or endpoints cannot show the state of the cluster.
+    pub fn access_refusal(&self) -> Option<Refusal> {
+        if self.only_learner().is_some() {
+            let sentence = "only a learner responds, and it cannot list the members";
+            let remedy = "Add a voting member to the access flags.";
+            return Some(Refusal::new(RefusalId::ListNotCurrent, sentence, remedy));
+        }
         Some(Refusal::not_permitted(&self.login_error()?.message))
     }
 }

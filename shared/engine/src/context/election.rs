@@ -50,5 +50,5 @@ impl Context {
 fn may_elect(view: &ClusterView<'_>) -> bool {
     let members = view.members.iter();
     let running = members.filter(|m| (m.is_voter() && m.is_own) || m.seen.cannot_log_in());
-    running.count() >= view.quorum.quorum.max(1) && view.login_refusal().is_none()
+    running.count() >= view.quorum.quorum.max(1) && view.access_refusal().is_none()
 }

@@ -17,6 +17,7 @@ pub(crate) const FAMILY: Family = Family {
         NOT_ETCD,
         AUTH,
         LOGIN,
+        LEARNER,
         FROM_CACHE,
     ],
     check,
@@ -114,6 +115,17 @@ const LOGIN: Rule = Rule {
              login: pass it with `--cert` and `--key`, and omit `--user`.",
     reference: "https://etcd.io/docs/latest/op-guide/authentication/",
 };
+const LEARNER: Rule = Rule {
+    id: "access-learner",
+    title: "only a learner responds",
+    severity: Severity::Critical,
+    rank: rank::OWN,
+    condition: "an endpoint belongs to a learner, and no voting member is known",
+    authority: "etcd API",
+    meaning: "A learner serves neither the member list nor a login.",
+    remedy: "Add a voting member to the access flags.",
+    reference: "https://etcd.io/docs/latest/learning/design-learner/",
+};
 const FROM_CACHE: Rule = Rule {
     id: "access-from-cache",
     title: "the list of members comes from the cache",
@@ -145,6 +157,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     findings.extend(rejected_user(view));
     findings.extend(login_timeout(view));
+    if let Some(error) = view.only_learner() {
+        let finding = LEARNER.finding(Subject::Access, "a learner cannot list the members");
+        findings.push(finding.shown_by("linearizable read", &error.message));
+    }
     if view.members.is_empty() || view.members.iter().any(|m| m.seen.answered()) {
         return;
     }
