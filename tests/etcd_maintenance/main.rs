@@ -12,6 +12,7 @@ mod docker;
 mod kubeadm;
 mod passwords;
 mod pauses;
+mod plain;
 mod systemd;
 mod user;
 
@@ -31,6 +32,7 @@ fn a_full_database_is_cleared() {
             "k3s" => backups::k3s,
             "passwords" => || passwords::all(&EtcdRelease::Bookworm),
             "election" => pauses::a_long_election,
+            "plain" => plain::the_disk_and_the_final_size_are_checked,
             "pause" => pauses::a_long_pause,
             "shrink" => kubeadm::shrink,
             other => panic!("there is no scenario {other}"),

@@ -278,8 +278,13 @@ impl ClusterView<'_> {
             .next_multiple_of(1 << 20)
             .min((8 << 30).max(size + (1 << 30)));
         let setting = self.observation.procedures().raise_quota(new);
+        let alarm = if self.has_nospace_alarm() {
+            "stays active"
+        } else {
+            "will soon return"
+        };
         let sentence = format!(
-            "after the compaction and defragmentation, {} still has {} of data with a quota of {}, so the alarm stays active",
+            "after the compaction and defragmentation, {} still has {} of data with a quota of {}, so the alarm {alarm}",
             member.label(),
             human_bytes(size.cast_signed()),
             human_bytes(quota.cast_signed())

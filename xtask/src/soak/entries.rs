@@ -347,9 +347,9 @@ pub const ENTRIES: &[Entry] = &[
     },
     Entry {
         name: "maintenance-pauses",
-        what: "defrag with passwords and a learner on etcd 3.4, during a long election, and with a pause that outlasts the lock",
+        what: "defrag with passwords and a learner on etcd 3.4, on a process without a unit, during a long election, and with a pause that outlasts the lock",
         cargo: MAINTENANCE,
-        env: &[("ETCD_MAINTENANCE_SOAK", "passwords,election,pause")],
+        env: &[("ETCD_MAINTENANCE_SOAK", "passwords,election,pause,plain")],
     },
     Entry {
         name: "kubeadm-shrink",

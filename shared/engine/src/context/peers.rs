@@ -89,7 +89,10 @@ impl Context {
             )
             .hinted(format!(
                 "Check {} on their nodes. Start only members that are not running, then resume.",
-                self.peers.others
+                match self.peers.others.as_str() {
+                    "" => "the members",
+                    names => names,
+                }
             )),
             down => ShownError::failed(format!("the cluster has no quorum without {down}"))
                 .hinted(format!("Bring back {down}, then resume.")),
@@ -118,6 +121,7 @@ impl Context {
             return cause.into();
         }
         let cause = cause.caused_by(error.message());
+        let cause = error.causes().iter().fold(cause, ShownError::caused_by);
         error.hints().iter().fold(cause, ShownError::hinted).into()
     }
 

@@ -5,6 +5,7 @@
 
 use std::net::{IpAddr, UdpSocket};
 
+use cluster::access::running_servers;
 use diagnosis::model::{Observation, Refusal, RefusalId, Via};
 use diagnosis::view::MemberView;
 use engine::Context;
@@ -40,7 +41,10 @@ impl Space {
                 .find_map(|path| cli::system::free_bytes(path).ok()?)
         };
         let before = here();
-        let free_bytes = free_on_node(context, observation, member).await;
+        let free_bytes = match free_on_node(context, observation, member).await {
+            None => free_for_process(context, member).await,
+            known => known,
+        };
         let shared_bytes = before.zip(here()).and_then(|(before, after)| {
             // Paths and device numbers cannot be compared across ssh and containers.
             let same = before.min(after).saturating_sub(DRIFT_BYTES)
@@ -103,6 +107,36 @@ async fn free_on_node(
     let node = nodes::reach(context, &request, false).await.ok()??;
     let data = node.manager.observe().await.ok()?.data;
     (data.total_bytes > 0).then_some(data.free_bytes)
+}
+
+/// Measures through `/proc`, for a process that no supported manager runs.
+async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<u64> {
+    let process = member.seen.process.as_ref()?;
+    let nodes = context.cluster.settings().nodes.all().into_iter();
+    let machine = nodes
+        .filter_map(|node| node.machine.ok())
+        .find(|it| it.name() == process.seen_on)?;
+    let servers = running_servers(machine.as_ref()).await.ok()?;
+    let server = servers.iter().find(|it| {
+        ["name", "data-dir"]
+            .iter()
+            .all(|flag| it.config.get(flag) == process.config.get(flag))
+    })?;
+    let path = node::Places::of(&server.config, "cwd").data_dir;
+    let root = if path.starts_with('/') { "root" } else { "" };
+    let path = format!("/proc/{}/{root}{path}", server.pid);
+    let output = machine.run_helper(&["space", &path], &[]).await.ok()?;
+    match node_helper::parse(&String::from_utf8_lossy(&output.stdout))
+        .ok()?
+        .first()?
+    {
+        node_helper::Outcome::Space {
+            free_bytes,
+            total_bytes,
+            ..
+        } if *total_bytes > 0 => Some(*free_bytes),
+        _ => None,
+    }
 }
 
 /// A socket can only be bound to an address of this machine.

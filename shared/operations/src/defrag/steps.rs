@@ -9,6 +9,7 @@ use base::error::ShownError;
 use base::human::{counted, human_bytes};
 use base::retry::Retry;
 use diagnosis::model::{AlarmKind, RefusalId};
+use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText, refuse};
 use etcd_files::{CheckOptions, check_file};
@@ -20,6 +21,7 @@ use crate::steps::{MoveLeader, OnCluster as _};
 
 /// How long the members may take to agree on a revision at which their hashes can be compared.
 const COMPARE_SECONDS: u32 = 10;
+const GROWING_COMMITS: u32 = 4;
 
 /// Discards old revisions during an alarm. Otherwise that is left to the API server, because watchers
 /// that lag behind a compaction must list everything again.
@@ -195,12 +197,8 @@ impl Step<Defrag> for Disarm {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         defrag.recheck().await?;
+        check_quota(defrag).await?;
         let (context, view) = (&defrag.context, defrag.view());
-        if view.voters().any(|member| member.is_nearly_full()) {
-            let only = context.run().old_id;
-            view.over_quota(only, &largest_prefixes(defrag).await)
-                .map_or(Ok(()), refuse)?;
-        }
         for alarm in view
             .alarms()
             .into_iter()
@@ -214,6 +212,38 @@ impl Step<Defrag> for Disarm {
         }
         Ok(())
     }
+}
+
+async fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
+    let (view, only) = (defrag.view(), defrag.context.run().old_id);
+    if !view.voters().any(|member| member.is_nearly_full()) {
+        return Ok(());
+    }
+    view.over_quota(only, &largest_prefixes(defrag).await)
+        .map_or(Ok(()), refuse)
+}
+
+/// A new database has no free pages, so it grows with each commit until the first copies of its last
+/// page can be reused. With large values, that can reach the quota again.
+async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
+    let is_small = |m: &MemberView<'_>| {
+        m.quota_bytes()
+            .is_none_or(|quota| m.database_bytes() < quota / 4)
+    };
+    if defrag.view().voters().all(is_small) {
+        return test_write(&mut defrag.context).await;
+    }
+    for _ in 0..GROWING_COMMITS {
+        let written = test_write(&mut defrag.context).await;
+        // etcd commits every 100 ms.
+        defrag.context.pause().await?;
+        defrag.observe(false).await?;
+        if defrag.had_alarm || defrag.view().has_nospace_alarm() {
+            check_quota(defrag).await?;
+        }
+        written?;
+    }
+    Ok(())
 }
 
 /// What uses the space in this run's snapshot.
@@ -264,7 +294,7 @@ impl Step<Defrag> for Verify {
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
-        test_write(&mut defrag.context).await?;
+        test_writes(defrag).await?;
         let mut retry = Retry::for_seconds(COMPARE_SECONDS);
         loop {
             defrag.observation = defrag.context.observe(true).await?;

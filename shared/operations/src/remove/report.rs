@@ -120,6 +120,7 @@ impl Removal {
         report.warnings.extend(self.may_return());
         let stale = self.stale_api_servers();
         match &stale {
+_ if self.old_hosts().is_empty() => {}
             None => report.next.push(format!(
                 "No API server's flags could be read. Check that `--etcd-servers` no longer has {}.",
                 self.old_hosts().join(" or ")

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A process that was started by hand, with large values and a small disk, in namespaces of its own.
+
+use lab::setup::{EtcdBinaries, EtcdRelease};
+
+use crate::user::User;
+
+const SCRIPT: &str = r#"
+etcd=$1 etcdctl="$2 --command-timeout=1m"
+ip link set lo up
+mount -t tmpfs tmpfs /run
+mkdir disk
+mount -t tmpfs -o size=300m tmpfs disk
+$etcd --data-dir disk/data --quota-backend-bytes 4000000 2> log &
+until $etcdctl get a; do kill -0 $!; done
+while head -c 700000 /dev/zero | tr '\0' x | $etcdctl put "key$((count += 1, count % 3))"; do sleep 0.2; done
+fallocate -l $(($(df -k --output=avail disk | tail -1) - 20000))K disk/filler
+kubectl etcd-replace defrag --yes --local || echo "with a full disk: $?"
+rm disk/filler
+kubectl etcd-replace defrag --yes --local || echo "with space: $?"
+"#;
+
+pub fn the_disk_and_the_final_size_are_checked() {
+    let user = User::new(String::new(), "/usr/sbin".as_ref());
+    let EtcdBinaries { etcd, etcdctl, .. } = EtcdBinaries::of(&EtcdRelease::Bookworm).unwrap();
+    std::fs::write(user.file("script"), SCRIPT).unwrap();
+    let command = format!(
+        "unshare -mnpf --mount-proc bash -e script {} {}",
+        etcd.display(),
+        etcdctl.display()
+    );
+    user.expect(
+        &command,
+        0,
+        &[
+            "with a full disk: 3",
+            "(no-room)",
+            "with space: 3",
+            "(over-quota)",
+        ],
+    );
+}
