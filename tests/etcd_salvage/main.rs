@@ -22,5 +22,6 @@ mod operated;
 mod process;
 mod property;
 mod recording;
+mod replays;
 mod score;
 mod seeded;

@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
+use std::path::PathBuf;
 
 use crate::anchors::Anchor;
 use crate::buckets::{BucketList, SmallBuckets, Trust};
@@ -161,14 +162,16 @@ pub(crate) fn at(
     ))
 }
 
+/// Orders the versions of the authentication data. Only enabling does not raise its revision.
+fn version_of(buckets: &SmallBuckets) -> (u64, bool) {
+    (
+        buckets.auth_revision().max(REVISION_WITHOUT_USERS),
+        buckets.is_auth_enabled(),
+    )
+}
+
 fn is_same_version(a: &Candidate<'_>, b: &Candidate<'_>) -> bool {
-    let version = |c: &Candidate<'_>| {
-        (
-            c.buckets.auth_revision().max(REVISION_WITHOUT_USERS),
-            c.buckets.is_auth_enabled(),
-        )
-    };
-    version(a) == version(b)
+    version_of(&a.buckets) == version_of(&b.buckets)
 }
 
 /// The newest small buckets of `database` with their index, for a base that no log continues.
@@ -176,17 +179,30 @@ pub(crate) fn newest(inputs: &Inputs, database: &Database) -> Option<(u64, Small
     let mut own: Vec<_> = candidates(database)
         .filter(|c| c.list.trust > Trust::Unlinked)
         .collect();
-    own.sort_by_key(|c| Reverse((c.list.trust, c.list.consistent_index)));
+    own.sort_by_key(|c| {
+        Reverse((
+            c.list.trust,
+            c.list.consistent_index,
+            version_of(&c.buckets),
+        ))
+    });
     let best = own.first()?;
     let others = inputs.deciding().filter(|db| !std::ptr::eq(*db, database));
     let others: Vec<_> = others
         .flat_map(candidates)
         .filter(|other| is_same_version(best, other))
         .collect();
+    let mut witnesses = inputs.databases.iter().flat_map(candidates);
+    let is_confirmed = best.list.trust >= Trust::Previous
+        || (own
+            .iter()
+            .all(|other| version_of(&other.buckets) <= version_of(&best.buckets))
+            && witnesses
+                .any(|other| other.list.trust == Trust::Current && other.agrees_with(best)));
     // Without a meta page, nothing shows which of two versions is real.
     let equal = own
         .iter()
-        .filter(|other| best.list.trust < Trust::Previous || is_same_version(best, other));
+        .filter(|other| !is_confirmed || is_same_version(best, other));
     Some((
         best.list.consistent_index,
         agree(&equal.chain(&others).collect::<Vec<_>>())?,
@@ -208,6 +224,8 @@ pub(crate) struct Requirements {
     enabled_revision: Option<u64>,
     /// The revision with which the last request of a user was sent.
     sent_revision: u64,
+    /// The highest version with which a database ends, and that database.
+    newest: Option<((u64, bool), PathBuf)>,
     was_off: bool,
 }
 
@@ -274,7 +292,20 @@ impl Requirements {
         let enabled = lists
             .map(|(db, list)| list.small_buckets(&db.bolt))
             .filter(SmallBuckets::is_auth_enabled);
+        // A backup with older keys can be from before a restore, which also took back these changes.
+        let recent = inputs.databases.iter().filter(|db| {
+            db.shares_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
+        });
+        let versions = recent.filter_map(|db| {
+            let trust = db.lists.first()?.trust.max(Trust::NamesTree);
+            let last = candidates(db).filter(|candidate| candidate.list.trust == trust);
+            Some((
+                last.map(|candidate| version_of(&candidate.buckets)).max()?,
+                db.path.clone(),
+            ))
+        });
         Self {
+            newest: versions.max(),
             later: later.map(|(_, buckets)| buckets),
             is_lost,
             is_uncertain,
@@ -290,6 +321,13 @@ impl Requirements {
         let result = self.later.as_ref().or(result);
         let (is_enabled, revision) =
             result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
+        if let Some((version, path)) = &self.newest
+            && result.is_some_and(|result| version_of(result) < *version)
+            && !self.is_lost
+            && (version.1 || !self.was_off)
+        {
+            return Err(SalvageError::NewerAuthData { path: path.clone() });
+        }
         // Disabling raises the revision, so data that is on at the same revision is newer.
         let was_on = self.is_logged_on || self.enabled_revision >= Some(revision);
         let is_outdated = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);

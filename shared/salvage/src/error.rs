@@ -29,6 +29,8 @@ pub enum SalvageError {
         if *was_on { "the files show that authentication was on" } else { "a database without it would turn authentication off" }
     )]
     AuthUnreadable { was_on: bool },
+    #[error("\"{}\" holds newer authentication data than the result would have", path.display())]
+    NewerAuthData { path: PathBuf },
     #[error("the log must be replayed to rebuild this database, and there is no etcd in PATH")]
     NeedsEtcd { version: Option<MinorVersion> },
     #[error("the files hold too many records for the {} MB of memory that are available", available_bytes / 1_000_000)]
@@ -70,6 +72,7 @@ impl Explain for SalvageError {
             | Self::DifferentClusters { .. }
             | Self::AuthUnreadable { .. }
             | Self::NeedsEtcd { .. }
+            | Self::NewerAuthData { .. }
             | Self::NoRecords => Kind::Refused,
         }
     }
@@ -84,6 +87,9 @@ impl Explain for SalvageError {
             Self::InUse { .. } => "stop etcd, or work on a copy of its data directory",
             Self::DifferentClusters { .. } => {
                 "compare them with `kubectl etcd-health db DIRECTORY`, and use the files of only one"
+            }
+            Self::NewerAuthData { .. } => {
+                "run `kubectl etcd-replace salvage` on that file alone. If it is damaged or from before a restore, leave it out instead"
             }
             Self::SingleSegment { .. } => "name the directory that contains it",
             Self::OutOfMemory { .. } => {

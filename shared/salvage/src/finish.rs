@@ -104,7 +104,11 @@ impl Salvage {
                 );
             }
             watch(Progress::Bytes(value.len() as u64));
-            copy.put(key, value)
+            // An empty record only gave the replay its revision.
+            match value.is_empty() {
+                true => Ok(()),
+                false => copy.put(key, value),
+            }
         })?;
         Ok(written)
     }

@@ -28,6 +28,7 @@ mod newest;
 mod omissions;
 mod overflow;
 mod pages;
+mod past_reads;
 mod plan;
 mod request;
 mod review;

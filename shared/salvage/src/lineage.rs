@@ -52,13 +52,15 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
 
 /// A leader writes only one entry for each index, and a committed entry is never replaced.
 pub(crate) fn contradict(a: &Log, b: &Log) -> bool {
-    a.indexed().any(|(index, own)| {
-        b.entry(index).is_some_and(|other| {
-            other.checksum != own.checksum
-                && (own.request.is_replayed() || other.request.is_replayed())
-                && (other.term == own.term || index <= a.commit.min(b.commit))
+    let has_other_start = a.offset == 0 && b.offset == 0 && a.is_restored != b.is_restored;
+    has_other_start
+        || a.indexed().any(|(index, own)| {
+            b.entry(index).is_some_and(|other| {
+                other.checksum != own.checksum
+                    && (own.request.is_replayed() || other.request.is_replayed())
+                    && (other.term == own.term || index <= a.commit.min(b.commit))
+            })
         })
-    })
 }
 
 /// Whether two logs are parts of one, or have a request in common. Each request has a unique id.

@@ -2,6 +2,7 @@
 
 //! Reads the entries of a log, also those behind a damaged record.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -17,6 +18,7 @@ use crate::Watch;
 use crate::error::SalvageError;
 use crate::keys::Keys;
 use crate::memory::{Memory, WRITE_BYTES};
+use crate::past_reads::failing_reads;
 use crate::request::Request;
 
 /// No log gets this far, so a higher index is garbage.
@@ -28,6 +30,10 @@ pub(crate) struct Entry {
     pub request: Request,
     /// The revision of the authentication data that the sender had, or 0 without a user.
     pub auth_revision: u64,
+    /// Whether it is a transaction that writes, and also reads at a given revision.
+    pub reads_past: bool,
+    /// Whether `--force-new-cluster` overwrote `request`. The database may have applied it before.
+    pub is_overwritten: bool,
     /// The position of its file in [`Log::segments`], and its offset there.
     segment: usize,
     offset: u64,
@@ -64,6 +70,7 @@ impl Log {
         let mut reader = Reader {
             parts: Vec::new(),
             commit: 0,
+            overwritten: BTreeMap::new(),
             has_skipped: false,
             is_restored: false,
             keys,
@@ -159,6 +166,8 @@ fn hides_entries(fault: &FileFault) -> bool {
 
 struct Reader<'a> {
     parts: Vec<Log>,
+    /// The requests that `--force-new-cluster` removed, by index.
+    overwritten: BTreeMap<u64, Request>,
     commit: u64,
     /// Whether a record was skipped since the last entry.
     has_skipped: bool,
@@ -210,6 +219,19 @@ impl Reader<'_> {
 
     /// Returns the number of its writes, or 1 if it has none.
     fn entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
+        // Only `--force-new-cluster` overwrites an entry with another one of the same term.
+        let checksum = crc32c::crc32c(&entry.data);
+        if let Some(part) = self.parts.last_mut()
+            && part
+                .entry(entry.index)
+                .is_some_and(|old| old.term == entry.term && old.checksum != checksum)
+            && let Some(kept) = part.count_until(entry.index - 1)
+        {
+            let removed = (entry.index..).zip(part.entries.drain(kept..).map(|old| old.request));
+            self.overwritten = removed
+                .filter(|(_, request)| request.changes_keys())
+                .collect();
+        }
         // A new leader overwrites entries that were never committed.
         self.truncate(entry.index - 1);
         let last_term = self.parts.last().map(|part| part.rank().0);
@@ -224,10 +246,22 @@ impl Reader<'_> {
             });
         }
         let (request, auth_revision) = Request::of(entry, self.keys);
+        let overwritten = self
+            .overwritten
+            .remove(&entry.index)
+            .filter(|_| !request.is_replayed());
+        let is_overwritten = overwritten.is_some();
+        let reads_past = request.changes_keys() && failing_reads(&entry.data, i64::MAX).is_some();
+        let mut request = overwritten.unwrap_or(request);
+        if reads_past || is_overwritten {
+            request.make_uncertain();
+        }
         let writes = request.writes().len().max(1);
         let entry = Entry {
             term: entry.term,
-            checksum: crc32c::crc32c(&entry.data),
+            checksum,
+            reads_past,
+            is_overwritten,
             request,
             auth_revision,
             segment,

@@ -30,7 +30,8 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
         let list = db
             .lists
             .first()
-            .filter(|list| list.trust >= Trust::Previous)?;
+            .filter(|list| list.trust >= Trust::Previous)
+            .or_else(|| db.last_lists().next())?;
         Some((db.path.as_path(), list.consistent_index))
     });
     logs.map(|log| (log.directory.as_path(), log.commit))
@@ -74,6 +75,12 @@ impl Salvage {
                 0
             };
             let best = &inputs.logs[0];
+            if applied == 0 && log.is_restored && log.end() < best.offset {
+                reasons.insert(
+                    &log.directory,
+                    "begins with a restore, which may be newer than the result".to_owned(),
+                );
+            }
             let later = log.indexed().filter(|(index, entry)| {
                 // A later leader has discarded the entries of an earlier term that its own log lacks.
                 let is_discarded =

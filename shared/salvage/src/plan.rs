@@ -20,6 +20,7 @@ use crate::leases::leases;
 use crate::log::{Entry, Log};
 use crate::pages::Record;
 use crate::request::Request;
+use crate::review::Doubt;
 use crate::salvage::Replay;
 use crate::settle::{Basis, Settled, settle};
 
@@ -33,6 +34,8 @@ const MAX_BASES: usize = 32;
 pub(crate) struct Plan {
     /// The revision of the base.
     pub revision: i64,
+    /// The last compaction that the pages of the base show.
+    pub compact_revision: i64,
     /// The last entry that the base is known to contain.
     pub applied_index: u64,
     /// The position in [`Inputs::logs`] of the log that continues the base.
@@ -170,6 +173,9 @@ impl Planner<'_> {
                     // Some of these requests failed, or their records are lost. A replay shows which.
                     let earlier = self.start_on(history, 0, *anchor);
                     if can_replay
+                        && !log.entries[anchor.entry + 1..applied]
+                            .iter()
+                            .any(|entry| entry.is_overwritten)
                         && anchor.revision >= history.compact_revision
                         && earlier.auth != AuthState::Lost
                     {
@@ -231,9 +237,27 @@ impl Planner<'_> {
         };
         if !log.is_restored {
             if let Ok(history) = History::of(self.inputs, None, Some(log)) {
+                // A member whose log was deleted begins a new one beside its old database.
+                let puts = history.found.iter().filter(|found| {
+                    found.source >= Source::Linked && !found.record.revision.is_tombstone
+                });
+                let logged = history
+                    .timeline
+                    .anchors
+                    .last()
+                    .map_or(i64::MAX, |anchor| anchor.revision);
+                let puts = puts.take_while(|found| found.record.revision.main <= logged);
+                let unlogged = puts
+                    .clone()
+                    .filter(|found| !history.timeline.may_put(found.record));
+                if 2 * unlogged.count() > puts.count() {
+                    return Ok(None);
+                }
                 self.add_evidence(&history, &mut start);
             }
-            return Ok(self.reaches(1, &log.entries).then_some(start));
+            return Ok(self
+                .reaches(1, &log.entries)
+                .then(|| self.with_overwritten(start)));
         }
         let backups = self.inputs.databases.iter().enumerate();
         let backups = backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !is_placed);
@@ -399,8 +423,27 @@ impl Planner<'_> {
             .find_map(|db| Some(db.lists.first()?.small_buckets(&db.bolt)));
         plan.is_complete =
             basis.is_complete && !newest.is_some_and(|buckets| buckets.has_corrupt_alarm());
+        plan.compact_revision = history.compact_revision;
         plan.leases = leases(&basis, &plan.keys.records);
         self.add_evidence(history, &mut plan);
+        self.with_overwritten(plan)
+    }
+
+    /// Only a database shows whether a request took effect before `--force-new-cluster` overwrote it.
+    fn with_overwritten(&self, mut plan: Plan) -> Plan {
+        let entries = plan.log.map_or(&[][..], |log| {
+            self.inputs.logs[log].after(plan.applied_index)
+        });
+        for entry in entries.iter().filter(|entry| entry.is_overwritten) {
+            plan.is_complete = false;
+            plan.keys.doubts.extend(
+                entry
+                    .request
+                    .writes()
+                    .iter()
+                    .map(|write| (write.key, Doubt::Overwritten)),
+            );
+        }
         plan
     }
 

@@ -190,6 +190,15 @@ impl Request {
         })
     }
 
+    /// Notes that the request may have failed for a reason that its conditions do not show.
+    pub fn make_uncertain(&mut self) {
+        if let Self::Writes(writes) = self {
+            writes
+                .iter_mut()
+                .for_each(|write| write.condition = Condition::Other);
+        }
+    }
+
     pub fn changes_auth(&self) -> bool {
         matches!(self, Self::Auth { .. })
     }

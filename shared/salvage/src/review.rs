@@ -36,6 +36,7 @@ pub(crate) enum Doubt {
     Torn,
     Withheld,
     BrokenHistory,
+    Overwritten,
     FromLog,
     DeletedInLog,
     DiffersFromReplay,
@@ -55,6 +56,9 @@ impl Doubt {
             }
             Self::BrokenHistory => {
                 "has writes that do not follow from each other, so a record may be lost or have a wrong name"
+            }
+            Self::Overwritten => {
+                "has a write that `--force-new-cluster` removed from the log, and may be outdated or missing"
             }
             Self::FromLog => "was taken from a request in the log",
             Self::DeletedInLog => "has a request in the log that deletes it",

@@ -45,6 +45,7 @@ struct Weight {
     last_index: u64,
     /// Only a put repeats its revision, so only that is safe from a flipped bit.
     highest_put: i64,
+    highest: i64,
     /// The highest revision that is missing inside a leaf.
     compacted: i64,
 }
@@ -56,6 +57,7 @@ impl Weight {
             logged: self.logged + other.logged,
             last_index: self.last_index.max(other.last_index),
             highest_put: self.highest_put.max(other.highest_put),
+            highest: self.highest.max(other.highest),
             compacted: self.compacted.max(other.compacted),
         }
     }
@@ -253,6 +255,7 @@ impl Roots<'_> {
                     let skips = previous
                         .replace(main)
                         .is_some_and(|previous| main > previous + 1);
+                    weight.highest = main;
                     if !is_tombstone {
                         weight.highest_put = main;
                         // The empty record of `--bump-revision` can follow any revision.
@@ -287,7 +290,7 @@ impl Roots<'_> {
         let of_trees = roots.iter().flat_map(|(page, weight)| {
             self.naming(*page).filter(|list| {
                 !self.is_sound
-                    && (list.compact_revision <= weight.highest_put
+                    && (list.compact_revision <= weight.highest
                         || self.compactions.contains(&list.compact_revision))
             })
         });

@@ -21,7 +21,8 @@ use crate::Watch;
 use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
 use crate::buckets::{AUTH_BUCKETS, FINISHED_COMPACTION, Lease, SCHEDULED_COMPACTION};
 use crate::error::SalvageError;
-use crate::request::value_of;
+use crate::past_reads::failing_reads;
+use crate::request::{Request, value_of};
 use crate::salvage::Salvage;
 use crate::settle::{Kept, Origin};
 use crate::snapshot::create;
@@ -129,12 +130,32 @@ impl Salvage {
     fn write_base(&self, path: &Path, watch: Watch<'_>) -> io::Result<()> {
         let file = create(path)?;
         let mut writer = BoltWriter::new(&file)?;
-        writer.bucket(b"key", |bucket| self.write_records(bucket, watch))?;
+        // A read of an earlier revision must not fail only because the base is marked as compacted. An
+        // empty record then gives etcd its revision instead.
+        let reads_past = self
+            .replayed()
+            .is_some_and(|(_, entries)| entries.iter().any(|entry| entry.reads_past));
+        writer.bucket(b"key", |bucket| {
+            self.write_records(bucket, watch)?;
+            let end = Revision {
+                sub: i64::MAX,
+                ..Revision::first_of(self.plan.revision)
+            };
+            match reads_past {
+                true => bucket.put(&end.to_bytes(), &[]),
+                false => Ok(()),
+            }
+        })?;
         for name in AUTH_BUCKETS.into_iter().chain(["alarm"]) {
             writer.small_bucket(name.as_bytes(), &self.plan.buckets.get(name))?;
         }
         writer.small_bucket(b"lease", &self.lease_bucket())?;
-        writer.small_bucket(b"meta", &self.compaction_marks())?;
+        let marks = if reads_past {
+            Pairs::new()
+        } else {
+            self.compaction_marks()
+        };
+        writer.small_bucket(b"meta", &marks)?;
         writer.finish()
     }
 
@@ -206,6 +227,36 @@ impl Salvage {
         Ok(record.encode_to_vec())
     }
 
+    /// The encoded requests of the replay.
+    fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+        self.replayed().into_iter().flat_map(move |(log, entries)| {
+            let stored = self.plan.compact_revision;
+            let is_later = entries
+                .iter()
+                .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored));
+            let (mut compacted, mut reachable) =
+                (if is_later { 0 } else { stored }, self.plan.revision);
+            log.indexed().filter_map(move |(index, entry)| {
+                if let Request::Compact { revision } = entry.request
+                    && revision <= reachable
+                {
+                    compacted = compacted.max(revision);
+                }
+                if index <= self.plan.applied_index
+                    || !entry.request.is_replayed()
+                    || entry.is_overwritten
+                {
+                    return None;
+                }
+                reachable += i64::from(entry.request.changes_keys());
+                Some(log.load(entry).map(|loaded| {
+                    let failing = failing_reads(&loaded.data, compacted).unwrap_or_default();
+                    [loaded.data, failing].concat()
+                }))
+            })
+        })
+    }
+
     fn write_log(&self, path: &Path) -> io::Result<u64> {
         let (mut out, mut crc) = (BufWriter::new(create(path)?), 0);
         let mut append = |kind, data| {
@@ -235,11 +286,7 @@ impl Salvage {
             data: addition.encode_to_vec(),
         };
         append(RecordKind::Entry, entry.encode_to_vec())?;
-        let requests = self.replayed().into_iter().flat_map(|(log, entries)| {
-            let replayed = entries.iter().filter(|entry| entry.request.is_replayed());
-            replayed.map(|entry| log.load(entry).map(|loaded| loaded.data))
-        });
-        for request in requests.chain([Ok(last_request())]) {
+        for request in self.requests().chain([Ok(last_request())]) {
             (entry.kind, entry.index, entry.data) = (ENTRY_NORMAL, entry.index + 1, request?);
             append(RecordKind::Entry, entry.encode_to_vec())?;
         }

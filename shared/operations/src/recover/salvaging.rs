@@ -250,6 +250,11 @@ fn refusal_of(error: SalvageError) -> Result<Refusal, ShownError> {
             error.to_string(),
             "add a backup with `--snapshot FILE`. Without `--salvage`, that backup is restored alone",
         )),
+        SalvageError::NewerAuthData { .. } => Ok(Refusal::new(
+            RefusalId::NoSource,
+            "a database holds newer authentication data than the salvaged result would have",
+            "run `kubectl etcd-replace salvage` on copies of the data directories, which names that database",
+        )),
         error => Err(error.into()),
     }
 }

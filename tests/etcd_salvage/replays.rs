@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Short histories in which the log alone, or the revisions of the keys alone, would mislead.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use lab::Output;
+use serde_json::json;
+
+use crate::bolt::Bolt;
+use crate::command::{salvage, served};
+use crate::etcd::{Etcd, db_of};
+use crate::http::{b64, post};
+use crate::operated::{ROOT, assert_refused, lose_metas, releases};
+use crate::recording::{Cluster, copy_member};
+
+/// Copies the files of a running member. Saving the backup `NAME.db` commits its database first.
+fn copy(cluster: &Cluster, name: &str) -> PathBuf {
+    let data = cluster.directories[0].with_file_name(name);
+    cluster.members[0].save_snapshot(&data.with_extension("db"));
+    copy_member(&cluster.directories[0], &data, true);
+    data
+}
+
+fn run(release: &str, inputs: &[&Path], flags: &[&str]) -> (Output, Vec<u8>) {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("out.db");
+    let inputs: Vec<_> = inputs.iter().map(|path| path.to_path_buf()).collect();
+    (
+        salvage(Some(release), &inputs, &file, flags),
+        fs::read(file).unwrap_or_default(),
+    )
+}
+
+fn lose_metas_and_log(data: &Path) {
+    let mut bytes = fs::read(db_of(data)).unwrap();
+    lose_metas(&mut bytes);
+    fs::write(db_of(data), bytes).unwrap();
+    fs::remove_dir_all(data.join("member/wal")).unwrap();
+}
+
+#[test]
+fn a_transaction_that_reads_an_earlier_revision_has_its_original_outcome() {
+    for release in releases() {
+        let directory = tempfile::tempdir().unwrap();
+        let cluster = Cluster::start(release, 1, directory.path());
+        let etcd = &cluster.members[0];
+        (0..10).for_each(|n| etcd.put(&format!("k{n}"), b"value"));
+        let old = fs::read(db_of(&copy(&cluster, "old"))).unwrap();
+        etcd.compact(6);
+        for revision in [5, 6] {
+            let key = b64(format!("k{revision}"));
+            let body = json!({ "success": [
+                { "requestRange": { "key": key, "revision": revision } },
+                { "requestDeleteRange": { "key": key } },
+            ] });
+            assert_eq!(post(etcd.port, "/v3/kv/txn", &body).is_ok(), revision == 6);
+        }
+        let data = copy(&cluster, "data");
+        for database in [fs::read(db_of(&data)).unwrap(), old, Vec::new()] {
+            fs::write(db_of(&data), database).unwrap();
+            let (ran, result) = run(release, &[&data], &[]);
+            assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+            assert_eq!(Bolt(&result).state(), served(etcd));
+        }
+    }
+}
+
+#[test]
+fn an_input_that_is_newer_without_any_put_is_not_ignored() {
+    for release in releases() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut cluster = Cluster::start(release, 1, directory.path());
+        let etcd = &cluster.members[0];
+        (0..30).for_each(|n| etcd.put(&format!("k{n}"), &[b'v'; 900]));
+        let first = copy(&cluster, "first");
+        etcd.delete("k1");
+        etcd.delete("k2");
+        etcd.compact(etcd.revision());
+        etcd.etcdctl(&["defrag", "--command-timeout=60s"]);
+        let (deleted, open) = (copy(&cluster, "deleted"), copy(&cluster, "open"));
+        lose_metas_and_log(&deleted);
+        let (ran, result) = run(release, &[&first, &deleted], &["--auth-was-off"]);
+        match ran.code {
+            Some(0) => assert_eq!(Bolt(&result).state(), served(etcd)),
+            _ => assert_refused(&ran, "deleted/member/snap/db"),
+        }
+
+        etcd.etcdctl(&["user", "add", ROOT]);
+        etcd.etcdctl(&["auth", "enable"]);
+        let (closed, backup) = (
+            directory.path().join("closed"),
+            directory.path().join("closed.db"),
+        );
+        etcd.etcdctl(&["--user", ROOT, "snapshot", "save", backup.to_str().unwrap()]);
+        copy_member(&cluster.directories[0], &closed, true);
+        lose_metas_and_log(&closed);
+        let accept = ["--accept-data-loss"];
+        assert_refused(
+            &run(release, &[&db_of(&open), &backup], &accept).0,
+            "newer authentication data",
+        );
+        assert_refused(
+            &run(release, &[&first, &closed], &accept).0,
+            "authentication data",
+        );
+        let (ran, result) = run(release, &[&closed, &backup], &accept);
+        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+        assert_eq!(Bolt(&result).pairs("auth")["authEnabled"], [1]);
+
+        cluster.restore(&first.with_extension("db"));
+        assert_refused(
+            &run(release, &[&copy(&cluster, "restored"), &open], &[]).0,
+            "different histories",
+        );
+    }
+}
+
+/// An idle member has not stored its last commit index, so etcd 3.4 discards an entry that it has applied.
+#[test]
+fn a_write_that_a_forced_start_removed_from_the_log_is_kept_or_reported() {
+    let (release, directory) = ("3.4.23", tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(release, 2, directory.path());
+    (0..10).for_each(|n| cluster.members[0].put(&format!("k{n}"), b"value"));
+    let data = copy(&cluster, "forced");
+    drop(cluster);
+    let etcd = Etcd::start(release, &data, &["--force-new-cluster"]);
+    etcd.put("later", b"value");
+    let expected = served(&etcd);
+    etcd.stop();
+    let (ran, result) = run(release, &[&data], &[]);
+    assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+    assert_eq!(Bolt(&result).state(), expected);
+
+    fs::remove_file(db_of(&data)).unwrap();
+    match run(release, &[&data], &[]) {
+        (ran, result) if ran.code == Some(0) => assert_eq!(Bolt(&result).state(), expected),
+        (ran, _) => assert_refused(&ran, "Review the 1 key"),
+    }
+}
