@@ -66,5 +66,16 @@ pub(crate) fn failing_reads(request: &[u8], compact_revision: i64) -> Option<Vec
     let transaction = request.transaction.as_mut()?;
     transaction.compare.clear();
     let has_reads = transaction.keep_reads_before(compact_revision);
+    // etcd drops the outermost reads of a transaction for which no client waits.
+    for branch in [&mut transaction.success, &mut transaction.failure] {
+        let nested = Transaction {
+            success: std::mem::take(branch),
+            ..Transaction::default()
+        };
+        branch.push(Operation {
+            read: None,
+            transaction: Some(nested),
+        });
+    }
     has_reads.then(|| request.encode_to_vec())
 }
