@@ -116,6 +116,7 @@ impl Operator {
     pub fn follow(&self, id: &str) -> String {
         let report = self.report(id);
         let first = report.split("\n2. ").next().unwrap();
+        let first = first.split("or choice B").next().unwrap();
         assert!(commands(first).next().is_some());
         for command in commands(first).filter(|it| !it.starts_with("kubectl etcd-health")) {
             self.succeed(command);
