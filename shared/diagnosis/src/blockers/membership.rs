@@ -97,24 +97,26 @@ impl Candidate<'_> {
         let started = self
             .member()
             .filter(|it| it.listed().is_some_and(|entry| entry.is_started()));
-        Some(match started.and_then(|member| Repair::of(self, member)) {
-            Some(repair) => owner
-                .procedures()
-                .member_procedures()?
-                .replace_member(&repair),
-            None => Remedy::new(
-                format!(
-                    "Join the node again as the documentation of {} describes.",
-                    owner.name()
+        Some(
+            match started.and_then(|member| Repair::of(&self.view, member, self.most_advanced()?)) {
+                Some(repair) => owner
+                    .procedures()
+                    .member_procedures()?
+                    .replace_member(&repair),
+                None => Remedy::new(
+                    format!(
+                        "Join the node again as the documentation of {} describes.",
+                        owner.name()
+                    ),
+                    [],
                 ),
-                [],
-            ),
-        })
+            },
+        )
     }
 
     /// The refusal for a member list that a controller would change back, with its own procedure.
     pub(super) fn managed_membership(&self, member: &MemberView<'_>) -> Option<Refusal> {
-        let repair = Repair::of(self, member)?;
+        let repair = Repair::of(&self.view, member, self.most_advanced()?)?;
         let Some(owner) = self.managed_by() else {
             let machine = member.seen.node.as_ref().and_then(|it| it.machine.as_ref());
             return self
@@ -130,20 +132,30 @@ impl Candidate<'_> {
         Some(not_ours(owner.name(), &remedy.text, remedy.commands))
     }
 
+    fn vacancy<'s>(&'s self, node: &'s str) -> Vacancy<'s> {
+        Vacancy::of(
+            &self.view,
+            &self.target,
+            node,
+            self.most_advanced(),
+            self.join_command(),
+        )
+    }
+
     /// The numbered steps that add a machine in place of the removed target, whose node was `node`.
     pub fn steps_after_removal(&self, node: &str) -> Vec<String> {
         with_caveat(
             self.view
                 .observation
                 .procedures()
-                .add_machine(&Vacancy::of(self, node)),
+                .add_machine(&self.vacancy(node)),
         )
     }
 
     /// Returns the steps that retire `node` after the cluster was made smaller on purpose.
     pub fn steps_to_retire(&self, node: &str) -> Vec<String> {
         let procedures = self.view.observation.procedures();
-        with_caveat(procedures.retire_machine(&Vacancy::of(self, node)))
+        with_caveat(procedures.retire_machine(&self.vacancy(node)))
     }
 
     /// The command that joins a machine which already has its etcd definition and certificates.

@@ -33,7 +33,7 @@ impl MemberProcedures for Canonical {
             peer_urls,
             ..
         } = broken.entry;
-        let pairs = repair.candidate.view.listed().flat_map(|(entry, _)| {
+        let pairs = repair.view.listed().flat_map(|(entry, _)| {
             entry
                 .peer_urls
                 .iter()
@@ -44,14 +44,14 @@ impl MemberProcedures for Canonical {
                     Do not use `k8s remove-node`, which deletes the node's data and certificates.";
         let commands = [
             broken.ssh("snap stop --disable k8s.etcd"),
-            repair.candidate.etcdctl(&format!("member remove {id}")),
+            repair.etcdctl(&format!("member remove {id}")),
             broken.ssh(&format!("mv -T {data} {data}.{suffix}")),
             broken.ssh(&format!(
                 "sed -i.{suffix} -e {} -e '1i --initial-cluster-state=existing' \
                  -e /^--initial-cluster=/d -e /^--initial-cluster-state=/d {arguments}",
                 quote(&format!("1i {cluster}"))
             )),
-            repair.candidate.etcdctl(&join([
+            repair.etcdctl(&join([
                 "member",
                 "add",
                 name,

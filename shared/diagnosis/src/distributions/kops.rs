@@ -37,9 +37,7 @@ impl MemberProcedures for Kops {
              Before kops 1.36, you must then remove the old member yourself:",
             broken.node, broken.entry.name
         );
-        let commands = [repair
-            .candidate
-            .etcdctl(&format!("member remove {}", broken.entry.id))];
+        let commands = [repair.etcdctl(&format!("member remove {}", broken.entry.id))];
         Remedy::new(text, commands)
     }
 

@@ -82,7 +82,6 @@ impl MemberProcedures for OpenShift {
 /// Returns `oc` and the flags that select the cluster, which are the same as kubectl's.
 fn oc(repair: &Repair<'_>) -> String {
     repair
-        .candidate
         .view
         .commands()
         .kubectl("")

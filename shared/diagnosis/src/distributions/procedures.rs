@@ -29,7 +29,7 @@ pub trait Procedures {
                             and with a current member in its `--initial-cluster`. Do not start it.";
         vec![
             text.to_owned(),
-            step("Join it:", [vacancy.candidate.join_command()]),
+            step("Join it:", [vacancy.join_command.clone()]),
         ]
     }
 
@@ -38,7 +38,7 @@ pub trait Procedures {
         let text = "Take it out of your load balancers and of the configuration from which the nodes \
                     are installed, and shut it down.";
         let mut steps = vec![text.to_owned()];
-        if vacancy.candidate.view.observation.distribution().is_some() {
+        if vacancy.view.observation.distribution().is_some() {
             steps.extend(vacancy.after_deleting_node([]));
         }
         steps

@@ -4,11 +4,10 @@
 
 use base::shell::quote;
 
-use crate::blockers::Candidate;
 use crate::commands::Commands;
 use crate::model::{ListedMember, MemberObservation};
 use crate::script::{bracketed, step};
-use crate::view::{MemberView, host};
+use crate::view::{ClusterView, MemberView, Target, host};
 
 /// A member, as the commands refer to it.
 pub struct Names<'a> {
@@ -20,7 +19,7 @@ pub struct Names<'a> {
 }
 
 impl<'a> Names<'a> {
-    fn of(candidate: &Candidate<'a>, member: &MemberView<'a>) -> Option<Self> {
+    fn of(view: &ClusterView<'a>, member: &MemberView<'a>) -> Option<Self> {
         let entry = member.listed()?;
         let node = member
             .seen
@@ -31,7 +30,7 @@ impl<'a> Names<'a> {
             entry,
             node,
             seen: member.seen,
-            commands: Commands(candidate.view.observation),
+            commands: Commands(view.observation),
             address: host(entry.peer_urls.first()?)?,
         })
     }
@@ -44,7 +43,7 @@ impl<'a> Names<'a> {
 
 /// A member that has to be replaced or removed, and a healthy one.
 pub struct Repair<'a> {
-    pub(super) candidate: &'a Candidate<'a>,
+    pub(super) view: &'a ClusterView<'a>,
     pub(super) broken: Names<'a>,
     pub(super) peer: Names<'a>,
     /// The end of the names of files that are set aside.
@@ -52,41 +51,57 @@ pub struct Repair<'a> {
 }
 
 impl<'a> Repair<'a> {
-    pub(crate) fn of(candidate: &'a Candidate<'a>, member: &MemberView<'a>) -> Option<Self> {
+    pub(crate) fn of(
+        view: &'a ClusterView<'a>,
+        broken: &MemberView<'a>,
+        peer: &MemberView<'a>,
+    ) -> Option<Self> {
         Some(Self {
-            candidate,
-            broken: Names::of(candidate, member)?,
-            peer: Names::of(candidate, candidate.most_advanced()?)?,
-            suffix: candidate
-                .view
-                .now()
-                .strftime("before-%Y%m%dT%H%M%SZ")
-                .to_string(),
+            view,
+            broken: Names::of(view, broken)?,
+            peer: Names::of(view, peer)?,
+            suffix: view.now().strftime("before-%Y%m%dT%H%M%SZ").to_string(),
         })
+    }
+
+    /// Returns an etcdctl command for the healthy member.
+    pub(super) fn etcdctl(&self, arguments: &str) -> String {
+        self.view
+            .commands()
+            .etcdctl_command(self.peer.seen, arguments)
     }
 }
 
 /// A cluster from which a member was removed.
 pub struct Vacancy<'a> {
-    pub(super) candidate: &'a Candidate<'a>,
+    pub(super) view: &'a ClusterView<'a>,
+    target: &'a Target,
+    peer: Option<&'a MemberView<'a>>,
+    pub(super) join_command: String,
     /// `None` if the member never started, or if a successor already uses its name.
     pub(super) old_node: Option<&'a str>,
 }
 
 impl<'a> Vacancy<'a> {
-    pub(crate) fn of(candidate: &'a Candidate<'a>, node: &'a str) -> Self {
-        let is_taken = candidate
-            .view
-            .listed()
-            .any(|(entry, _)| entry.name == candidate.target.name);
+    pub(crate) fn of(
+        view: &'a ClusterView<'a>,
+        target: &'a Target,
+        node: &'a str,
+        peer: Option<&'a MemberView<'a>>,
+        join_command: String,
+    ) -> Self {
+        let is_taken = view.listed().any(|(entry, _)| entry.name == target.name);
         Self {
-            candidate,
+            view,
+            target,
+            peer,
+            join_command,
             old_node: (!node.is_empty() && !is_taken).then_some(node),
         }
     }
 
     fn peer(&self) -> Option<Names<'a>> {
-        Names::of(self.candidate, self.candidate.most_advanced()?)
+        Names::of(self.view, self.peer?)
     }
 
     /// Returns a healthy member's host, formatted for a URL.
@@ -100,17 +115,17 @@ impl<'a> Vacancy<'a> {
     }
 
     pub(super) fn old_address(&self) -> Option<&str> {
-        host(self.candidate.target.peer_urls.first()?)
+        host(self.target.peer_urls.first()?)
     }
 
     /// Returns the old node's name, unless it is only the member's name and could be another host's.
     pub(super) fn known_old_node(&self) -> Option<&'a str> {
-        let observation = self.candidate.view.observation;
+        let observation = self.view.observation;
         let mut nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);
         let is_old = |address: &String| Some(address.as_str()) == self.old_address();
         self.old_node.filter(|name| {
             observation.procedures().names_members_after_nodes()
-                || *name != self.candidate.target.name
+                || *name != self.target.name
                 || nodes.any(|node| node.name == *name && node.addresses.iter().any(is_old))
         })
     }
@@ -124,7 +139,7 @@ impl<'a> Vacancy<'a> {
             let delete = format!("delete node --ignore-not-found {}", quote(node));
             step(
                 "Delete the old Node:",
-                [self.candidate.view.commands().kubectl(&delete)],
+                [self.view.commands().kubectl(&delete)],
             )
         });
         delete.into_iter().chain(steps).collect()

@@ -4,7 +4,6 @@
 
 use super::parse::{in_text, invocations};
 use super::table::{Basis, NOT_ADVICE, TABLE};
-use crate::model::{Observation, Remedy};
 
 const NOT_RUN: &str = "We have not run";
 
@@ -51,17 +50,6 @@ pub fn caveat<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>)
         }
     }
     (!names.is_empty() && !text.contains(NOT_RUN)).then(|| not_run(&names.join(" or ")))
-}
-
-/// Appends what the user has to know before running the commands of a remedy.
-pub(crate) fn add_caveats(remedy: &mut Remedy, observation: &Observation) {
-    #[cfg(test)]
-    super::tests::assert_known(&remedy.text, remedy.all_commands());
-    if remedy.all_commands().any(|it| it.contains("etcdctl ")) {
-        remedy.text.extend(observation.procedures().etcdctl_note());
-    }
-    let line = caveat(&remedy.text, remedy.all_commands());
-    remedy.text.extend(line);
 }
 
 /// Returns the commands that the table attributes to the test `function`, but that are not in `ran`.

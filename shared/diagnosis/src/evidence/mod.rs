@@ -10,6 +10,5 @@ mod table;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub(crate) use lookup::add_caveats;
 pub use lookup::{caveat, left_out};
 pub use parse::in_text;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{
-    Assessment, Finding, MemberAssessment, MemberObservation, Observation, REPORT_SCHEMA, Severity,
-    Subject, Verdict,
+    Assessment, Finding, MemberAssessment, MemberObservation, Observation, REPORT_SCHEMA, Remedy,
+    Severity, Subject, Verdict,
 };
 
 use super::explain::explain;
@@ -15,7 +15,7 @@ pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
     let mut findings = explain(&view, view.check_all());
     for finding in &mut findings {
-        crate::evidence::add_caveats(&mut finding.remedy, &observation);
+        add_caveats(&mut finding.remedy, &observation);
     }
     let verdict = verdict_of(&view, &findings);
     let summary = summary(&view, verdict, &findings);
@@ -90,4 +90,15 @@ impl ClusterView<'_> {
         }
         findings
     }
+}
+
+/// Appends what the user has to know before running the commands of a remedy.
+fn add_caveats(remedy: &mut Remedy, observation: &Observation) {
+    #[cfg(test)]
+    crate::evidence::tests::assert_known(&remedy.text, remedy.all_commands());
+    if remedy.all_commands().any(|it| it.contains("etcdctl ")) {
+        remedy.text.extend(observation.procedures().etcdctl_note());
+    }
+    let line = crate::evidence::caveat(&remedy.text, remedy.all_commands());
+    remedy.text.extend(line);
 }
