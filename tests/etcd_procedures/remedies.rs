@@ -189,13 +189,13 @@ fn membership(lab: &ServiceLab, operator: &Operator) {
     )));
     let pki = "/etc/etcd/pki";
     let start = format!(
-        "systemd-run etcd --name second --data-dir /var/lib/second --initial-cluster-state existing \
+        "setsid --fork etcd --name second --data-dir /var/lib/second --initial-cluster-state existing \
          --initial-cluster n1={},second={url} --listen-peer-urls {url} --initial-advertise-peer-urls {url} \
          --listen-client-urls http://127.0.0.1:12379 --advertise-client-urls http://127.0.0.1:12379 \
          --peer-trusted-ca-file {pki}/ca.pem --peer-cert-file {pki}/member.pem --peer-key-file {pki}/member-key.pem",
         lab.node(0).peer_url()
     );
-    lab.shell(0, &start).unwrap();
+    operator.succeed(&on_node(&format!("{start} </dev/null >second.log 2>&1")));
     let list = operator.succeed(&on_node("etcdctl member list"));
     let id = list
         .lines()

@@ -20,7 +20,8 @@ impl ClusterView<'_> {
             "mkdir -p /etc/containerd; cd /etc/containerd".to_owned(),
             // The file can contain passwords for registries.
             format!("umask 077; new=config.toml{}", self.temporary_suffix()),
-            "dump=$(containerd config dump)".to_owned(),
+            // A dump fails if there is no file.
+"dump=$(test -e config.toml && exec containerd config dump; containerd config default)".to_owned(),
             // A dump expands the patterns in `imports`, and adds the old file to them.
             r#"{ test ! -e config.toml || sed -n "/^ *imports/{:a;p;/]/q;n;ba}" config.toml; } > $new"#.to_owned(),
             format!(
