@@ -211,6 +211,10 @@ impl Commands<'_> {
             return None;
         }
         Some(match process.kind {
+            // etcd reports readiness only with a quorum, which may need the next member's start.
+            ProcessKind::LocalProcess if !self.0.has_current_list() => {
+                self.systemd(process, "systemctl start --no-block")
+            }
             ProcessKind::LocalProcess => self.systemd(process, "systemctl start"),
             _ => self.docker(process, "start"),
         })
