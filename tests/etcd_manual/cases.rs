@@ -4,7 +4,8 @@
 
 use crate::site::NODES;
 use crate::steps::Action::{
-    Add, Chown, Configure, FillDisk, GiveToRoot, Grow, Promote, Remove, Restore, Start, Stop, Wipe,
+    Add, Alter, CatchUp, Chown, Configure, FillDisk, GiveToRoot, Grow, Promote, Remove, Restore,
+    Start, Stop, Wipe,
 };
 use crate::steps::{Action, Step};
 
@@ -36,6 +37,11 @@ pub fn all() -> Vec<Case> {
         on_last("host/owner", &[Stop, GiveToRoot, Start]),
         on_last("host/full-disk", &[FillDisk, Grow]),
         on_last("host/full-disk-running", &[Stop, FillDisk, Start]),
+        add.variant("altered-learner", |steps| {
+            *steps = [Add, Configure, Start, CatchUp, Stop, Alter, Start, CatchUp]
+                .map(|action| action.on(LAST))
+                .to_vec();
+        }),
         // This member's log does not show that it was removed.
         on_last("replace/stopped-before-removal", &[Stop, Remove]),
     ];

@@ -222,6 +222,8 @@ impl<'a> Operator<'a> {
             Some(0) if !is_dry_run => return,
             Some(PLANNED) if is_dry_run => vec![command.replace(" --dry-run", "")],
             Some(0) => first_choice(&text),
+            // No check can show this before the promotion.
+            Some(REFUSED) if text.contains("was promoted, but its data differs") => return,
             Some(REFUSED) => first_choice(&output.stderr),
             code => panic!("`{command}` exited with {code:?}"),
         };

@@ -19,6 +19,7 @@ pub enum Action {
     Add,
     Configure,
     Start,
+    CatchUp,
     Promote,
     Restore,
     Chown,
@@ -26,6 +27,8 @@ pub enum Action {
     FillDisk,
     /// Writes a value for which the database has no room.
     Grow,
+    /// Changes the values in a stopped member's database.
+    Alter,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -72,6 +75,13 @@ impl Step {
                     change_members(site, &words).map_err(|error| error.to_string())
                 })
             }
+            Action::CatchUp => until("the learner's data", PATIENCE, || {
+                let read =
+                    site.etcdctl(node)
+                        .args(["get", "/after", "--prefix", "--consistency=s"]);
+                let data = read.ok().map_err(|error| error.to_string())?;
+                (!data.is_empty()).then_some(()).ok_or(data)
+            }),
             Action::Stop => site.stop(node),
             Action::Start => site.start(node),
             Action::Configure => site.configure(node, |settings| {
@@ -98,9 +108,15 @@ impl Step {
                 .input(vec![b'x'; 1 << 20])
                 .ok()
                 .map(drop),
+            Action::Alter => site.shell(
+                node,
+                &format!("LC_ALL=C sed -i s/value/VALUE/g {DATA}/member/snap/db"),
+            ),
             Action::Wipe => site.shell(node, &format!("mv {DATA} {DATA}.old")),
             Action::Chown => site.shell(node, &format!("chown -R {OWNER} {VOLUME}")),
-            Action::GiveToRoot => site.shell(node, &format!("chown -R 0:0 {DATA}")),
+            Action::GiveToRoot => {
+                site.shell(node, &format!("chown -R 0:0 {VOLUME}; chmod 700 {VOLUME}"))
+            }
             Action::FillDisk => site.shell(
                 node,
                 &format!(

@@ -25,6 +25,8 @@ pub struct Ownership {
     pub trees: Vec<String>,
     /// The first file or directory that has another owner, or that its owner cannot use.
     pub obstacle: Option<FileAccess>,
+    /// The nearest directory above the data directory that this user cannot enter.
+    pub closed_parent: Option<FileAccess>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -65,7 +65,8 @@ fn denied(
     ownership: &Ownership,
 ) -> Finding {
     let user = ownership.user.as_str();
-    let Some(file) = &ownership.obstacle else {
+    let parent = ownership.closed_parent.as_ref();
+    let Some(file) = parent.or(ownership.obstacle.as_ref()) else {
         return finding
             .shown_by(
                 "node",
@@ -73,7 +74,7 @@ fn denied(
             )
             .remedied(
                 "The owner and the mode are correct now. If the member still fails, check the \
-                 directories above, the path in its log, and the SELinux label.",
+                 path in its log, ACLs, and the SELinux label.",
             );
     };
     let facts = format!(
@@ -81,6 +82,12 @@ fn denied(
         file.path, file.owner, file.mode
     );
     let finding = finding.shown_by("node", facts);
+    if let Some(shared) = parent.filter(|it| !it.path.contains("etcd")) {
+        return finding.remedied(format!(
+            "Let user {user} enter {:?}, or move the data out of that directory.",
+            shared.path
+        ));
+    }
     let trees: Vec<_> = ownership.trees.iter().map(String::as_str).collect();
     if let Some(shared) = trees
         .iter()
@@ -97,7 +104,12 @@ fn denied(
             (!trees.is_empty()).then(|| join([&[program, "-R", value][..], &trees].concat()));
         [join([program, value, directory])].into_iter().chain(below)
     });
-    let script = commands.collect::<Vec<_>>().join(" && ");
+    let above = parent.map(|it| join(["chown", user, it.path.as_str()]));
+    let script = above
+        .into_iter()
+        .chain(commands)
+        .collect::<Vec<_>>()
+        .join(" && ");
     finding
         .remedied(format!(
             "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
@@ -126,7 +138,7 @@ fn full(
     }
     let mut finding = finding.shown_by("file system", usage);
     let list = |unit| {
-        let command = join(["du", "-xa", unit, "--max-depth=2", &system.mount_point]);
+        let command = join(["du", "-xa", unit, &system.mount_point]);
         format!(
             "{} | sort -rh | head -n 20",
             view.commands().on_member(member.seen, &command)
@@ -154,7 +166,7 @@ fn full(
     }
     let text = format!(
         "Free at least {}: move or delete files that you do not need, or enlarge the file \
-         system. Do not delete anything in etcd's `member` directory or its write-ahead log.",
+         system. Do not delete etcd's database, raft snapshots or write-ahead log.",
         size(NEEDED_BYTES - system.free_bytes)
     );
     finding.remedied(text).with_command(list("-h"))

@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{MemberId, Observation, Refusal};
+use diagnosis::model::{MemberId, Observation, Refusal, RefusalId};
 use diagnosis::releases::UNSAFE_LEARNERS;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
@@ -170,7 +170,10 @@ impl Operation for Promotion {
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        Ok((!self.is_voter()).then_some(Outcome::Refused))
+        Ok(Some(match self.is_voter() {
+            true => Outcome::Promoted,
+            false => Outcome::Refused,
+        }))
     }
 
     fn report(&self) -> Result<Report, ShownError> {
@@ -298,6 +301,20 @@ impl Step<Promotion> for Verify {
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
         engine::poll(promotion, SECONDS, async |promotion| {
             promotion.observe(true).await?;
+            // A refusal closes the run, so that its lock does not block the repair.
+            let candidate = promotion.candidate();
+            if candidate.view.has_wrong_data(promotion.id) {
+                let sentence = format!(
+                    "{} was promoted, but its data differs from the other members'",
+                    candidate.target.name
+                );
+                let refusal = Refusal::new(
+                    RefusalId::HashUnequal,
+                    sentence,
+                    "Replace it, as the health report advises.",
+                );
+                return engine::refuse(refusal.with([promotion.context.options.health_command()]));
+            }
             let options = &promotion.context.options;
             let hint = format!("For the next step, run:\n  {}", options.health_command());
             Ok(new_voter_fault(&promotion.candidate(), options).map(|fault| fault.hinted(hint)))

@@ -29,6 +29,7 @@ fn owned_by_root(directory: &str) -> StorageFacts {
     StorageFacts {
         data_dir: directory.to_owned(),
         ownership: Some(Ownership {
+            closed_parent: None,
             user: "etcd".to_owned(),
             trees: vec![format!("{directory}/member")],
             obstacle: Some(FileAccess {

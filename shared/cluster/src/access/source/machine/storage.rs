@@ -65,6 +65,10 @@ pub(super) async fn read(
             of_unit(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
         }
     };
+    let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
+    let parents: Vec<_> = parents
+        .filter_map(|(end, _)| environment.on_node(data_dir.get(..end)?))
+        .collect();
     let (machine, data_dir) = (machine.as_ref(), environment.host_path(data_dir)?);
     let wal_dir = match process
         .config
@@ -94,7 +98,7 @@ pub(super) async fn read(
         facts.file_system = disk_usage::read(machine, &facts.data_dir, &trees).await;
     }
     if let Some(user) = environment.user.filter(|_| is_denied) {
-        facts.ownership = ownership(machine, &facts.data_dir, trees, user).await;
+        facts.ownership = ownership(machine, &facts.data_dir, &parents, trees, user).await;
     }
     Some(facts)
 }
@@ -175,43 +179,50 @@ async fn of_pod(machine: &dyn Machine, installation: &Installation) -> Option<En
 async fn ownership(
     machine: &dyn Machine,
     data_dir: &str,
+    parents: &[String],
     trees: Vec<String>,
     user: String,
 ) -> Option<Ownership> {
-    const UNUSABLE: &str = "-o ! -perm -600 -o -type d ! -perm -700 ) -printf %u:%m:%p -quit";
-    let mut obstacle = None;
-    let below = trees.iter().map(|tree| (tree.as_str(), "2"));
-    for (path, depth) in [(data_dir, "0")].into_iter().chain(below) {
-        let mut command = vec![
-            "find",
-            "-H",
-            path,
-            "-maxdepth",
-            depth,
-            "(",
-            "!",
-            "-user",
-            &user,
-        ];
-        command.extend(UNUSABLE.split(' '));
-        let output = machine
-            .run(&command)
-            .await
-            .ok()
-            .filter(|it| it.code == Some(0))?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        if let [owner, mode, path] = text.splitn(3, ':').collect::<Vec<_>>()[..] {
-            obstacle = Some(FileAccess {
-                path: path.to_owned(),
-                owner: owner.to_owned(),
-                mode: u32::from_str_radix(mode, 8).ok()?,
-            });
-            break;
-        }
-    }
+    const UNUSABLE: &str = "-o ! -perm -600 -o -type d ! -perm -700";
+    const CLOSED: &str = "! -perm -001 ( ! -perm -010 -o -gid 0 )";
+    let directory = find(machine, &[data_dir.to_owned()], "0", &user, UNUSABLE).await?;
+    let below = find(machine, &trees, "2", &user, UNUSABLE).await?;
     Some(Ownership {
+        obstacle: directory.or(below),
+        closed_parent: find(machine, parents, "0", &user, CLOSED).await?,
         user,
         trees,
-        obstacle,
     })
+}
+
+/// The first file that matches `! -user USER CONDITION`. The outer `None` means that the search failed.
+async fn find(
+    machine: &dyn Machine,
+    paths: &[String],
+    depth: &str,
+    user: &str,
+    condition: &str,
+) -> Option<Option<FileAccess>> {
+    if paths.is_empty() {
+        return Some(None);
+    }
+    let mut command = vec!["find", "-H"];
+    command.extend(paths.iter().map(String::as_str));
+    command.extend(["-maxdepth", depth, "(", "!", "-user", user]);
+    command.extend(condition.split(' '));
+    command.extend([")", "-printf", "%u:%m:%p", "-quit"]);
+    let output = machine
+        .run(&command)
+        .await
+        .ok()
+        .filter(|it| it.code == Some(0))?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let [owner, mode, path] = text.splitn(3, ':').collect::<Vec<_>>()[..] else {
+        return Some(None);
+    };
+    Some(Some(FileAccess {
+        path: path.to_owned(),
+        owner: owner.to_owned(),
+        mode: u32::from_str_radix(mode, 8).ok()?,
+    }))
 }
