@@ -272,7 +272,7 @@ impl Commands<'_> {
         let user = self.given(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.clone());
         let asks = if user.is_some() { "-it " } else { "" };
-        match self.entered(member) {
+        let command = match self.entered(member) {
             Some(process) if process.kind == ProcessKind::DockerContainer => {
                 let settings = certificates(process).into_iter();
                 let settings = settings.map(|(name, _, path)| format!("--env {name}={path} "));
@@ -327,6 +327,11 @@ impl Commands<'_> {
                 ))
             }
             None => self.etcdctl_from_here(member, arguments),
+        };
+        match command.strip_prefix("ssh ") {
+            // Without a terminal on the node, the password would be shown as it is typed.
+            Some(rest) if !asks.is_empty() => format!("ssh -t {rest}"),
+            _ => command,
         }
     }
 

@@ -17,7 +17,9 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
     // Our own commands need no row, and their arguments can contain any text.
     let is_ours = |line: &&str| line.starts_with("kubectl etcd-");
     let command = Vec::from_iter(command.split(" &&\n").filter(|it| !is_ours(it))).join("\n");
-    let text = command.replace(['\'', '"', '\\'], "");
+    let text = command
+        .replace("ssh -t ", "ssh ")
+        .replace(['\'', '"', '\\'], "");
     let text = SEPARATORS
         .iter()
         .fold(text, |text, it| text.replace(it, "\n"));

@@ -19,7 +19,8 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     (
         Test("etcd_procedures/remedies.rs", "on_a_node"),
         &[
-            "containerd config default", "containerd config dump",
+            "containerd config default",
+            "containerd config dump",
             "etcd --help",
             "etcd gateway",
             "etcd grpc-proxy",

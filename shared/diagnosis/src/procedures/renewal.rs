@@ -34,7 +34,10 @@ impl<'a> ClusterView<'a> {
         commands.extend(self.reissue_all(due, |file| file.role != CertificateRole::Ca));
         let mut text = match manual.as_str() {
             "" => "These commands sign them again on a node that has the CA's key.".to_owned(),
-            names => format!("Issue new certificates for {names} from the same CA."),
+            names => format!(
+                "Issue new certificates for {names} from the same CA. Commands are printed only if a \
+                 member's node has the CA's key beside its certificate, as NAME.key or NAME-key.pem."
+            ),
         };
         if !has_ca(due) {
             text += " etcd uses the new files without a restart. Renew the client certificates of \

@@ -14,6 +14,8 @@ use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, hosts};
 
 const DAY_SECONDS: i64 = 86_400;
+/// The check never reads a key, so it cannot know which node has a usable one.
+const KEY_HINT: &str = "If this CA key is wrong or encrypted, rename it and run the check again.";
 
 impl ClusterView<'_> {
     /// The commands that add the configured addresses to the member's certificates.
@@ -133,7 +135,7 @@ fn sign(file: &CertificateFile, signing: &SigningFiles, added: &[String]) -> Opt
     // The old certificate's hash is a serial number that this CA has not used.
     let serial = facts.sha256.get(..30)?;
     Some(format!(
-        "openssl x509 -req -CA {ca} -CAkey {ca_key} -set_serial 0x{serial} -days {days} -extfile <({})",
+        "openssl x509 -req -CA {ca} -CAkey {ca_key} -set_serial 0x{serial} -days {days} -extfile <({}) || {{ echo {KEY_HINT} >&2; exit 1; }}",
         extensions.join("; ")
     ))
 }

@@ -3,7 +3,7 @@
 //! Remedies as they are pasted: with the access in use, and right for whatever runs the member.
 
 use crate::model::{
-    Distribution, EtcdPlace, Finding, KubernetesObservation, Observation, Probe, ProbeErrorKind,
+    Distribution, EtcdPlace, Finding, KubernetesObservation, Observation, ProbeErrorKind,
     ProcessKind, ProcessState, Via,
 };
 use crate::rules::Commands;

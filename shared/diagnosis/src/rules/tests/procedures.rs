@@ -181,6 +181,17 @@ fn a_node_that_was_not_visited_gets_the_login_of_the_others() {
 }
 
 #[test]
+fn etcdctl_gets_a_terminal_to_ask_for_the_password() {
+    let mut observation = moved(3, &[2]);
+    observation.access.flags.push("--user root".to_owned());
+    let commands = findings(observation).remove(0).remedy.commands;
+    assert!(
+        steps_of(&commands)[1].starts_with("ssh -t "),
+        "{commands:?}"
+    );
+}
+
+#[test]
 fn nat_and_an_outdated_setting_are_not_moves() {
     let mut nat = on_nodes(3, None);
     for index in 1..=3 {
