@@ -211,9 +211,14 @@ impl Round {
         for _ in 0..8 {
             let report = self.outage.user.health();
             let findings = report["findings"].as_array().into_iter().flatten();
+            // A machine that is no longer listed is only a warning.
+            let unlisted = findings.clone().filter(|f| f["id"] == "address-not-listed");
             let serious =
                 findings.filter(|f| f["severity"] == "critical" || f["severity"] == "degraded");
-            let mut commands = serious.clone().flat_map(|f| commands_of(&f["remedy"]));
+            let mut commands = serious
+                .clone()
+                .chain(unlisted)
+                .flat_map(|f| commands_of(&f["remedy"]));
             let is_action = |command: &&str| {
                 // No machine is permanently gone here.
                 (command.contains("etcd-replace ") && !command.contains(" remove "))

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares the files of a member that has left the cluster with the cluster's data.
+//! Compares the files of a member that is stopped or has left the cluster with the cluster's data.
 
 use std::rc::Rc;
 
 use engine::Context;
 use engine::target::Located;
 use node::MemberManager;
+use node::view::RuntimeState;
 
 use super::state::ReplacementState;
 use crate::member_files::forced::{other_data, unreplicated_writes};
@@ -14,8 +15,12 @@ use crate::member_files::forced::{other_data, unreplicated_writes};
 impl ReplacementState {
     /// Only a command that is about to set the member's data aside needs this.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
+        // Only its files show whether a stopped member was restored from a later backup.
+        let is_stopped_member =
+            self.node.runtime == RuntimeState::Stopped && self.data_is_the_entrys();
         let identity = self.node.data.identity.filter(|identity| {
-            Some(identity.cluster) != self.observation.cluster_id
+            is_stopped_member
+                || Some(identity.cluster) != self.observation.cluster_id
                 || self.view().member(identity.member).is_none()
         });
         let Some(identity) = identity.filter(|_| self.earlier.is_none()) else {
@@ -25,7 +30,7 @@ impl ReplacementState {
             target: self.target.clone(),
             process: None,
         };
-        if Some(identity.cluster) != self.observation.cluster_id {
+        if is_stopped_member || Some(identity.cluster) != self.observation.cluster_id {
             let data = other_data(context, &self.observation, &located, Rc::clone(node)).await;
             self.other_data = Some(data.unwrap_or_default());
             return;

@@ -33,7 +33,7 @@ pub struct ReplacementState {
     pub foreign_lock: Option<LockHolder>,
     /// How many writes only this member has, after `--force-new-cluster` removed it.
     pub unreplicated_writes: usize,
-    /// What its files showed before the run began, if they have another cluster id.
+    /// What its files showed before the run began, if it was stopped or they have another cluster id.
     pub(crate) other_data: Option<crate::member_files::forced::OtherData>,
     /// `None` until the run has begun.
     pub earlier: Option<UnfinishedRun>,

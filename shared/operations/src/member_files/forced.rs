@@ -14,11 +14,12 @@ use super::files::{CopyDirectory, MemberFiles, listed, read_history};
 use super::workspace::Workspace;
 use crate::nodes::{self, ReachedNode};
 
-/// What the files of a member with another cluster id show. The default is that they were not read.
+/// What the files of a member show. The default is that they were not read.
 #[derive(Clone, Debug, Default)]
 pub struct OtherData {
     pub members: Vec<ListedMember>,
     pub revision: Option<i64>,
+    pub is_database_sound: bool,
     /// Whether its log does not lead from an empty database to its data.
     pub is_restored: bool,
     /// Whether hashes showed that the running cluster has all of its data.
@@ -50,6 +51,7 @@ pub async fn other_data(
             .map(listed)
             .collect(),
         revision: files.database().and_then(|database| database.revision),
+        is_database_sound: files.database().is_some_and(|database| database.is_sound),
         is_restored: files
             .log()
             .and_then(|log| log.replay.as_ref())

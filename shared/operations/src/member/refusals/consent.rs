@@ -13,7 +13,7 @@ use crate::member::state::ReplacementState;
 /// The member's files hold writes that the cluster may lack.
 pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
     let sentence = match state.unreplicated_writes {
-        0 => writes_in_other_cluster(state)?,
+        0 => writes_in_files(state)?,
         count => format!(
             "`--force-new-cluster` removed {}, and its log has {} that the running cluster lacks",
             state.target.name,
@@ -25,20 +25,22 @@ pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
 }
 
-fn writes_in_other_cluster(state: &ReplacementState) -> Option<String> {
+fn writes_in_files(state: &ReplacementState) -> Option<String> {
     let (data, name) = (state.other_data.as_ref()?, &state.target.name);
     let cluster = state.node.data.identity?.cluster;
     let here = state.view().revision()?;
-    // A recovery has already decided against the data of the members that it left out.
-    if Some(cluster) == state.observation.cluster_id
-        || (!data.is_restored && supersedes(here, data.revision.unwrap_or(0)))
+    let is_same_cluster = Some(cluster) == state.observation.cluster_id;
+    if let Some(there) = data
+        .revision
+        .filter(|there| *there > here && (data.is_database_sound || !is_same_cluster))
     {
-        return None;
-    }
-    if let Some(there) = data.revision.filter(|there| *there > here) {
         return Some(format!(
             "{name} has other data at revision {there}, and the cluster is only at revision {here}"
         ));
+    }
+    // A recovery has already decided against the data of the members that it left out.
+    if is_same_cluster || (!data.is_restored && supersedes(here, data.revision.unwrap_or(0))) {
+        return None;
     }
     // An API server fills an empty etcd by itself, so such writes are no sign of anybody's data.
     if state.node.own_bootstrap_cluster() == Some(cluster)

@@ -61,3 +61,21 @@ fn a_target_that_cannot_be_compared_just_now_is_looked_at_again() {
     assert!(passes(hashed(2, 5, 9)));
     assert!(!passes(hashed(2, 6, 7)), "it is healthy, and stays so");
 }
+
+#[test]
+fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
+    for (lead, is_database_sound, asks) in [(1, true, true), (0, true, false), (1, false, false)] {
+        let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
+        state.other_data = Some(crate::member_files::forced::OtherData {
+            revision: state.view().revision().map(|revision| revision + lead),
+            is_database_sound,
+            ..Default::default()
+        });
+        let found = refusals::check(&state, &options());
+        let ids: Vec<_> = found.iter().map(|refusal| refusal.id).collect();
+        assert_eq!(
+            ids,
+            Vec::from_iter(asks.then_some(RefusalId::MoreDataThanHere))
+        );
+    }
+}
