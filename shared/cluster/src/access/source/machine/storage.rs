@@ -67,7 +67,7 @@ pub(super) async fn read(
     };
     let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
     let parents: Vec<_> = parents
-        .filter_map(|(end, _)| environment.on_node(data_dir.get(..end)?))
+        .filter_map(|(end, _)| environment.host_path(data_dir.get(..end)?))
         .collect();
     let (machine, data_dir) = (machine.as_ref(), environment.host_path(data_dir)?);
     let wal_dir = match process
