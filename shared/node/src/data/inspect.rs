@@ -73,6 +73,21 @@ pub async fn inspect(
         .into_iter()
         .partition(|line| aside.is_some_and(|aside| aside.is_result(line)));
     let mut seen = interpret(&lines, places, runner.place());
+    // A directory that was moved away is created again in its parent.
+    if seen.view.total_bytes == 0
+        && let Some((above, _)) = data_dir.rsplit_once('/')
+    {
+        for line in runner.run(&["space", &format!("{above}/")], None).await? {
+            if let Outcome::Space {
+                free_bytes,
+                total_bytes,
+                ..
+            } = line
+            {
+                (seen.view.free_bytes, seen.view.total_bytes) = (free_bytes, total_bytes);
+            }
+        }
+    }
     if let Some(aside) = &places.aside {
         let judged = aside_dir::check(aside, places, &lines, &of_aside, runner.place());
         seen.view.aside = Some(judged.0);
