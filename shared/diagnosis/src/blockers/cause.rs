@@ -33,6 +33,19 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
         member,
         member.process_state() == ProcessState::Running,
     )
+    .or_else(|| {
+        let storage = member.storage().filter(|it| it.is_closed())?;
+        let sentence = format!(
+            "the user that runs etcd on {} cannot write to {:?}",
+            member.label(),
+            storage.data_dir
+        );
+        let remedy = "Correct its owner first. The health report prints the command.";
+        Some(
+            Refusal::new(RefusalId::WouldFail, sentence, remedy)
+                .with([view.commands().health_command()]),
+        )
+    })
 }
 
 fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {

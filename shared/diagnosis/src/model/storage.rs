@@ -11,7 +11,7 @@ pub struct StorageFacts {
     pub wal_dir: Option<String>,
     /// Whether the database and the write-ahead log are both known to be absent.
     pub is_empty: bool,
-    /// Only read if the log reports denied access.
+    /// Only read if etcd runs as a known user other than root.
     pub ownership: Option<Ownership>,
     /// Only read if the log reports a full disk.
     pub file_system: Option<FileSystem>,
@@ -53,4 +53,12 @@ pub struct FileSystem {
 pub struct DiskEntry {
     pub path: String,
     pub bytes: u64,
+}
+
+impl StorageFacts {
+    /// Whether etcd's user cannot write to the data directory, as after a restore by root.
+    pub fn is_closed(&self) -> bool {
+        let obstacle = self.ownership.as_ref().and_then(|it| it.obstacle.as_ref());
+        obstacle.is_some_and(|file| file.path == self.data_dir && file.mode & 0o022 == 0)
+    }
 }

@@ -71,6 +71,8 @@ pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Fin
     expiry::advise_renewal(view, &mut findings);
     fold_following(&mut findings);
     fold_nodes(view, &mut findings);
+    sort(&mut findings);
+    super::host_faults::correct_owners_first(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
         tidy(finding);

@@ -6,6 +6,7 @@ use base::human::human_bytes;
 use base::shell::join;
 
 use super::family::disk::NO_ROOM;
+use super::family::quorum_loss::LOST;
 use crate::model::{FileSystem, Finding, Ownership, StorageFacts, Via};
 use crate::view::{ClusterView, MemberView};
 
@@ -181,4 +182,33 @@ pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
         "etcd fails as soon as its database or its log must grow",
     );
     is_full.then(|| full(view, member, finding, system))
+}
+
+/// A member that has not run since its owner changed has logged no error, but no repair can start it.
+pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    for member in view.members.iter().filter(|it| it.is_down()) {
+        let Some(storage) = member.storage().filter(|it| it.is_closed()) else {
+            continue;
+        };
+        let first = findings
+            .iter_mut()
+            .find(|it| it.subject == member.subject() || it.id == LOST.id);
+        let first = first.filter(|it| it.id != "perm");
+        let Some((finding, ownership)) = first.zip(storage.ownership.as_ref()) else {
+            continue;
+        };
+        let blank = LOST.finding(member.subject(), "");
+        let repair = denied(view, member, blank, &storage.data_dir, ownership);
+        finding.evidence.extend(repair.evidence);
+        let remedy = &mut finding.remedy;
+        remedy.text += &format!(
+            " First give the data directory of {} to user {}.",
+            member.label(),
+            ownership.user
+        );
+        for choice in &mut remedy.choices {
+            choice.commands.splice(..0, repair.remedy.commands.clone());
+        }
+        remedy.commands.splice(..0, repair.remedy.commands);
+    }
 }

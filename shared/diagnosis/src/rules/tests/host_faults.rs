@@ -88,3 +88,18 @@ fn what_fills_the_disk_is_named_but_no_command_touches_it() {
     );
     assert!(found.remedy.all_commands().all(|it| !it.contains("backup")));
 }
+
+#[test]
+fn a_recovery_begins_with_an_owner_that_no_log_has_reported() {
+    let mut observation = cluster(3);
+    for index in 1..=3 {
+        crash_loop(at(&mut observation, index), &[]);
+    }
+    at(&mut observation, 3).process.as_mut().unwrap().host = Some(HostFacts {
+        storage: Some(owned_by_root("/d")),
+        ..HostFacts::default()
+    });
+    let first = findings(observation).remove(0);
+    assert_eq!(first.id, "quorum-lost");
+    assert!(first.remedy.commands[0].contains("chown etcd /d"));
+}

@@ -97,7 +97,7 @@ pub(super) async fn read(
     if is_full {
         facts.file_system = disk_usage::read(machine, &facts.data_dir, &trees).await;
     }
-    if let Some(user) = environment.user.filter(|_| is_denied) {
+    if let Some(user) = environment.user {
         facts.ownership = ownership(machine, &facts.data_dir, &parents, trees, user).await;
     }
     Some(facts)
