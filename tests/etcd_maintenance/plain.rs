@@ -7,18 +7,22 @@ use lab::setup::{EtcdBinaries, EtcdRelease};
 use crate::user::User;
 
 const SCRIPT: &str = r#"
-etcd=$1 etcdctl="$2 --command-timeout=1m"
+etcd=$1 etcdctl=$2
 ip link set lo up
 mount -t tmpfs tmpfs /run
 mkdir disk
 mount -t tmpfs -o size=300m tmpfs disk
-$etcd --data-dir disk/data --quota-backend-bytes 4000000 2> log &
-until $etcdctl get a; do kill -0 $!; done
-while head -c 700000 /dev/zero | tr '\0' x | $etcdctl put "key$((count += 1, count % 3))"; do sleep 0.2; done
+$etcd --name m1 --data-dir disk/data --quota-backend-bytes 4000000 2> log &
+$etcdctl get a
+for key in a b c a b c a b c; do
+    head -c 700000 /dev/zero | tr '\0' x | $etcdctl put $key || break
+    sleep 0.2
+done
 fallocate -l $(($(df -k --output=avail disk | tail -1) - 20000))K disk/filler
 kubectl etcd-replace defrag --yes --local || echo "with a full disk: $?"
 rm disk/filler
 kubectl etcd-replace defrag --yes --local || echo "with space: $?"
+kubectl etcd-replace defrag --yes --local || echo "again: $?"
 "#;
 
 pub fn the_disk_and_the_final_size_are_checked() {
@@ -37,6 +41,7 @@ pub fn the_disk_and_the_final_size_are_checked() {
             "with a full disk: 3",
             "(no-room)",
             "with space: 3",
+            "again: 3",
             "(over-quota)",
         ],
     );

@@ -11,7 +11,7 @@ use crate::model::{AlarmKind, Distribution, MemberId, Refusal, RefusalId};
 use crate::releases::{
     DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
-use crate::rules::{is_fragmented, is_near_quota, may_shrink, quota_bytes};
+use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
 use crate::view::{ClusterView, MemberView, Target, labels};
 
 /// The rate behind the expected pause, and that of a slow disk, in bytes per second.
@@ -52,16 +52,26 @@ impl MemberView<'_> {
             .is_some_and(|quota| self.database_bytes() >= quota / 10 * 9)
     }
 
+    /// Whether the next write raises the alarm.
+    pub fn is_at_quota(&self) -> bool {
+        !is_quota_guessed(self)
+            && self
+                .quota_bytes()
+                .is_some_and(|quota| self.database_bytes() >= quota)
+    }
+
     /// Whether at least a tenth of its file is free.
     pub fn may_shrink(&self) -> bool {
         self.seen.status.value().is_some_and(may_shrink)
     }
 
-    /// Whether health reports a finding that a defragmentation of this member resolves.
+    /// Whether health reports a finding that a defragmentation of this member may resolve.
     pub fn needs_defrag(&self) -> bool {
         let status = self.seen.status.value();
         status.is_some_and(|status| {
-            is_fragmented(status) || (is_near_quota(self, status) && may_shrink(status))
+            self.is_at_quota()
+                || is_fragmented(status)
+                || (is_near_quota(self, status) && may_shrink(status))
         })
     }
 

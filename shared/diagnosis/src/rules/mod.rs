@@ -20,7 +20,9 @@ mod summary;
 mod tests;
 
 pub use assess::assess;
-pub(crate) use family::space::{is_fragmented, is_near_quota, may_shrink, quota_bytes};
+pub(crate) use family::space::{
+    is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes,
+};
 pub use grouping::{Group, grouped};
 pub use rule::{Rule, rank};
 

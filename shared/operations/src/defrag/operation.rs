@@ -86,7 +86,9 @@ impl Defrag {
         let mut selected: Vec<_> = view
             .voters()
             .filter(|member| match run.old_id {
-                Some(id) => member.id() == id && (had_alarm || member.may_shrink()),
+                Some(id) => {
+                    member.id() == id && (had_alarm || member.may_shrink() || member.is_at_quota())
+                }
                 None => had_alarm || member.needs_defrag(),
             })
             .collect();

@@ -112,10 +112,7 @@ async fn free_on_node(
 /// Measures through `/proc`, for a process that no supported manager runs.
 async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<u64> {
     let process = member.seen.process.as_ref()?;
-    let nodes = context.cluster.settings().nodes.all().into_iter();
-    let machine = nodes
-        .filter_map(|node| node.machine.ok())
-        .find(|it| it.name() == process.seen_on)?;
+    let machine = context.cluster.settings().nodes.machine(&process.seen_on)?;
     let servers = running_servers(machine.as_ref()).await.ok()?;
     let server = servers.iter().find(|it| {
         ["name", "data-dir"]

@@ -238,7 +238,10 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
         // etcd commits every 100 ms.
         defrag.context.pause().await?;
         defrag.observe(false).await?;
-        if defrag.had_alarm || defrag.view().has_nospace_alarm() {
+        if defrag.had_alarm
+            || defrag.view().voters().any(MemberView::is_at_quota)
+            || defrag.view().has_nospace_alarm()
+        {
             check_quota(defrag).await?;
         }
         written?;
