@@ -177,6 +177,8 @@ impl Commands<'_> {
         // What this machine's files told has no engine or API server that would tell it now.
         let file = process.log.value().map(|log| log.source.as_str());
         if let Some(file) = file.filter(|file| self.is_on_host(process) && file.starts_with('/')) {
+            // Over ssh, the source also names the machine.
+            let file = file.split(" on ssh://").next().unwrap_or(file);
             return self.on_host(process, &format!("tail --lines 100 {}", quote(file)));
         }
         match process.kind {

@@ -192,6 +192,18 @@ fn etcdctl_gets_a_terminal_to_ask_for_the_password() {
 }
 
 #[test]
+fn a_log_file_is_read_by_its_path_alone() {
+    let mut observation = on_nodes(1, Some(Distribution::Kubeadm));
+    let mut pod = process(&mut observation, 1).clone();
+    pod.log = answered(crate::model::LogTail {
+        source: "/0.log on ssh://root@10.0.0.1".to_owned(),
+        lines: Vec::new(),
+    });
+    let command = crate::commands::Commands(&observation).log_command(&pod);
+    assert!(command.ends_with("tail --lines 100 /0.log"), "{command}");
+}
+
+#[test]
 fn nat_and_an_outdated_setting_are_not_moves() {
     let mut nat = on_nodes(3, None);
     for index in 1..=3 {
