@@ -45,7 +45,7 @@ pub fn all(release: &EtcdRelease) {
     a_learner_alone_is_explained(&cluster);
     let data = Data(&|| cluster.etcdctl(0).arg(ROOT));
     data.fill(1);
-    other_users_are_told_what_is_missing(&user);
+    other_users_are_told_what_is_missing(&user, release);
     data.assert_repairs("/registry/", || a_full_learner_is_removed_first(&user));
     cluster.kill(1);
     let defrag = user.replace(&format!("defrag --yes {ROOT}"));
@@ -64,7 +64,7 @@ fn a_learner_alone_is_explained(cluster: &EtcdProcesses) {
     user.expect(&defrag, REFUSED, &["Add a voting member"]);
 }
 
-fn other_users_are_told_what_is_missing(user: &User) {
+fn other_users_are_told_what_is_missing(user: &User, release: &EtcdRelease) {
     for login in ["", "--user=root:wrong"] {
         user.expect(&user.health(login), 1, &["access-user"]);
         for command in ["defrag --yes", "remove m2 --yes"] {
@@ -83,10 +83,15 @@ fn other_users_are_told_what_is_missing(user: &User) {
             &["root role", "--user"],
         );
     }
+    // etcd 3.4 shows the sizes to every user.
+    let refusal = match release {
+        EtcdRelease::Bookworm => "(learner-full)",
+        _ => "(not-permitted)",
+    };
     let text = user.expect(
         &user.replace("defrag --yes --user=app:app"),
         REFUSED,
-        &["(not-permitted)"],
+        &[refusal],
     );
     assert!(!text.contains("nothing worth"));
 }
