@@ -56,8 +56,8 @@ fn silent_loss(recording: &Recording, database: &[u8]) -> FaultKind {
 /// The database with the root as it was before its last leaf was split off.
 fn without_last_leaf(recording: &Recording) -> Db {
     let mut db = Db::open(recording.last());
-    let count = u16::try_from(db.count(db.key_root()) - 1).unwrap();
-    db.put(db.at(db.key_root()) + 10, &count.to_le_bytes());
+    let (start, last) = (db.at(db.key_root()), db.count(db.key_root()) - 1);
+    crate::branch::remove_child(&mut db.bytes[start..][..db.page_bytes], last);
     db
 }
 

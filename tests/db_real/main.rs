@@ -7,6 +7,7 @@
 #![allow(clippy::print_stdout, reason = "a longer run reports its figures")]
 
 mod agreement;
+mod branch;
 mod damage;
 mod etcd;
 mod history;

@@ -2,6 +2,9 @@
 
 //! Members whose disks lost recent pages, although their trees are well formed and etcd starts.
 
+#[path = "../db_real/branch.rs"]
+mod branch;
+
 use std::fs;
 
 use lab::{PATIENCE, until};
@@ -43,13 +46,7 @@ fn unlink_leaf(outage: &Outage, node: usize, leaves_after: usize) {
         branch = child(branch, count(branch) - 1);
     }
     let kept = count(branch) - 1;
-    for at in (kept - leaves_after..kept).map(|index| element(branch, index)) {
-        file.copy_within(at + 16..at + 32, at);
-        // An element locates its key relative to itself.
-        let position = u32::try_from(number::<4>(&file, at) + 16).unwrap();
-        file[at..at + 4].copy_from_slice(&position.to_le_bytes());
-    }
-    file[branch + 10..branch + 12].copy_from_slice(&u16::try_from(kept).unwrap().to_le_bytes());
+    branch::remove_child(&mut file[branch..][..PAGE_BYTES], kept - leaves_after);
     fs::write(path, file).unwrap();
 }
 
