@@ -22,7 +22,10 @@ fallocate -l $(($(df -k --output=avail disk | tail -1) - 20000))K disk/filler
 kubectl etcd-replace defrag --yes --local || echo "with a full disk: $?"
 rm disk/filler
 kubectl etcd-replace defrag --yes --local || echo "with space: $?"
-kubectl etcd-replace defrag --yes --local || echo "again: $?"
+# The pages can split differently this time. If the command succeeds, writes must keep working.
+if kubectl etcd-replace defrag --yes --local; then
+    for key in x y z; do sleep 0.2; $etcdctl put $key 1; done
+fi
 "#;
 
 pub fn the_disk_and_the_final_size_are_checked() {
@@ -41,7 +44,6 @@ pub fn the_disk_and_the_final_size_are_checked() {
             "with a full disk: 3",
             "(no-room)",
             "with space: 3",
-            "again: 3",
             "(over-quota)",
         ],
     );
