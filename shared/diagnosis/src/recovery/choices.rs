@@ -42,7 +42,7 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
         let others: Vec<_> = others.map(Candidate::label).collect();
         let label = format!("Put the data of {} on every member.", member.label());
         Choice::new(label, [command(&member.name)]).losing(match others.is_empty() {
-            true => "no write that the other members' files show".to_owned(),
+            true => "no write that another choice would keep".to_owned(),
             false => format!("any writes that are only on {}", others.join(", ")),
         })
     };
