@@ -32,6 +32,7 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
         restores::one_node_then_different_backups,
     ),
     ("restored-flags", false, restores::with_other_flags),
+    ("restored-kept", false, restores::data_that_is_not_discarded),
     ("kubeadm-restored", false, restores::kubeadm),
     ("salvage-failures", false, salvage::every_failure),
     ("salvage-systemd", false, salvage::systemd),

@@ -250,6 +250,24 @@ pub fn with_other_flags() {
             .unwrap(),
     );
     units.assert_healthy(&["a", "b", "c"]);
+}
+
+pub fn data_that_is_not_discarded() {
+    let units = Units::up("restored-kept");
+    let user = &units.user;
+    // The member with the latest backup is stopped, so only its files show that it is ahead.
+    (0..2).for_each(|node| units.back_up(node));
+    units.put(2, "a");
+    units.back_up(2);
+    units.restore(&[0, 1, 2], |node| units.cluster_flags(node, "again"));
+    units.lab.wait_healthy().unwrap();
+    units.lab.shell(2, "systemctl stop etcd").unwrap();
+    user.expect(&["node", "n3", "--yes"], 3, "more-data-than-here");
+    user.expect(
+        &["node", "n3", "--yes", "--even-if-more-data"],
+        0,
+        "replaced",
+    );
 
     // This data was made for another machine.
     let url = "https://elsewhere.invalid:2380";
@@ -258,11 +276,15 @@ pub fn with_other_flags() {
     });
     units.put(1, "foreign");
     units.put(0, "d");
-    assert!(
-        !user.health()["findings"]
-            .to_string()
-            .contains("etcd-replace")
-    );
+    let report = user.health();
+    for verb in ["node", "recover"] {
+        assert_eq!(
+            lab::advised(&report, verb),
+            [""; 0],
+            "{:#}",
+            report["findings"]
+        );
+    }
     user.expect(
         &["node", "n2", "--yes", "--even-if-more-data"],
         3,
