@@ -35,7 +35,7 @@ pub fn all() -> Vec<Case> {
     };
     let mut cases = vec![
         on_last("host/owner", &[Stop, GiveToRoot, Start]),
-        on_last("host/full-disk", &[FillDisk, Grow]),
+        on_last("host/full-disk", &[Stop, FillDisk, Start, Grow]),
         on_last("host/full-disk-running", &[Stop, FillDisk, Start]),
         add.variant("altered-learner", |steps| {
             *steps = [Add, Configure, Start, CatchUp, Stop, Alter, Start, CatchUp]
