@@ -1,34 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Two people on call may start the same work: on one machine the second run is refused, and what
-//! a run on another machine has begun is not taken for broken off.
+//! Prevents two runs from changing one container. A second run on the same machine is refused. A run
+//! that began on another machine is not assumed to have ended.
 
 use std::hash::{DefaultHasher, Hasher as _};
 
 use base::error::ShownError;
 use cli::system::machine_name;
 
-/// Held as long as this run works on a container. The system lets go of it when the process ends,
-/// however it ends.
+/// A lock on a container. The operating system releases it when the process exits for any reason.
 pub struct Alone {
     #[cfg(target_os = "linux")]
     _name: Option<std::os::unix::net::UnixListener>,
 }
 
-/// Takes the work on a container of an engine; refuses where another run on this machine has it.
+/// Locks a container of an engine, or refuses if another run on this machine holds the lock.
 pub fn take(engine: &str, container: &str) -> Result<Alone, ShownError> {
     #[cfg(target_os = "linux")]
     {
         use std::os::linux::net::SocketAddrExt as _;
         use std::os::unix::net::{SocketAddr, UnixListener};
-        // A name in the kernel only, the same for all users: no file is left behind.
+        // An abstract socket name is shared by all users and leaves no file behind.
         let name = format!("docker-inspect-run/{:016x}", hash(&(engine, container)));
         match SocketAddr::from_abstract_name(name).and_then(|it| UnixListener::bind_addr(&it)) {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(
                 ShownError::refused(format!("another run is in progress for \"{container}\""))
                     .hinted("wait for it to finish, then run this command again"),
             ),
-            // Where the system has no such names, nobody is kept out.
+            // Without abstract sockets, concurrent runs cannot be excluded.
             other => Ok(Alone { _name: other.ok() }),
         }
     }
@@ -39,7 +38,7 @@ pub fn take(engine: &str, container: &str) -> Result<Alone, ShownError> {
     }
 }
 
-/// This machine in eight digits, for the names that tell who began something.
+/// Returns an eight-digit id of this machine, which records where a run began.
 pub fn this_machine() -> String {
     let id = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
     format!("{:08x}", hash(&(id.trim(), machine_name())) & 0xffff_ffff)

@@ -166,7 +166,6 @@ pub struct Change {
 }
 
 impl Change {
-    /// The changes as data.
     pub fn changes(&self) -> Result<Changes, ShownError> {
         let pairs = |list: &[String]| {
             list.iter()
@@ -279,7 +278,6 @@ pub struct EngineArgs {
 }
 
 impl EngineArgs {
-    /// The options as the connection layer takes them.
     pub fn options(&self) -> EngineOptions {
         EngineOptions {
             host: self.host.clone(),

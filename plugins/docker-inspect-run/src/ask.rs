@@ -6,7 +6,7 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use containers::recreate::Cancellation;
 
-/// Asks on the terminal; anything but yes is no, and so is Ctrl-C. Without a terminal it refuses.
+/// Asks for confirmation. Any answer except yes declines, as does Ctrl-C. Fails without a terminal.
 pub async fn confirm(
     question: &str,
     printer: Printer,
@@ -20,11 +20,11 @@ pub async fn confirm(
     }
     printer.prompt(&format!("{question} [y/N] "));
     let (sender, answer) = tokio::sync::oneshot::channel();
-    // A thread of its own: the read cannot be broken off, and nobody waits for it at the end.
+    // The read cannot be cancelled, so it runs on a thread that is never joined.
     std::thread::spawn(move || {
         let mut line = String::new();
         let read = std::io::stdin().lock().read_line(&mut line);
-        // After Ctrl-C nobody listens.
+        // The receiver is gone after Ctrl-C.
         let _ = sender.send(read.map(|_| line));
     });
     let answer = tokio::select! {

@@ -11,12 +11,11 @@ use crate::args::{Cli, EngineArgs};
 use crate::gather;
 use crate::name_cache::{NameCache, Named};
 
-/// The answer to a TAB, in the protocol of docker's and kubectl's completion.
+/// Returns the completions in the format that docker and kubectl expect.
 pub fn complete(words: &[OsString]) -> String {
     cli::completion::complete(command(words), words)
 }
 
-/// The command tree with what its values can be.
 fn command(words: &[OsString]) -> Command {
     let words = words.to_vec();
     attach(Cli::command(), &|id| {
@@ -32,8 +31,7 @@ fn command(words: &[OsString]) -> Command {
     })
 }
 
-/// The containers of the engine that the words before the cursor name; those that it had when it
-/// was last asked, where it does not answer in time.
+/// Lists the containers of the selected engine, from the cache if the engine does not respond in time.
 fn containers(words: &[OsString]) -> Vec<CompletionCandidate> {
     let engine = engine_args(words).and_then(|args| gather::engine(&args).ok());
     let Some(engine) = engine else {
@@ -42,7 +40,7 @@ fn containers(words: &[OsString]) -> Vec<CompletionCandidate> {
     let cache = NameCache::of(engine.host());
     let names = match (run_with_timeout(list(&engine)), cache) {
         (Some(names), cache) => {
-            // Nobody at a prompt can do anything about a cache that cannot be written.
+            // An error message would only disturb the prompt.
             let _ = cache.map(|cache| cache.save(&names));
             names
         }
@@ -55,8 +53,7 @@ fn containers(words: &[OsString]) -> Vec<CompletionCandidate> {
         .collect()
 }
 
-/// The engine's options among the words before the cursor: a line that is not finished is mostly
-/// not a right one yet.
+/// Parses only the engine's options, because an unfinished command line is usually invalid.
 fn engine_args(words: &[OsString]) -> Option<EngineArgs> {
     let before = words.iter().take(words.len().saturating_sub(1));
     let argv = std::iter::once(OsString::from("docker-inspect-run")).chain(before.cloned());

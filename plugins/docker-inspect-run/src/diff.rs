@@ -7,7 +7,7 @@ use containers::inspect::{Source, diff, prepare};
 use crate::args::Cli;
 use crate::{gather, new_image};
 
-/// `--diff`: against another container, or against what the command would make.
+/// Compares a container with another one, or with the one that the command would create.
 pub async fn show(
     cli: &Cli,
     other: Option<&str>,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What an earlier `--recreate` left when it broke off.
+//! Cleans up after an interrupted `--recreate`.
 
 use base::error::ShownError;
 use cli::output::Printer;
@@ -12,8 +12,8 @@ use docker_client::Engine;
 use crate::args::Cli;
 use crate::{alone, ask};
 
-/// An earlier run that broke off is ended first: the old container goes back to its place, unless the
-/// new one serves. Tells whether that one stays: then the earlier run's change is made.
+/// Restores the old container of an interrupted run, unless the new one works. Returns whether the new
+/// container stays, in which case that run's change is complete.
 pub async fn put_right(
     engine: &Engine,
     name: &str,
@@ -64,8 +64,8 @@ pub async fn put_right(
     Ok(stays)
 }
 
-/// A run that began on another machine may still be at work there: whether it is over only a
-/// person knows. On this machine [`alone`] has said that it is.
+/// Refuses if the run began on another machine, because only the user knows whether it has ended. On
+/// this machine, the lock proves that it has.
 fn refuse_unless_over(name: &str, time: &str, cli: &Cli) -> Result<(), ShownError> {
     if !cli.act.yes || cli.act.take_over {
         return Ok(());

@@ -16,7 +16,7 @@ pub fn engine(args: &EngineArgs) -> Result<Engine, ShownError> {
     Ok(Engine::new(&found.endpoint)?)
 }
 
-/// What is known of the containers that are asked for.
+/// Reads the inspect data of the requested containers.
 pub async fn sources(cli: &Cli) -> Result<Vec<Source>, ShownError> {
     if is_saved(&cli.input) {
         return saved(&cli.input);

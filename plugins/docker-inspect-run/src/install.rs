@@ -11,7 +11,7 @@ use cli::system::link_program;
 use crate::names::{KUBECTL_FILE, NAMES};
 use crate::plugin_call::{METADATA, PLUGIN_NAME, is_own_metadata};
 
-/// Links this program into docker's folder of plugins under the name that docker wants.
+/// Links this binary into docker's plugin directory under the name that docker requires.
 pub fn install(
     dir: Option<&Path>,
     config: Option<&Path>,
@@ -46,7 +46,7 @@ pub fn install(
             printer.note(&format!("\"{}\" is already this binary", link.display()));
             return Ok(());
         }
-        // A link that leads nowhere is nobody's.
+        // A dangling link can be replaced.
         if !is_this && link.exists() && !is_ours(&link) {
             return Err(ShownError::refused(format!(
                 "\"{}\" already exists and is a different binary",
@@ -61,14 +61,14 @@ pub fn install(
     Ok(())
 }
 
-/// Whether a plugin of docker's is an earlier copy of this one: asked as docker asks it.
+/// Checks a plugin's metadata to find out whether it is an earlier version of this one.
 fn is_ours(plugin: &Path) -> bool {
     let answer = Command::new(plugin).arg(METADATA).output();
     answer.is_ok_and(|output| is_own_metadata(&output.stdout))
 }
 
-/// What to link to. krew and other package managers keep each version in a folder of its own, which
-/// goes with the next upgrade, and a link on PATH that leads to the newest one: that one lasts.
+/// Chooses a link target that survives upgrades. krew and other package managers delete each version's
+/// directory, but keep a link on PATH to the newest version.
 fn lasting(program: &Path, link: &Path, path: Option<&OsStr>) -> PathBuf {
     let is_ours = |found: &PathBuf| {
         found.is_absolute()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `docker-inspect-run`: from a container back to the exact command that made it.
+//! `docker-inspect-run` prints the exact command that creates a container.
 
 use std::process::ExitCode;
 

@@ -9,14 +9,14 @@ use cli::system::{create_private_dir, private_file};
 /// Name and image of a container.
 pub type Named = (String, String);
 
-/// The containers that an engine had when it was last asked, for a TAB that it does not answer in
-/// time. A cache may be damaged or lost without harm.
+/// The last known containers of an engine, for completion when the engine is slow. Losing it is
+/// harmless.
 pub struct NameCache {
     file: PathBuf,
 }
 
 impl NameCache {
-    /// That of an engine, in `$XDG_CACHE_HOME/docker-inspect-run/containers`.
+    /// Returns an engine's cache, which is in `$XDG_CACHE_HOME/docker-inspect-run/containers`.
     pub fn of(engine: &str) -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
         let folder = etcetera::BaseStrategy::cache_dir(&base).join("docker-inspect-run/containers");
@@ -30,13 +30,12 @@ impl NameCache {
         Self { file }
     }
 
-    /// What was there; nothing where it cannot be read.
+    /// Returns an empty list if the cache is unreadable.
     pub fn load(&self) -> Vec<Named> {
         let text = std::fs::read_to_string(&self.file).unwrap_or_default();
         serde_json::from_str(&text).unwrap_or_default()
     }
 
-    /// Remembers what is there now.
     pub fn save(&self, names: &[Named]) -> std::io::Result<()> {
         if self.load() == names {
             return Ok(());

@@ -7,7 +7,7 @@ use cli::invocation::Names;
 
 use crate::plugin_call::PLUGIN_NAME;
 
-/// What this program is called: as krew's kubectl plugin, and by itself.
+/// The program's names as a kubectl plugin and as a standalone binary.
 pub const NAMES: Names = Names {
     plugin: "kubectl docker-inspect-run",
     file: "docker-inspect-run",
@@ -16,7 +16,8 @@ pub const NAMES: Names = Names {
 /// The file that kubectl runs `kubectl docker-inspect-run` from.
 pub const KUBECTL_FILE: &str = "kubectl-docker_inspect_run";
 
-/// The name that the program was called by: docker and kubectl each want a file name of their own.
+/// Returns the name that the program was invoked by. docker and kubectl each require a different file
+/// name.
 pub fn called_as(argv0: Option<&OsStr>) -> String {
     let file = argv0.and_then(|argv0| Path::new(argv0).file_stem());
     let file = file.unwrap_or_default().to_string_lossy();

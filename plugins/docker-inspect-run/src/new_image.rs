@@ -5,8 +5,8 @@ use cli::output::Printer;
 use containers::inspect::{Changes, Difference, EditedContainer, diff, with_image};
 use docker_client::{Engine, EngineError};
 
-/// `--image`: what the container gets from the new image in place of the old one's, as far as the
-/// engine has it. The differences are those that the image alone makes.
+/// Replaces the old image's defaults with those of `--image`, if the engine has that image. Returns the
+/// differences that the image alone causes.
 pub async fn apply(
     engine: &Engine,
     prepared: &mut EditedContainer,
@@ -28,7 +28,7 @@ pub async fn apply(
     };
     let with = with_image(&prepared.source, &prepared.request, &image);
     let mut differences = diff(&prepared.source, &with);
-    // These are the change itself.
+    // The user asked for these differences.
     differences.retain(|one| !matches!(one.field.as_str(), "Image" | "Config.Image"));
     prepared.source = with;
     Ok(differences)

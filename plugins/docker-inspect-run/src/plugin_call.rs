@@ -6,7 +6,7 @@ use std::path::Path;
 /// docker's name for this plugin: it allows letters and digits only.
 pub const PLUGIN_NAME: &str = "inspectrun";
 
-/// How docker asks a plugin what it is.
+/// The subcommand with which docker requests a plugin's metadata.
 pub const METADATA: &str = "docker-cli-plugin-metadata";
 
 /// Who made this plugin, as docker shows it.
@@ -25,18 +25,18 @@ const WITH_VALUE: [&str; 9] = [
     "--tlscert",
 ];
 
-/// What docker, or a person, calls.
+/// The kind of invocation.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Call {
     /// `docker-cli-plugin-metadata`.
     Metadata,
-    /// `__complete`: the words, the last one begun.
+    /// `__complete`, with the words so far. The last word is incomplete.
     Complete(Vec<OsString>),
     /// The command line, without the plugin's own name in it.
     Run(Vec<OsString>),
 }
 
-/// Understands how the program was called: by a person, or by docker as its plugin.
+/// Parses an invocation by a user, or by docker as its plugin.
 pub fn understand(argv: Vec<OsString>) -> Call {
     let words: Vec<String> = argv
         .iter()
@@ -77,7 +77,7 @@ pub fn understand(argv: Vec<OsString>) -> Call {
     Call::Run(argv)
 }
 
-/// Where the plugin's own name stands: after docker's options.
+/// Returns the position of the plugin's name, which follows docker's options.
 fn own_name(words: &[String]) -> Option<usize> {
     let mut rest = words.iter().enumerate();
     while let Some((index, word)) = rest.next() {
@@ -94,8 +94,8 @@ fn own_name(words: &[String]) -> Option<usize> {
     None
 }
 
-/// The answer to `docker-cli-plugin-metadata`: docker asks every plugin on `docker help` and on
-/// each completion, so nothing is opened for it.
+/// Returns the plugin's metadata. It does no I/O, because docker requests it for `docker help` and
+/// every completion.
 pub fn metadata() -> String {
     serde_json::json!({
         "SchemaVersion": "0.1.0",
@@ -107,7 +107,7 @@ pub fn metadata() -> String {
     .to_string()
 }
 
-/// Whether a plugin's answer is this one's, of whatever version.
+/// Whether the metadata belongs to any version of this plugin.
 pub fn is_own_metadata(answer: &[u8]) -> bool {
     serde_json::from_slice(answer).is_ok_and(|answer: serde_json::Value| answer["Vendor"] == VENDOR)
 }

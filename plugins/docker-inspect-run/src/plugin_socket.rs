@@ -15,7 +15,7 @@ const VARIABLE: &str = "DOCKER_CLI_PLUGIN_SOCKET";
 /// The connection to docker's client that runs this program.
 pub struct Docker(UnixStream);
 
-/// The connection; `None` where no docker runs this, or an older one.
+/// Returns `None` unless a docker client that supports the socket started this process.
 pub fn connect() -> Option<Docker> {
     let address = std::env::var(VARIABLE).ok().filter(|it| !it.is_empty())?;
     let stream = open(&address).ok()?;

@@ -89,7 +89,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
             visible_json(&argv(spec, cli.output.create), false)
         }
         Format::Json => {
-            // The whole request: what a command cannot say is no loss to it.
+            // The JSON request also holds the settings that a command cannot express.
             spec.losses.clone_from(&request.losses);
             let others = request.endpoints.iter().skip(1);
             let others: Vec<&str> = others.map(|one| one.network.as_str()).collect();
@@ -123,8 +123,8 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
     }
 }
 
-/// Says on stderr what was changed. Secrets are masked always: who set one knows it, and the old
-/// one is nobody's business.
+/// Prints the changes to stderr. Secrets are always masked: the user knows the new value and does not
+/// need the old one.
 pub fn say_changes(changed: &[Changed], printer: Printer) {
     for change in changed {
         let mask = |text: &str| match change.field.as_str() {
@@ -142,7 +142,7 @@ pub fn say_changes(changed: &[Changed], printer: Printer) {
     }
 }
 
-/// Says on stderr what the command cannot say.
+/// Warns about the settings that the command cannot express.
 fn say_losses(losses: &[(String, Loss)], printer: Printer) {
     for (name, loss) in losses {
         let why = visible(&mask_text(&loss.why));

@@ -31,7 +31,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     let name = original_name(&engine, container).await?;
     let steps = Steps::new(printer);
     let stop = signals::stop_on_signal(steps.clone());
-    // What a question is about is shown also to those who want no notes.
+    // The plan is shown before a confirmation prompt, even in quiet mode.
     let asking = if cli.act.yes {
         printer
     } else {
@@ -86,8 +86,8 @@ fn text<'a>(object: &'a Value, key: &str) -> &'a str {
     object.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// What tells an engine from others, however it is reached. podman makes up another ID for each
-/// answer (podman `compat/info.go`).
+/// Identifies an engine regardless of how it is reached. podman returns a new ID in every response
+/// (podman `compat/info.go`).
 fn identity(info: &Value, host: &str) -> String {
     let is_podman = info.get("BuildahVersion").is_some();
     match text(info, "ID") {
@@ -148,8 +148,8 @@ async fn refuse_references(
     )
 }
 
-/// The new container has the volumes of the old one, not what that wrote beside them. With `--rm` that
-/// is gone as soon as the old one stops, also when it is put back: nobody who is not asked loses it.
+/// Warns that files outside the volumes are not carried over. With `--rm`, they are deleted as soon as
+/// the old container stops, even after a rollback, so the user must confirm that.
 async fn warn_of_own_files(
     engine: &Engine,
     container: &Value,

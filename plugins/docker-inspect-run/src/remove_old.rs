@@ -38,7 +38,7 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     Ok(())
 }
 
-/// Whether something is asked for that would not be done: whoever types it expects it.
+/// Whether the command line has options that `--remove-old` would silently ignore.
 fn asks_for_more(cli: &Cli) -> Result<bool, ShownError> {
     let output = &cli.output;
     Ok(!cli.change.changes()?.is_empty()

@@ -13,12 +13,10 @@ use crate::names::{KUBECTL_FILE, NAMES, called_as};
 use crate::plugin_call::{Call, metadata, understand};
 use crate::{completion, diff, exit, gather, install, print, recreate, remove_old};
 
-/// The command tree.
 pub fn command() -> clap::Command {
     Cli::command()
 }
 
-/// The program.
 pub fn run(argv: Vec<OsString>) -> ExitCode {
     net::install_crypto();
     let name = called_as(argv.first().map(OsString::as_os_str));
@@ -89,7 +87,7 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     }
 }
 
-/// The words of a call by the name under which kubectl asks for completion.
+/// Returns the arguments if the binary was invoked as kubectl's completion helper.
 fn helper_call(argv: &[OsString]) -> Option<Vec<OsString>> {
     let by_name = argv.get(..1)?;
     cli::completion::requested_words(by_name)?;

@@ -6,8 +6,8 @@ use containers::recreate::Cancellation;
 #[cfg(unix)]
 use crate::plugin_socket;
 
-/// A wish to stop. Ctrl-C, a SIGTERM, a lost terminal and a docker that runs this as its plugin and
-/// ends set it. Further ones change nothing: what is being put back must be put back.
+/// Cancels on Ctrl-C, SIGTERM, a hangup, or the exit of the docker client that started this plugin.
+/// Further signals are ignored, so that the rollback can finish.
 pub fn stop_on_signal(steps: Steps) -> Cancellation {
     let (sender, stop) = Cancellation::new();
     tokio::spawn(async move {
@@ -22,7 +22,7 @@ pub fn stop_on_signal(steps: Steps) -> Cancellation {
             };
             steps.note(text);
             first = false;
-            // Nobody listens any more when the work is done.
+            // The receiver is gone once the work is done.
             let _ = sender.send(true);
         }
     });
@@ -53,7 +53,7 @@ impl Signals {
         }
     }
 
-    /// Waits for the next one, for ever where the system tells of none.
+    /// Waits for the next signal, or forever if signals are unavailable.
     async fn next(&mut self) {
         std::future::poll_fn(|context| {
             let came = self
@@ -65,7 +65,7 @@ impl Signals {
                 .as_mut()
                 .is_some_and(|docker| docker.poll_ended(context).is_ready());
             if ended {
-                // It ends once.
+                // The docker client can exit only once.
                 self.docker = None;
             }
             if came || ended {
@@ -89,7 +89,7 @@ impl Signals {
 
     async fn next(&mut self) {
         if tokio::signal::ctrl_c().await.is_err() {
-            // The system cannot tell: then there is nothing to wait for.
+            // Signals are unavailable.
             std::future::pending::<()>().await;
         }
     }

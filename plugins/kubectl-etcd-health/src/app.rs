@@ -25,18 +25,14 @@ use crate::{completion, exit};
     after_help = EXAMPLES
 )]
 struct App {
-    /// A subcommand instead of the check.
     #[command(subcommand)]
     command: Option<Subcommand>,
-    /// How everything is shown.
     #[command(flatten)]
     printer: PrinterArgs,
-    /// The check.
     #[command(flatten)]
     check: commands::CheckArgs,
 }
 
-/// What this program is called.
 pub const NAMES: Names = PLUGINS[0];
 
 const EXAMPLES: &str = "\

@@ -7,7 +7,6 @@ use clap_complete::ArgValueCandidates;
 use cli::completion::attach;
 use cluster::completion::{access_flags, ids};
 
-/// The command tree with what its values can be.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
     attach(tree, &|id| match id {
         "id" => Some(ArgValueCandidates::new(ids)),

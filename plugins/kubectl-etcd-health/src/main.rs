@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `kubectl etcd-health`: says whether etcd is well, why not, and what to do.
+//! `kubectl etcd-health` reports what is wrong with an etcd cluster, why, and what to do.
 
 use std::process::ExitCode;
 

@@ -24,15 +24,12 @@ use crate::{completion, exit};
     after_help = EXAMPLES
 )]
 struct App {
-    /// How everything is shown.
     #[command(flatten)]
     printer: PrinterArgs,
-    /// What to do.
     #[command(subcommand)]
     command: Subcommand,
 }
 
-/// What this program is called.
 pub const NAMES: Names = PLUGINS[1];
 
 const EXAMPLES: &str = "\

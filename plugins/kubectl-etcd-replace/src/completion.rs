@@ -8,7 +8,6 @@ use clap_complete::ArgValueCandidates;
 use cli::completion::{attach, flag_value};
 use cluster::completion::{access_flags, members};
 
-/// The command tree with what its values can be.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
     let kubeconfig = flag_value(words, "--kubeconfig").map(PathBuf::from);
     let context = flag_value(words, "--context");

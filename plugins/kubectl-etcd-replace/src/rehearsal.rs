@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A rehearsal from its beginning to the removal of everything that it made, whatever happens in
-//! between.
+//! Runs a rehearsal, and removes everything that it created even if it fails.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -23,32 +22,28 @@ use operations::replace::Replacement;
 use crate::exit;
 use crate::show::{self, Format};
 
-/// Where a rehearsal is held and how it is shown.
+/// The engine, directory and output settings of a rehearsal.
 pub struct Stage {
-    /// The engine.
     pub engine: Engine,
     /// Its address.
     pub address: DockerHostArg,
-    /// The folder of all rehearsals.
+    /// The parent directory of all rehearsals.
     pub root: PathBuf,
-    /// Keep the cluster.
     pub keep: bool,
     /// The restore tool for `--lost-quorum`.
     pub etcdutl: Option<PathBuf>,
-    /// How the result is shown.
     pub output: Format,
-    /// The terminal.
     pub printer: Printer,
 }
 
-/// Holds a rehearsal; returns the exit code.
+/// Runs a rehearsal and returns the exit code.
 pub async fn hold(
     stage: &Stage,
     like: ClusterSpec,
     options: RehearsalOptions,
 ) -> Result<u8, ShownError> {
     let printer = stage.printer;
-    // Asked first: without an engine nothing is made.
+    // This contacts the engine first, so nothing is created if it is unreachable.
     sweep(stage).await?;
     let id = new_id();
     let folder = Directory::make(&stage.root, &id, stage.engine.host())?;
@@ -92,9 +87,9 @@ pub async fn hold(
     }
 }
 
-/// How far it went.
+/// How a rehearsal ended.
 enum Act {
-    /// To its end.
+    /// The rehearsal finished.
     Played(Box<Report>),
     /// It has already printed its result.
     Ended(u8),
@@ -158,7 +153,7 @@ async fn run(stage: &Stage, operation: &mut impl Operation) -> Result<engine::Re
     result.map_err(|halt| halt.print(operation.context()))
 }
 
-/// Removes what killed rehearsals left, after saying so.
+/// Announces and removes the leftovers of killed rehearsals.
 async fn sweep(stage: &Stage) -> Result<(), ShownError> {
     let (engine, printer) = (&stage.engine, stage.printer);
     let found = leftovers(engine, &stage.root).await?;

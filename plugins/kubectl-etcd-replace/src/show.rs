@@ -10,7 +10,7 @@ use engine::Table;
 use engine::journal::Run;
 pub use engine::output::{Format, data, refusals};
 
-/// What a rehearsal showed.
+/// Prints the result of a rehearsal.
 pub fn rehearsal(printer: Printer, format: Format, report: &Report) -> Result<(), ShownError> {
     if format != Format::Text {
         return data(printer, format, report);

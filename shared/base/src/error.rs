@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fmt;
 
-/// What went wrong in one word; each program maps it to its own documented exit code.
+/// The class of an error. Each program maps it to a documented exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The command line, the environment or a named thing (context, node, file) is wrong.
@@ -18,11 +18,9 @@ pub enum Kind {
     Interrupted,
 }
 
-/// A typed error that can say to a user what kind it is and what to do next.
-///
-/// Implemented by every error enum of this crate beside `std::error::Error`.
+/// An error that provides its class and a hint for the user.
 pub trait Explain: Error {
-    /// The kind, hence the exit code.
+    /// The class, which determines the exit code.
     fn kind(&self) -> Kind;
 
     /// What the user can do next, as one sentence, with a command where there is one.
@@ -65,22 +63,18 @@ impl ShownError {
         }
     }
 
-    /// Shorthand for [`Kind::Usage`].
     pub fn usage(message: impl Into<String>) -> Self {
         Self::new(Kind::Usage, message)
     }
 
-    /// Shorthand for [`Kind::Unknown`].
     pub fn unknown(message: impl Into<String>) -> Self {
         Self::new(Kind::Unknown, message)
     }
 
-    /// Shorthand for [`Kind::Failed`].
     pub fn failed(message: impl Into<String>) -> Self {
         Self::new(Kind::Failed, message)
     }
 
-    /// Shorthand for [`Kind::Refused`].
     pub fn refused(message: impl Into<String>) -> Self {
         Self::new(Kind::Refused, message)
     }
@@ -106,7 +100,7 @@ impl ShownError {
         self
     }
 
-    /// The kind, hence the exit code.
+    /// The class, which determines the exit code.
     pub fn kind(&self) -> Kind {
         self.kind
     }
@@ -123,7 +117,6 @@ impl ShownError {
         self.id
     }
 
-    /// The one sentence.
     pub fn message(&self) -> &str {
         &self.message
     }
@@ -133,7 +126,6 @@ impl ShownError {
         &self.causes
     }
 
-    /// The hints.
     pub fn hints(&self) -> &[String] {
         &self.hints
     }
@@ -146,7 +138,7 @@ impl<E: Explain> From<E> for ShownError {
         let mut source = error.source();
         while let Some(inner) = source {
             let text = inner.to_string();
-            // Client crates repeat the inner text in the outer one: once is enough.
+            // Client crates often repeat the inner message in the outer one.
             if !last.contains(&text) {
                 causes.push(text.clone());
             }

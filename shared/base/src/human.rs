@@ -2,7 +2,7 @@
 
 use jiff::{RoundMode, Timestamp, TimestampRound, Unit};
 
-/// A moment as a person reads it: UTC, to the second.
+/// Formats a time in UTC, to the second.
 pub fn human_time(at: Timestamp) -> String {
     let seconds = TimestampRound::new()
         .smallest(Unit::Second)
@@ -23,7 +23,7 @@ pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// A size as a person reads it, in powers of 1024, as etcdctl prints it.
+/// Formats a size in powers of 1024.
 pub fn human_bytes(bytes: i64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let mut value = bytes as f64;

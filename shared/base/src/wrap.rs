@@ -2,27 +2,26 @@
 
 //! Fits text to the width of a terminal.
 
-/// Narrower than this a terminal is taken for one that does not tell its width.
+/// A terminal that reports fewer columns is treated as having an unknown width.
 const LEAST: usize = 40;
 
-/// The room that text may take: a terminal's width, or no limit where the output is read by a
-/// program.
+/// The width available for text. It is unlimited if the output is not a terminal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Room(Option<usize>);
 
 impl Room {
-    /// So many columns; no limit for `None`.
+    /// `None` means an unlimited width.
     pub fn of(columns: Option<usize>) -> Self {
         Self(columns.filter(|columns| *columns >= LEAST))
     }
 
-    /// Whether a line of so many columns has room.
+    /// Whether a line of this width fits.
     pub fn takes(self, columns: usize) -> bool {
         self.0.is_none_or(|room| columns <= room)
     }
 
-    /// The text broken at blanks into lines that fit beside an indentation of so many columns. What
-    /// has no blank stays whole: a path or an address in two halves cannot be copied.
+    /// Wraps text at spaces to fit beside the indentation. Long words stay whole, because a split path
+    /// or address cannot be copied.
     pub fn lines(self, text: &str, indentation: usize) -> Vec<String> {
         let Some(room) = self.0.map(|room| room.saturating_sub(indentation)) else {
             return text.lines().map(str::to_owned).collect();

@@ -2,7 +2,6 @@
 
 use etcd_files::Verdict;
 
-/// The exit code of `kubectl etcd-health db`.
 pub fn exit_code(verdict: Verdict) -> u8 {
     match verdict {
         Verdict::Sound => 0,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a person gets to see of etcd's files: the report as text and JSON, the next command, hints,
-//! progress. The crate `etcd-files` reads them; its names stand here too.
+//! Renders the check of etcd's files as text or JSON, with next steps and progress. It re-exports the
+//! types of `etcd-files`, which reads the files.
 
 mod exit;
 mod json;

@@ -15,7 +15,7 @@ const RECOVER: &str = "if the cluster has no quorum, keep these files and recove
 const SALVAGE: &str = "if no member has a sound database, rebuild one from the damaged files: \
                        `kubectl etcd-replace recover --dry-run --salvage`";
 
-/// What to do next, by what was found, one sentence each.
+/// Returns the next steps for the findings, one sentence each.
 pub fn next_steps(report: &FilesReport) -> Vec<String> {
     let database = report.database.as_ref();
     if !report.changed.is_empty() || database.is_some_and(|database| database.changed_while_read) {
@@ -49,7 +49,7 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
     steps
 }
 
-/// What the files beside the database mean for a start.
+/// How the log and the raft snapshots affect the member's next start.
 enum Log<'a> {
     Sound,
     /// Only segments before this one are damaged.
@@ -100,7 +100,7 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
              an error and serve wrong data",
         );
     }
-    // A member's own file is always called so.
+    // A member's database always has this name.
     let is_named_db = Path::new(&report.path).file_name() == Some("db".as_ref());
     if report.files == FilesKind::Database && !is_named_db {
         step(
@@ -160,7 +160,7 @@ fn of_log(log: &Log<'_>, report: &FilesReport) -> Option<String> {
     }
 }
 
-/// How to make a new member of a sound database.
+/// Explains how to restore a member from a sound database.
 fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     let database = report.database.as_ref();
     let Some(database) = database.filter(|database| database.can_be_restored_from) else {

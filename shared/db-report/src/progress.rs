@@ -3,7 +3,7 @@
 use etcd_files::{Part, Progress};
 use indicatif::ProgressBar;
 
-/// Shows in `bar` how far a check is; its parts follow each other in it.
+/// Returns a callback that shows each phase of a check in `bar`.
 pub fn follow(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
     move |progress| match progress {
         Progress::Begins { part, bytes } => {

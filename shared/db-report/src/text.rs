@@ -508,7 +508,7 @@ fn render_file_fault(out: &mut String, fault: &FileFault) {
     }
 }
 
-/// A piece of a line and how it looks.
+/// A piece of a line, with its style.
 type Span<'a> = (Option<Style>, &'a str);
 
 fn verdict(verdict: Verdict) -> Span<'static> {
@@ -537,7 +537,7 @@ fn line(out: &mut String, depth: usize, text: &str) {
     spans(out, depth, &[(None, text)]);
 }
 
-/// Every line of the report is made here, so that nothing steers a terminal but the styles.
+/// Writes one line. Every line passes through here, so that only the styles emit control characters.
 fn spans(out: &mut String, depth: usize, spans: &[Span<'_>]) {
     out.push_str(&"  ".repeat(depth));
     for (style, text) in spans {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Commands for remedies, as they can be pasted: complete with the access in use, and right for whatever
-//! runs the member.
+//! Builds the commands in remedies. They include the user's access flags and suit the member's runtime.
 
 use std::path::Path;
 
@@ -14,8 +13,8 @@ use crate::model::{
 use crate::releases::ETCDCTL_API_VARIABLE;
 use crate::script::{bracketed, chain_if_any};
 
-/// Flags of etcdctl, and the variables that stand for them. Where a variable is exported, its flag beside
-/// it is a fatal error (pkg/flags/flag.go, verifyEnv): another value of the variable is none.
+/// etcdctl's flags and their environment variables. Commands set the variable, because etcdctl rejects
+/// a flag whose variable is also exported (pkg/flags/flag.go, verifyEnv).
 const ETCDCTL_VARIABLES: &[(&str, &str)] = &[
     ("--cacert", "ETCDCTL_CACERT"),
     ("--cert", "ETCDCTL_CERT"),
@@ -26,7 +25,7 @@ const ETCDCTL_VARIABLES: &[(&str, &str)] = &[
         "ETCDCTL_INSECURE_SKIP_TLS_VERIFY",
     ),
 ];
-/// Ours, and kubectl's own names of them.
+/// Our flags and their equivalents in kubectl.
 const KUBECTL_FLAGS: &[(&str, &str)] = &[
     ("--kubeconfig", "--kubeconfig"),
     ("--context", "--context"),
@@ -40,10 +39,10 @@ const KUBECTL_FLAGS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Where the source for this machine says that it saw a process.
+/// The location of a process that was found on the local machine.
 const HERE: &str = "this machine";
 
-/// What an observation knows of how its members are reached.
+/// Builds commands that reach the members in the same way as the observation did.
 #[derive(Clone, Copy, Debug)]
 pub struct Commands<'a>(pub &'a Observation);
 
@@ -172,9 +171,9 @@ impl Commands<'_> {
         self.on_host(process, &format!("{command} {}", quote(&process.name)))
     }
 
-    /// How to read a process's log.
+    /// Returns the command that reads a process's log.
     pub(crate) fn log_command(&self, process: &ProcessObservation) -> String {
-        // What this machine's files told has no engine or API server that would tell it now.
+        // A process that was found through local files has no engine or API server to ask.
         let file = process.log.value().map(|log| log.source.as_str());
         if let Some(file) = file.filter(|file| self.is_on_host(process) && file.starts_with('/')) {
             // Over ssh, the source also names the machine.
@@ -184,7 +183,7 @@ impl Commands<'_> {
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "logs --tail 100"),
             ProcessKind::Pod => {
-                // Of one that does not run kubectl shows the last life by itself.
+                // For a stopped container, kubectl shows the previous log by default.
                 let restarted = process.restart_count.is_some_and(|count| count > 0);
                 let previous = if process.state == ProcessState::Running && restarted {
                     " --previous"
@@ -203,8 +202,7 @@ impl Commands<'_> {
         }
     }
 
-    /// How to start a process that does not run; nothing where that is not ours to say, or would make
-    /// it worse.
+    /// Returns the command that starts a stopped process, unless it is unknown or would do harm.
     pub(crate) fn start_command(&self, process: &ProcessObservation) -> Option<String> {
         if process.config.is_true("force-new-cluster")
             || process.is_kubelet_managed()
@@ -222,7 +220,7 @@ impl Commands<'_> {
         })
     }
 
-    /// How to wake a frozen process.
+    /// Returns the command that resumes a paused process.
     pub(crate) fn unpause_command(&self, process: &ProcessObservation) -> Option<String> {
         match process.kind {
             ProcessKind::DockerContainer => Some(self.docker(process, "unpause")),
@@ -233,12 +231,12 @@ impl Commands<'_> {
         }
     }
 
-    /// How to make a container come back with its engine.
+    /// Returns the command that makes a container restart with its engine.
     pub(crate) fn restart_always_command(&self, process: &ProcessObservation) -> String {
         self.docker(process, "update --restart=always")
     }
 
-    /// How to look at a process's state.
+    /// Returns the command that shows a process's state.
     pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> String {
         match process.kind {
             ProcessKind::DockerContainer => self.docker(process, "inspect"),
@@ -262,15 +260,15 @@ impl Commands<'_> {
         }
     }
 
-    /// `etcdctl …` to this very member: beside its process where that runs and can be entered, else
-    /// from here.
+    /// Returns an etcdctl command for this member. It runs in the member's container if possible, and
+    /// locally otherwise.
     pub(crate) fn etcdctl_command(&self, member: &MemberObservation, arguments: &str) -> String {
         self.etcdctl_as(member, "", arguments)
     }
 
-    /// The same, with these options of `docker exec` where that is the way.
+    /// Like `etcdctl_command`, with extra options for `docker exec`.
     fn etcdctl_as(&self, member: &MemberObservation, options: &str, arguments: &str) -> String {
-        // The password is asked for.
+        // etcdctl prompts for the password.
         let user = self.given(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.clone());
         let asks = if user.is_some() { "-it " } else { "" };
@@ -315,8 +313,8 @@ impl Commands<'_> {
                 let (namespace, pod) = pod_name(&process.name);
                 let user = user.map(|user| format!("--user={user} "));
                 let user = user.unwrap_or_default();
-                // The containers of OpenShift have the certificates in their environment, and all members'
-                // endpoints, where only this one is meant.
+                // OpenShift's containers set the certificates and all endpoints in their environment,
+                // but only this endpoint is wanted.
                 let etcdctl = if self.0.distribution() == Some(Distribution::OpenShift) {
                     "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints=https://localhost:2379 "
                         .to_owned()
@@ -337,13 +335,13 @@ impl Commands<'_> {
         }
     }
 
-    /// The same without going to the member's process.
+    /// Returns an etcdctl command that runs on the local machine.
     fn etcdctl_from_here(&self, member: &MemberObservation, arguments: &str) -> String {
         let endpoint = member.endpoint.as_deref().unwrap_or("ENDPOINT");
         let mut settings = self.given(ETCDCTL_VARIABLES);
         if !settings.iter().any(|(name, _)| *name == "ETCDCTL_CERT") {
-            // On a node its own member's certificate serves for all of them. The paths of a kubelet's container
-            // are the machine's, too: kubeadm mounts them so.
+            // On a node, the local member's certificate works for all members. kubeadm mounts it at the
+            // same path in the container as on the node.
             let mut here = self.0.members.iter().filter_map(|m| m.process.as_ref());
             let is_local = self.0.access.via == Via::Local;
             let own = here.find(|process| {
@@ -439,7 +437,7 @@ impl Commands<'_> {
         ]
     }
 
-    /// What etcd runs as may write nothing but its data.
+    /// etcd's user may only be able to write to its data directory.
     fn save(&self, member: &MemberObservation, path: &str) -> String {
         self.etcdctl_as(member, "--user 0 ", &format!("snapshot save {path}"))
     }
@@ -457,15 +455,14 @@ impl Commands<'_> {
     /// The member's container, where a command can run in it.
     fn entered<'a>(&self, member: &'a MemberObservation) -> Option<&'a ProcessObservation> {
         let process = member.process.as_ref()?;
-        // This machine's files tell of processes that no engine or API server gave.
+        // A process that was found only through local files cannot be entered.
         let can_be = process.state == ProcessState::Running
             && process.seen_on != HERE
             && self.0.access.via != Via::Endpoints;
         can_be.then_some(process)
     }
 
-    /// Of the access flags those that another program knows, by its own names of them, with their values:
-    /// each was given as one word or as two.
+    /// Translates the access flags that another program supports to its names, with their values.
     fn given<'k>(&self, known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
         let mut given: Vec<(&str, String)> = Vec::new();
         let mut awaits_value = false;
@@ -497,7 +494,7 @@ impl Commands<'_> {
         }
     }
 
-    /// A context brings the certificates that an engine's address alone has not.
+    /// Unlike an address, a context also provides the certificates.
     fn docker_client(&self, process: &ProcessObservation) -> String {
         let context = self.given(&[("--docker-context", "--context")]);
         let has_hosts = !self.given(&[("--docker-host", "-H")]).is_empty();
@@ -522,8 +519,8 @@ fn ssh(destination: &str, command: &str) -> String {
     }
 }
 
-/// The folder of a member's container that takes a file: its root, or, in a pod, its data, for of all that the
-/// container sees only that lies on the node.
+/// Returns a writable directory in the container. In a pod, it is the data directory, because only that
+/// is on the node.
 fn room_in(process: &ProcessObservation) -> &str {
     if process.kind == ProcessKind::DockerContainer {
         return "";
@@ -534,8 +531,7 @@ fn room_in(process: &ProcessObservation) -> &str {
     folder.unwrap_or_default().trim_end_matches('/')
 }
 
-/// The certificate paths of the process's own settings, as etcdctl's environment and flags name them:
-/// paths, no content.
+/// Returns the process's certificate paths under the names that etcdctl uses.
 fn certificates(process: &ProcessObservation) -> Vec<(&'static str, &'static str, String)> {
     // RKE2 keeps them in a fixed place beside its database's (docs.rke2.io, etcd).
     let file = process.config.config_file.as_deref();
@@ -566,7 +562,7 @@ fn certificates(process: &ProcessObservation) -> Vec<(&'static str, &'static str
     .collect()
 }
 
-/// The same as flags, with a blank behind each.
+/// Returns the certificate paths as flags, each followed by a space.
 fn flags(process: &ProcessObservation) -> String {
     let flags = certificates(process).into_iter();
     let flags: Vec<String> = flags
@@ -575,8 +571,8 @@ fn flags(process: &ProcessObservation) -> String {
     flags.concat()
 }
 
-/// Where etcdctl beside a member must be told whom it asks: by itself it asks port 2379, where another
-/// member of the same machine may listen.
+/// Returns the endpoint if etcdctl needs it. The default port 2379 can belong to another member on the
+/// same machine.
 fn own_endpoint(member: &MemberObservation) -> Option<&str> {
     let endpoint = member.endpoint.as_deref()?;
     (!endpoint.ends_with(":2379")).then_some(endpoint)

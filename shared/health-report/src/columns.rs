@@ -21,7 +21,7 @@ pub(crate) const NARROW: &[&str] = &[
     "ENDPOINT",
 ];
 
-/// What a narrow terminal can do without, the first before the next.
+/// The columns to omit on a narrow terminal, in that order.
 pub(crate) const SPARE: &[&str] = &["RAFT INDEX", "VERSION", "DB SIZE"];
 
 /// What `-o wide` adds.
@@ -29,7 +29,7 @@ pub(crate) const WIDE: &[&str] = &[
     "ID", "TERM", "APPLIED", "REVISION", "IN USE", "HASHKV", "READ", "NODE", "PROCESS", "RESTARTS",
 ];
 
-/// One row a member, unreachable ones like any other.
+/// Returns one row for each member, including unreachable ones.
 pub fn rows(assessment: &Assessment, wide: bool) -> Vec<Vec<String>> {
     let members = assessment
         .observation

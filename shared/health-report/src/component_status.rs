@@ -74,7 +74,7 @@ struct Condition {
 impl Condition {
     fn of(assessment: &Assessment, member: &MemberAssessment) -> Self {
         let reason = member.health.reason().unwrap_or_default();
-        // What the report says of it first, else why it is not healthy.
+        // Use the member's first finding, or else the reason why it is unhealthy.
         let finding = assessment.findings.iter().find(|finding| {
             matches!(&finding.subject, diagnosis::model::Subject::Member { id, name }
                 if *id == member.id && *name == member.label)

@@ -8,7 +8,7 @@ use super::plain::plain;
 use super::text::text;
 use super::{ContextReport, Outcome, OutputFormat, ReportOptions, metrics};
 
-/// The assessment in the form asked for.
+/// Renders the assessment in the requested format.
 pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
     match options.format {
         OutputFormat::Table | OutputFormat::Wide if options.plain => plain(assessment, options),

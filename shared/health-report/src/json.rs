@@ -37,7 +37,7 @@ pub(crate) fn redacted(mut slim: Assessment) -> Assessment {
     slim
 }
 
-/// A process is observed with its whole environment's `ETCD_*`: what is secret in it goes no further.
+/// Masks secrets, because the settings include every `ETCD_*` variable of the process.
 fn hide_secrets(config: &mut EtcdConfig) {
     for (name, value) in &mut config.flags {
         *value = shown_setting(name, value);

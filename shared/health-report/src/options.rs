@@ -2,7 +2,6 @@
 
 use clap::ValueEnum;
 
-/// `-o`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
     /// The members and the findings
@@ -26,14 +25,12 @@ pub enum OutputFormat {
     ComponentStatusJson,
 }
 
-/// How to print.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReportOptions {
-    /// The form.
     pub format: OutputFormat,
     /// Leave out headers and the summary above the table.
     pub no_headers: bool,
-    /// Columns of the terminal that it is for; none where a program reads it.
+    /// The terminal's width, or `None` if the output is not a terminal.
     pub columns: Option<usize>,
     /// Sentences instead of columns.
     pub plain: bool,

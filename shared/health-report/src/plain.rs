@@ -9,8 +9,7 @@ use diagnosis::rules::{Group, grouped};
 use super::text::{notes, reached, skipped};
 use super::{ReportOptions, columns};
 
-/// The report for a screen reader (`--plain`): one sentence a fact, each understood without the
-/// place where it stands.
+/// Renders the report for a screen reader (`--plain`), with one self-contained sentence for each fact.
 pub fn plain(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
     let mut out = String::new();

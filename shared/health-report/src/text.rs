@@ -16,7 +16,7 @@ use super::{ReportOptions, columns};
 /// What precedes a line of evidence.
 const GUTTER: &str = "   | ";
 
-/// The report for a person: the verdict first, then the members, then what is wrong, worst first.
+/// Renders the verdict, the members and then the findings, most severe first.
 pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
     let room = Room::of(options.columns);
@@ -26,7 +26,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         out.push('\n');
     }
     out.push_str(&members(assessment, wide, headers, room));
-    // What changes no verdict must not push what does off the screen.
+    // Informational findings must not push important ones off the screen.
     let (notable, minor): (Vec<_>, Vec<_>) = assessment
         .findings
         .iter()
@@ -70,8 +70,8 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
     out
 }
 
-/// The table of the members. Where a terminal is too narrow for it, what matters least is left out;
-/// asked for `-o wide` nothing is.
+/// Renders the member table. A narrow terminal omits the least important columns, except with `-o
+/// wide`.
 fn members(assessment: &Assessment, wide: bool, headers: bool, room: Room) -> String {
     let mut names = columns::NARROW.to_vec();
     if wide {
@@ -144,7 +144,7 @@ pub(super) fn reached(assessment: &Assessment) -> String {
     facts.join(". ") + "."
 }
 
-/// What a reader must know of where the list came from and of the way.
+/// Returns notes about the source of the member list and the access method.
 pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '_ {
     let seen = &assessment.observation;
     let list = match &seen.list_source {
@@ -178,7 +178,7 @@ pub(super) fn skipped(assessment: &Assessment) -> impl Iterator<Item = String> +
     })
 }
 
-/// Secondary text; what does not fit goes on under it, indented.
+/// Writes secondary text, wrapped with a hanging indent.
 fn dim(out: &mut String, text: &str, room: Room) {
     for (number, line) in room.lines(text, 2).iter().enumerate() {
         let indentation = if number == 0 { "" } else { "  " };

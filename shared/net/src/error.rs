@@ -10,9 +10,7 @@ pub enum TlsError {
     Unreadable {
         /// `CA`, `certificate` or `key`.
         role: &'static str,
-        /// The file.
         path: String,
-        /// The system's reason.
         why: String,
     },
     /// The text holds no PEM block of the kind that is needed.
@@ -53,10 +51,7 @@ pub enum TlsError {
     },
     /// Anything else rustls says about the material.
     #[error("the TLS settings cannot be used: {why}")]
-    Unusable {
-        /// What rustls says.
-        why: String,
-    },
+    Unusable { why: String },
 }
 
 impl Explain for TlsError {

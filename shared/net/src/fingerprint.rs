@@ -2,7 +2,8 @@
 
 use sha2::{Digest as _, Sha256};
 
-/// A short name for what is too long, or not anybody's, to be written down; each part counts as one.
+/// Returns a short digest of values that are too long or too sensitive to store. The boundaries between
+/// the parts matter.
 pub fn fingerprint(parts: &[&[u8]]) -> String {
     let mut hash = Sha256::new();
     for part in parts {

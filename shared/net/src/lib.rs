@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The common parts of everything that opens a socket.
+//! TLS configuration for all network clients.
 
 mod crypto;
 mod error;

@@ -19,7 +19,6 @@ use super::{TlsError, fingerprint};
 pub struct Pem {
     /// A file name, or another description for error texts.
     pub origin: String,
-    /// The PEM text.
     pub text: Vec<u8>,
 }
 
@@ -46,7 +45,7 @@ impl fmt::Debug for Pem {
     }
 }
 
-/// What a TLS client is made from.
+/// The certificates and key of a TLS client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsMaterial {
     /// The CAs to trust; without one the system's.
@@ -77,8 +76,7 @@ impl TlsMaterial {
         verify().is_some()
     }
 
-    /// What tells the CAs that a server is verified with from all others; nothing where none was
-    /// named, or where any certificate is accepted.
+    /// Identifies the trusted CAs. Returns `None` if none was given or verification is disabled.
     pub fn ca_fingerprint(&self) -> Option<String> {
         let ca = self.ca.as_ref().filter(|_| !self.insecure)?;
         let list = ca_certificates(ca).ok()?;

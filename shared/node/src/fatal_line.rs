@@ -6,11 +6,11 @@ pub fn last_words<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String
     fatal_line(lines.iter().copied()).or_else(|| last().map(str::to_owned))
 }
 
-/// What etcd says before it ends itself with code 0, since its member was removed
+/// The message that etcd logs before it exits with code 0 because its member was removed
 /// (etcdserver/server.go and rafthttp's peer, 3.3 to 3.6).
 const REMOVED: &str = "permanently removed from the cluster";
 
-/// The last line of a panic or of a fatal end, or of an end that each start repeats.
+/// Returns the last line that reports a panic, a fatal error or an exit that every start repeats.
 pub fn fatal_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let says_why = |line: &&str| {
         line.starts_with("panic:")

@@ -128,7 +128,7 @@ pub trait MemberManager {
         Ok(None)
     }
 
-    /// What an operator would type for a step.
+    /// Returns the manual commands that are equivalent to a step.
     fn commands(&self, step: NodeStep<'_>) -> Vec<String>;
 
     /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final

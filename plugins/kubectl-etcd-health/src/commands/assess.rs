@@ -15,7 +15,7 @@ use kubernetes::helper_pod::remove_all;
 use super::check_args::{CheckArgs, FailOn};
 use crate::exit;
 
-/// One round: access, observation, findings.
+/// Connects to the cluster, observes it and assesses it.
 pub async fn once(
     args: &CheckArgs,
     settings: Settings,
@@ -31,16 +31,16 @@ pub async fn once(
         only_known: false,
     };
     let observation = observe(access, &options).await?;
-    // Only what a quorum confirmed is worth remembering, and not in the place of a cluster that was larger.
+    // Cache only a member list that a quorum confirmed, and never overwrite that of a larger cluster.
     if observation.has_current_list()
         && observation.access.seen_before().is_none()
         && let Some(cache) = TopologyCache::in_home()
     {
-        // A cache that cannot be written spoils nothing now.
+        // The check does not depend on the cache.
         let _ = cache.save(&observation, &keys);
     }
     let mut assessment = assess(observation);
-    // Not at each round of a watch: whole files are read.
+    // A watch skips this, because it reads whole files.
     if hash {
         let options = PostmortemOptions {
             copy_bytes: args.read_db.map(|mib| u64::from(mib) << 20),
@@ -67,7 +67,6 @@ pub async fn remove_helper_pods(printer: Printer) {
     }
 }
 
-/// How to print.
 pub fn report_options(args: &CheckArgs, printer: Printer) -> ReportOptions {
     ReportOptions {
         format: args.output,
@@ -78,8 +77,7 @@ pub fn report_options(args: &CheckArgs, printer: Printer) -> ReportOptions {
     }
 }
 
-/// The exit code of a verdict, with the bar where `--fail-on` puts it. "Could not tell" is never
-/// taken for healthy.
+/// Returns the exit code of a verdict under `--fail-on`. An unknown verdict never counts as healthy.
 pub fn exit_code(verdict: Verdict, fail_on: FailOn) -> u8 {
     let bar = match fail_on {
         FailOn::Warning => exit::WARNING,

@@ -16,7 +16,7 @@ use super::check_args::CheckArgs;
 use super::{fleet, watch};
 use crate::exit;
 
-/// The check: once, or again and again.
+/// Runs the health check once, or repeatedly with `--watch`.
 pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     if args.rbac {
         let roles = cluster_roles(args.access.via().map(Via::from));
@@ -38,7 +38,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
             ),
         );
     }
-    // Before anything is drawn, and once for all rounds of a watch.
+    // Prompt before any output, and only once for all rounds of a watch.
     let args = &CheckArgs {
         access: with_password(&args.access)?,
         ..args.clone()
@@ -101,7 +101,7 @@ fn context_name(access: &AccessArgs) -> String {
         .unwrap_or_default()
 }
 
-/// A wish to stop, where it must not simply kill: a helper pod has to be removed. A watch listens itself.
+/// Waits for a signal if a helper pod must be removed before the exit. A watch handles signals itself.
 async fn interrupted(args: &CheckArgs) {
     let makes_pods = matches!(args.access.via(), Some(ViaArg::ApiHelper));
     if !makes_pods || args.watch.is_some() {

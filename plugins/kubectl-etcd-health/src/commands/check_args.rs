@@ -10,7 +10,6 @@ use cluster::access::parse_duration;
 use diagnosis::upgrade::UpgradeTarget;
 use health_report::OutputFormat;
 
-/// Arguments of the check.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CheckArgs {
     /// Output format
@@ -74,7 +73,6 @@ pub struct CheckArgs {
     pub access: AccessArgs,
 }
 
-/// `--fail-on`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum FailOn {
     /// Any finding that needs attention

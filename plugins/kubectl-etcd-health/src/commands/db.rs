@@ -27,7 +27,6 @@ Examples:
 Exit codes:
   0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged or blocked";
 
-/// Arguments of `db`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DbArgs {
@@ -51,7 +50,6 @@ pub struct DbArgs {
     pub output: DbFormat,
 }
 
-/// `-o` of `db`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum DbFormat {
     /// Human-readable text

@@ -8,7 +8,6 @@ use cli::output::Printer;
 use super::{CheckArgs, check, db, explain, logs};
 use crate::exit;
 
-/// The subcommands.
 #[derive(Subcommand)]
 pub enum Command {
     /// Diagnose saved etcd logs or a support bundle offline

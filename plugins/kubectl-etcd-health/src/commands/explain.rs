@@ -13,7 +13,6 @@ Examples:
   # List all ids
   kubectl etcd-health explain --list";
 
-/// Arguments of `explain`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExplainArgs {

@@ -29,7 +29,6 @@ Limits:
   8 MiB per line, 64 levels of JSON nesting, 64 members
   Per bundle: 64 GiB unpacked, 500,000 entries, 3 levels of archives";
 
-/// Arguments of `logs`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct LogsArgs {
@@ -41,7 +40,6 @@ pub struct LogsArgs {
     pub output: LogFormat,
 }
 
-/// `-o` of `logs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
     /// Human-readable text

@@ -24,7 +24,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
     let settings = cluster::access::settings(&args.access)?;
     loop {
         let round = async {
-            // No hashing at each round: it reads the whole database.
+            // A watch skips the hashes, because they make etcd read the whole database.
             let result = once(args, settings.clone(), false).await;
             let text = match &result {
                 Ok(assessment) => {
@@ -48,7 +48,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
                     format!("{error}\n")
                 }
             };
-            // Clear only when the new text is there, so that the screen never stands empty.
+            // Clear the screen only when the new text is ready, so that it is never blank.
             let clear = if redraw { "\x1b[H\x1b[2J\x1b[3J" } else { "" };
             printer.data(&format!("{clear}{text}"));
             tokio::time::sleep(pause).await;
@@ -61,7 +61,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
     }
 }
 
-/// What is worth comparing between two rounds: verdict, members' states, findings.
+/// Returns what is compared between rounds: the verdict, the members' states and the findings.
 fn facts(assessment: &Assessment) -> BTreeSet<String> {
     let mut facts = BTreeSet::new();
     facts.insert(format!("verdict: {}", assessment.verdict));
@@ -79,7 +79,7 @@ fn facts(assessment: &Assessment) -> BTreeSet<String> {
     facts
 }
 
-/// The facts that came and went, one a line.
+/// Lists the facts that appeared or disappeared, one on each line.
 fn changes(before: &BTreeSet<String>, now: &BTreeSet<String>) -> String {
     let gone = before.difference(now).map(|fact| format!("- {fact}"));
     let come = now.difference(before).map(|fact| format!("+ {fact}"));

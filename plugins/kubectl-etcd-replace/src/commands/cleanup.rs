@@ -22,7 +22,6 @@ Examples:
   # Without a terminal: name it in full
   kubectl etcd-replace cleanup node-1 --confirm etcd-before-20261122T101530Z";
 
-/// `cleanup NAME`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES, defer(crate::args::accept_released_flags))]
 pub struct CleanupArgs {

@@ -17,7 +17,6 @@ Examples:
 
 The history covers all clusters. The access flags are accepted but have no effect.";
 
-/// `history`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct HistoryArgs {

@@ -25,7 +25,6 @@ use cli::output::Printer;
 use crate::helpers::remove_helpers;
 use crate::{NAMES, exit};
 
-/// The commands.
 #[derive(Subcommand)]
 pub enum Command {
     /// Replace the member of a node
@@ -59,7 +58,7 @@ pub enum Command {
     Completion(CompletionCommand),
 }
 
-/// Runs one; returns the exit code.
+/// Runs a command and returns its exit code.
 pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
     match &command {
         Command::History(args) => return history::run(args, printer),

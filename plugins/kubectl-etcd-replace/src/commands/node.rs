@@ -18,7 +18,6 @@ Examples:
   # Use a helper pod (kubeadm 1.32 or earlier) and skip the confirmation
   kubectl etcd-replace node node-1 --context prod --yes";
 
-/// `node NAME`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct NodeArgs {

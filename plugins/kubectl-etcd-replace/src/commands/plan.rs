@@ -15,7 +15,6 @@ Examples:
   # Print the plan as JSON
   kubectl etcd-replace plan node-1 --context prod -o json";
 
-/// `plan NAME`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PlanArgs {
@@ -24,7 +23,6 @@ pub struct PlanArgs {
     /// Output format
     #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Format,
-    /// The rest.
     #[command(flatten)]
     pub replace: ReplaceArgs,
 }

@@ -22,7 +22,6 @@ Examples:
   # Use the size, version and flags of a real cluster, and load its data
   kubectl etcd-replace rehearse node-1 --context prod --snapshot backup.db";
 
-/// `rehearse [NAME]`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RehearseArgs {
@@ -67,12 +66,11 @@ pub struct RehearseArgs {
     /// How long to wait for the new member to be in sync, such as 90s or 30m
     #[arg(long, value_name = "TIME", default_value = "30m", value_parser = parse_duration, help_heading = "Replacement")]
     pub wait: Duration,
-    /// How to reach the real cluster, which is only looked at.
+    /// How to reach the real cluster, which is not modified.
     #[command(flatten)]
     pub access: AccessArgs,
 }
 
-/// Holds the rehearsal.
 pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError> {
     let (engine, address) = local_engine(args.on.as_deref())?;
     let root = rehearsals_directory()?;
@@ -123,7 +121,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
     rehearsal::hold(&stage, like, options).await
 }
 
-/// What the real cluster is like; without one that was named, and none to be found, the usual.
+/// Describes the real cluster for the rehearsal to imitate. Uses defaults if none was named or found.
 async fn likeness(
     args: &RehearseArgs,
     settings: Settings,
@@ -150,7 +148,7 @@ async fn likeness(
     }
 }
 
-/// Only looks: no helper pod is made and no HashKV asked.
+/// Observes the cluster without creating a helper pod or requesting hashes.
 async fn look(settings: Settings) -> Result<Observation, ShownError> {
     let access = access::open(settings).await?;
     let options = ObserveOptions {

@@ -15,7 +15,6 @@ Examples:
   # Take over a replacement that was started on another machine
   kubectl etcd-replace resume node-1 --docker-host ssh://root@{address}";
 
-/// `resume [NAME]`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ResumeArgs {

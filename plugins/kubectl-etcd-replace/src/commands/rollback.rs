@@ -13,7 +13,6 @@ Examples:
   # Restore the old member or, if it was already removed, remove the new one
   kubectl etcd-replace rollback";
 
-/// `rollback [NAME]`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES, defer(crate::args::accept_released_flags))]
 pub struct RollbackArgs {

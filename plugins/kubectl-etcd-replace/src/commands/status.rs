@@ -20,7 +20,6 @@ Examples:
   # List unfinished runs and show who holds the lock in etcd
   kubectl etcd-replace status --ssh ubuntu@{address}";
 
-/// `status`.
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct StatusArgs {

@@ -42,9 +42,9 @@ impl std::fmt::Display for FindingId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Worth knowing; changes no verdict.
+    /// Does not affect the verdict.
     Info,
-    /// Needs a look in the next days: verdict "warning".
+    /// Needs attention within days. The verdict is "warning".
     Warning,
     /// A member is broken or the cluster is one step from trouble: verdict "degraded".
     Degraded,
@@ -67,18 +67,12 @@ impl std::fmt::Display for Severity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Subject {
-    /// The whole cluster.
     Cluster,
-    /// One member.
     Member {
-        /// Its id, where known.
         id: Option<MemberId>,
-        /// Its name to show.
         name: String,
     },
-    /// A Kubernetes node.
     Node {
-        /// Its name.
         name: String,
     },
     /// The way to reach etcd.
@@ -96,7 +90,7 @@ impl std::fmt::Display for Subject {
     }
 }
 
-/// The very thing that was seen.
+/// An observed fact that supports a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
     /// Where it was seen, such as "docker logs etcd" or "status of etcd-n2".
@@ -145,22 +139,18 @@ impl Remedy {
     }
 }
 
-/// One thing that is wrong (or worth knowing), with what shows it and what to do.
+/// A problem or a notable fact, with its evidence and remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// Stable id, such as "db-multiref"; `kubectl etcd-health explain ID` tells more.
     pub id: FindingId,
-    /// How bad.
     pub severity: Severity,
-    /// About whom.
     pub subject: Subject,
     /// One line: what is wrong.
     pub title: String,
-    /// What shows it.
     pub evidence: Vec<Evidence>,
     /// Why, as one sentence.
     pub cause: String,
-    /// What to do.
     pub remedy: Remedy,
     /// Where to read more: an issue, a page.
     pub reference: String,

@@ -4,25 +4,23 @@ use serde::{Deserialize, Serialize};
 
 use super::EtcdConfig;
 
-/// The folder from which a node's kubelet takes static pods, as it was read on the node.
+/// The kubelet's static pod directory, as it was read on the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestFolder {
     /// The node's name, where it is known.
     pub node: Option<String>,
     /// Its path on the node.
     pub path: String,
-    /// What the kubelet reads in it and that concerns etcd: files that define an etcd pod, and
-    /// files whose name says so and that cannot be read as a pod.
+    /// The files that define an etcd pod, and those that are named after etcd but are not valid pods.
     pub files: Vec<ManifestFile>,
 }
 
-/// One file of it.
+/// A file in the static pod directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestFile {
-    /// File name.
     pub name: String,
-    /// etcd's settings by it; nothing where it is no pod.
+    /// etcd's settings, if the file is a valid pod.
     pub config: Option<EtcdConfig>,
-    /// Why it is no pod.
+    /// Why the file is not a valid pod.
     pub problem: Option<String>,
 }

@@ -12,15 +12,12 @@ use super::{
 /// One entry of a member list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedMember {
-    /// Id.
     pub id: MemberId,
     /// Name; empty for a member that was added and never started.
     pub name: String,
-    /// Peer URLs.
     pub peer_urls: Vec<String>,
     /// Client URLs; empty for a member that was never started.
     pub client_urls: Vec<String>,
-    /// Learner, else voter.
     pub is_learner: bool,
 }
 
@@ -47,17 +44,13 @@ impl ListedMember {
 /// The header of an etcd response: who answered, and from which cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResponseHeader {
-    /// Cluster id of the answering member.
     pub cluster_id: ClusterId,
-    /// Member id of the answering member.
     pub member_id: MemberId,
-    /// Its revision.
     pub revision: i64,
-    /// Its raft term.
     pub raft_term: u64,
 }
 
-/// Everything seen of one member (or of a process that says it is one).
+/// Everything observed about a member, or about a process that claims to be one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MemberObservation {
     /// Its entry in the reference member list. `None` for a process, an endpoint or a named node
@@ -105,7 +98,7 @@ pub struct MemberObservation {
 }
 
 impl MemberObservation {
-    /// The id: from the list, else from what the process itself answers.
+    /// Returns the listed id, or else the id that the process reports.
     pub fn id(&self) -> Option<MemberId> {
         self.listed
             .as_ref()
@@ -118,7 +111,7 @@ impl MemberObservation {
         self.listed.as_ref().is_some_and(|m| m.is_learner)
     }
 
-    /// Its version, by its own word.
+    /// Returns the version that the member reports.
     pub fn version(&self) -> Option<Version> {
         self.status.value().and_then(|s| s.version.parse().ok())
     }
@@ -153,21 +146,17 @@ impl MemberObservation {
 /// etcd's Maintenance.Status.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Status {
-    /// Who answered.
     pub header: ResponseHeader,
-    /// Version text of the server.
     pub version: String,
-    /// Size of the database file in bytes.
     pub db_size_bytes: i64,
     /// Bytes of it in use (from 3.4).
     pub db_size_in_use_bytes: i64,
-    /// Quota in bytes (from 3.6; 0 = not told).
+    /// The quota, or 0 before etcd 3.6, which does not report it.
     pub db_size_quota_bytes: i64,
     /// Leader's id; 0 = none.
     pub leader: MemberId,
     /// Raft (committed) index.
     pub raft_index: u64,
-    /// Raft term.
     pub raft_term: u64,
     /// Applied index (from 3.4).
     pub raft_applied_index: u64,
@@ -182,16 +171,13 @@ pub struct Status {
 /// A read of one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadProbe {
-    /// Who answered.
     pub header: ResponseHeader,
 }
 
-/// One alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Alarm {
     /// The member that raised it.
     pub member_id: MemberId,
-    /// Which.
     pub kind: AlarmKind,
 }
 
@@ -203,7 +189,6 @@ pub enum AlarmKind {
     NoSpace,
     /// A member's data differs.
     Corrupt,
-    /// Another one.
     Other,
 }
 
@@ -220,7 +205,6 @@ impl std::fmt::Display for AlarmKind {
 /// The hash of the key space at one revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HashKv {
-    /// Who answered.
     pub header: ResponseHeader,
     /// The revision that was asked for.
     pub revision: i64,
@@ -233,11 +217,8 @@ pub struct HashKv {
 /// An HTTP health page.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpHealth {
-    /// Address asked.
     pub url: String,
-    /// HTTP status code.
     pub status_code: u16,
-    /// Whether it says healthy.
     pub healthy: bool,
     /// The reason it gives, such as "ALARM NOSPACE".
     pub reason: String,
@@ -246,9 +227,7 @@ pub struct HttpHealth {
 /// What `/metrics` gave: the series that the rules need.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Metrics {
-    /// Address asked.
     pub url: String,
-    /// Now.
     pub now: MetricSample,
     /// An earlier sample of the same process to take rates against, where there is one.
     pub before: Option<MetricSample>,
@@ -257,9 +236,8 @@ pub struct Metrics {
 /// One scrape.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MetricSample {
-    /// When.
     pub taken_at: Option<Timestamp>,
-    /// `process_start_time_seconds`: two samples compare only within one process life.
+    /// `process_start_time_seconds`. Samples are only comparable if the process has not restarted.
     pub process_start_seconds: f64,
     /// Plain series: `name` or `name{label="x"}` as exposed → value. Histogram buckets included.
     pub values: BTreeMap<String, f64>,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Plain data of the pipeline: serialisable, no I/O in here.
+//! The serialisable data types of observations and findings. This module does no I/O.
 
 mod choice;
 mod distribution;

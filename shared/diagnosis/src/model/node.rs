@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Distribution;
 
-/// What the Kubernetes API says around etcd.
+/// What the Kubernetes API reports about etcd and its nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct KubernetesObservation {
     /// The API server's address.
@@ -24,11 +24,11 @@ pub struct KubernetesObservation {
     /// The API servers that run as pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub api_servers: Vec<ApiServer>,
-    /// Things seen that deserve a word, such as "no etcd pods: the control plane is managed".
+    /// Remarks for the report, such as "no etcd pods: the control plane is managed".
     pub notes: Vec<String>,
 }
 
-/// Where a cluster keeps its etcd, as one source of the discovery told it.
+/// Where a cluster runs etcd, according to one discovery source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EtcdPlace {
     /// The source's name, such as "kubeadm", "rke2", "external".
@@ -44,7 +44,6 @@ pub struct EtcdPlace {
 /// One Node object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeObservation {
-    /// Its name.
     pub name: String,
     /// Its addresses (InternalIP, ExternalIP, Hostname).
     pub addresses: Vec<String>,
@@ -54,7 +53,6 @@ pub struct NodeObservation {
     pub ready: Option<bool>,
     /// Conditions other than Ready that are true, such as DiskPressure.
     pub pressures: Vec<NodeCondition>,
-    /// Whether it is cordoned.
     pub unschedulable: bool,
     /// The Cluster API object that manages this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -66,9 +64,7 @@ pub struct NodeObservation {
 pub struct NodeCondition {
     /// Its type, such as "DiskPressure".
     pub kind: String,
-    /// Its message.
     pub message: String,
-    /// Since when.
     pub since: Option<Timestamp>,
 }
 

@@ -10,7 +10,7 @@ use super::{
 /// Name and version of the observation's JSON shape.
 pub const OBSERVATION_SCHEMA: &str = "kubectl-etcd/observation/v1";
 
-/// A way to reach etcd.
+/// An access method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Via {
@@ -22,7 +22,7 @@ pub enum Via {
     Local,
     /// The files and processes of nodes, over ssh.
     Ssh,
-    /// Addresses from the Kubernetes API, asked straight.
+    /// Direct connections to addresses from the Kubernetes API.
     Api,
     /// `pods/portforward` of the Kubernetes API.
     ApiPortforward,
@@ -50,7 +50,7 @@ impl std::fmt::Display for Via {
 /// How etcd was reached.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AccessReport {
-    /// The way used.
+    /// The access method that was used.
     pub via: Via,
     /// Where it came from, in words, such as "flags --endpoints" or "docker engine unix:///…".
     pub source: String,
@@ -59,21 +59,21 @@ pub struct AccessReport {
     pub distribution: Option<Distribution>,
     /// Access flags to repeat in a remedy's command, such as `--docker-host ssh://root@10.0.0.1`.
     pub flags: Vec<String>,
-    /// Whether the topology came from the cache because nothing else told it; from when, if so.
+    /// When the topology was cached, if the cache was its only source.
     pub from_cache: Option<Timestamp>,
-    /// Things worth a word: a source that was tried and did not answer, and why.
+    /// Remarks for the report, such as why a source did not respond.
     pub notes: Vec<String>,
-    /// The notes of places that were asked for etcd's process and told none: an engine that has no
-    /// etcd container, or that did not answer.
+    /// Notes about sources that showed no etcd process, such as an unreachable engine or one without an
+    /// etcd container.
     #[serde(default)]
     pub without_process: Vec<String>,
 }
 
 impl AccessReport {
-    /// How the note begins which says that a larger cluster was seen at these addresses.
+    /// The prefix of the note that a larger cluster was seen at these addresses.
     pub const SEEN_BEFORE: &str = "an earlier run saw another cluster at these addresses";
 
-    /// The note that the cluster which answers stands in the place of a larger one.
+    /// Returns the note that the responding cluster has replaced a larger one.
     pub fn seen_before(&self) -> Option<&str> {
         let mut notes = self.notes.iter();
         let note = notes.find(|note| note.starts_with(Self::SEEN_BEFORE));
@@ -88,7 +88,6 @@ pub struct Observation {
     pub schema: String,
     /// When, by our clock.
     pub taken_at: Timestamp,
-    /// How etcd was reached.
     pub access: AccessReport,
     /// The cluster's id by the reference member list.
     pub cluster_id: Option<ClusterId>,
@@ -113,15 +112,14 @@ impl Observation {
         self.access.distribution.or_else(from_api)
     }
 
-    /// The listed members.
     pub fn listed(&self) -> impl Iterator<Item = (&ListedMember, &MemberObservation)> {
         self.members
             .iter()
             .filter_map(|m| m.listed.as_ref().map(|l| (l, m)))
     }
 
-    /// Whether a majority of the members stands behind the list: without it an entry may be long gone, and
-    /// nothing may be removed or replaced for it.
+    /// Whether a quorum confirmed the member list. Otherwise it may be outdated, and must not justify a
+    /// removal or replacement.
     pub fn has_current_list(&self) -> bool {
         matches!(self.list_source, ListSource::Linearizable { .. })
     }
@@ -141,7 +139,7 @@ pub enum ListSource {
         /// The member's label.
         member: String,
     },
-    /// From configuration (flags of containers, manifests): what was meant, not what is.
+    /// From the containers' flags or the manifests, which may not match the real membership.
     Configuration,
     /// From the cache.
     Cache,

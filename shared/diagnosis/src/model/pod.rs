@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// What the API says of an etcd pod beyond what any process has.
+/// The details that only a pod has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodFacts {
     /// Phase, such as "Running", "Pending", "Failed".
     pub phase: String,
-    /// Why the pod as a whole is not well, such as "Evicted" or "OutOfephemeral-storage".
+    /// Why the pod has failed, such as "Evicted" or "OutOfephemeral-storage".
     pub reason: Option<String>,
     /// The same in a sentence.
     pub message: Option<String>,
@@ -28,7 +28,6 @@ pub struct PodFacts {
 /// The end of a container's run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Termination {
-    /// Exit code.
     pub exit_code: i64,
     /// Signal, where one ended it.
     pub signal: Option<i64>,
@@ -36,10 +35,8 @@ pub struct Termination {
     pub reason: Option<String>,
     /// What it left in its termination log.
     pub message: Option<String>,
-    /// When it had begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Timestamp>,
-    /// When it ended.
     pub finished_at: Option<Timestamp>,
 }
 
@@ -48,10 +45,7 @@ pub struct Termination {
 pub struct PodEvent {
     /// Reason, such as "Unhealthy" or "BackOff".
     pub reason: String,
-    /// Its sentence.
     pub message: String,
-    /// How often it was seen.
     pub count: i64,
-    /// When it was last seen.
     pub last_at: Option<Timestamp>,
 }

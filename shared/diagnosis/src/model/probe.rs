@@ -4,28 +4,19 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The outcome of asking one thing of one member.
-///
-/// "Not asked" and "asked, no answer" are different: unknown is not dead.
+/// The result of one request to a member. A skipped request differs from a failed one, because it
+/// proves nothing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "kebab-case")]
 pub enum Probe<T> {
-    /// It was not asked.
     #[default]
     NotTried,
     /// It was not asked, for this reason.
-    Skipped {
-        /// Why, as one sentence.
-        reason: String,
-    },
+    Skipped { reason: String },
     /// It was asked and failed.
-    Failed {
-        /// How.
-        error: ProbeError,
-    },
+    Failed { error: ProbeError },
     /// It answered.
     Answered {
-        /// The answer.
         value: T,
         /// Wall time of the call in milliseconds.
         took_ms: f64,
@@ -33,7 +24,6 @@ pub enum Probe<T> {
 }
 
 impl<T> Probe<T> {
-    /// An answer that took `took`.
     pub fn answered(value: T, took: Duration) -> Self {
         Self::Answered {
             value,
@@ -41,7 +31,6 @@ impl<T> Probe<T> {
         }
     }
 
-    /// A failure.
     pub fn failed(kind: ProbeErrorKind, message: impl Into<String>) -> Self {
         Self::Failed {
             error: ProbeError {
@@ -51,7 +40,6 @@ impl<T> Probe<T> {
         }
     }
 
-    /// The answer, if there is one.
     pub fn value(&self) -> Option<&T> {
         match self {
             Self::Answered { value, .. } => Some(value),
@@ -59,7 +47,6 @@ impl<T> Probe<T> {
         }
     }
 
-    /// The failure, if it failed.
     pub fn error(&self) -> Option<&ProbeError> {
         match self {
             Self::Failed { error } => Some(error),
@@ -67,7 +54,6 @@ impl<T> Probe<T> {
         }
     }
 
-    /// How long the answer took, in milliseconds.
     pub fn took_ms(&self) -> Option<f64> {
         match self {
             Self::Answered { took_ms, .. } => Some(*took_ms),
@@ -79,17 +65,15 @@ impl<T> Probe<T> {
 /// Why a probe failed; the texts of the client crates are translated into these once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeError {
-    /// The class of failure.
     pub kind: ProbeErrorKind,
     /// One sentence with the value at fault.
     pub message: String,
 }
 
-/// Classes of failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProbeErrorKind {
-    /// The port answered "connection refused": the host lives, nothing listens.
+    /// The connection was refused, which usually means that nothing listens on the port.
     Refused,
     /// No answer to the connection attempt within the dial timeout.
     DialTimeout,
@@ -125,6 +109,5 @@ pub enum ProbeErrorKind {
     Compacted,
     /// etcd answered with another error.
     Server,
-    /// Anything else.
     Other,
 }

@@ -5,10 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{EtcdConfig, HostFacts, PodFacts, Probe};
 
-/// What the thing that runs etcd says about it: a container, a pod, a unit.
+/// The state of the container, pod or unit that runs etcd.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ProcessObservation {
-    /// What runs it.
     pub kind: ProcessKind,
     /// Name of the container, pod (`namespace/name`) or unit.
     pub name: String,
@@ -20,7 +19,6 @@ pub struct ProcessObservation {
     pub node: Option<String>,
     /// Image reference as configured.
     pub image: Option<String>,
-    /// What it does now.
     pub state: ProcessState,
     /// The runtime's own word for the state, such as "Restarting (2)" or "CrashLoopBackOff".
     pub state_text: String,
@@ -65,33 +63,28 @@ impl ProcessObservation {
     }
 }
 
-/// What runs an etcd process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessKind {
     /// A container of a Docker engine (or Podman's compatible socket).
     DockerContainer,
-    /// A pod.
     Pod,
     /// A systemd unit or plain process on this machine.
     LocalProcess,
 }
 
-/// What a process does now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessState {
-    /// Runs.
     Running,
-    /// Is frozen (docker pause, SIGSTOP).
+    /// Frozen by `docker pause` or SIGSTOP.
     Paused,
     /// Waits to be started again after a failure.
     Restarting,
-    /// Ended and stays so.
+    /// Exited, and will not be restarted.
     Exited,
-    /// Was made and never started.
+    /// Created but never started.
     Created,
-    /// Anything else.
     Unknown,
 }
 

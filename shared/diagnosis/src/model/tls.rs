@@ -17,9 +17,7 @@ pub struct TlsObservation {
 pub struct CertificateFacts {
     /// Subject, as RFC 4514 text.
     pub subject: String,
-    /// Issuer, as RFC 4514 text.
     pub issuer: String,
-    /// Start of validity.
     pub not_before: Timestamp,
     /// End of validity.
     pub not_after: Timestamp,
@@ -31,14 +29,13 @@ pub struct CertificateFacts {
     pub server_auth: Option<bool>,
     /// Whether the extended key usage allows a client; `None` where the extension is missing.
     pub client_auth: Option<bool>,
-    /// Whether it is a CA.
     pub is_ca: bool,
     /// SHA-256 of the DER, hex.
     pub sha256: String,
 }
 
 impl CertificateFacts {
-    /// Whether a client that checks names takes it for this host.
+    /// Whether the certificate is valid for this host.
     pub fn is_for(&self, host: &str) -> bool {
         if let Ok(address) = host.parse::<std::net::IpAddr>() {
             let mut own = self.ip_addresses.iter().filter_map(|own| own.parse().ok());

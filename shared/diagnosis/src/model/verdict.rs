@@ -7,19 +7,19 @@ use super::{Finding, MemberAssessment, MemberId, Observation};
 /// Name and version of the report's JSON shape.
 pub const REPORT_SCHEMA: &str = "kubectl-etcd/report/v1";
 
-/// The one word.
+/// The overall health of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// Every member is healthy and nothing needs a look.
+    /// Every member is healthy, and there is no warning.
     Healthy,
-    /// Works; something needs a look.
+    /// The cluster works, but something needs attention.
     Warning,
-    /// Works, with less than it should have.
+    /// The cluster works with reduced redundancy or service.
     Degraded,
     /// No quorum: no writes, no linearizable reads.
     QuorumLost,
-    /// Could not be told.
+    /// The health could not be determined.
     Unknown,
 }
 
@@ -67,21 +67,18 @@ pub struct SkippedChecks {
 pub struct Assessment {
     /// [`REPORT_SCHEMA`].
     pub schema: String,
-    /// The one word.
     pub verdict: Verdict,
-    /// One sentence for a person.
+    /// A one-sentence summary.
     pub summary: String,
-    /// Quorum arithmetic.
     pub quorum: QuorumFacts,
-    /// Ids of the healthy members.
     pub healthy_members: Vec<MemberId>,
-    /// Every member and how it does, in the observation's order.
+    /// The health of each member, in the observation's order.
     pub members: Vec<MemberAssessment>,
     /// Findings, worst first.
     pub findings: Vec<Finding>,
     /// Where the absence of a finding says nothing.
     #[serde(default)]
     pub skipped_checks: Vec<SkippedChecks>,
-    /// What they were concluded from.
+    /// The input of the assessment.
     pub observation: Observation,
 }

@@ -8,16 +8,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// An etcd version, `major.minor.patch`; anything after a `-` or `+` is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Version {
-    /// Major.
     pub major: u32,
-    /// Minor.
     pub minor: u32,
-    /// Patch.
     pub patch: u32,
 }
 
 impl Version {
-    /// A version from its three numbers.
     pub const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {
             major,
@@ -43,7 +39,6 @@ impl fmt::Display for Version {
     }
 }
 
-/// The text is not a version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a version such as \"3.5.16\"")]
 pub struct NotAVersion(String);

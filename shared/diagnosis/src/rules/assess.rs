@@ -10,7 +10,7 @@ use super::skipped::skipped_checks;
 use super::summary::summary;
 use super::{ClusterView, FAMILIES, member_health, outage};
 
-/// From everything seen to one conclusion.
+/// Applies all rules to an observation.
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
     let mut findings = explain(&view, view.check_all());

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What healthy members say about a sick one: they tell who, its own log tells why.
+//! Uses healthy members' log messages about an unhealthy member. They identify the member, while its
+//! own log shows the cause.
 
 use etcd_logs::{Finding as LogFinding, RESTART_LOOP};
 
@@ -8,10 +9,10 @@ use super::{ClusterView, MemberView, rank};
 use crate::model::{Evidence, Finding, MemberId};
 use crate::view::log_reading::is_complaint;
 
-/// Lines of other members that one finding shows; all of them say the same.
+/// The number of such lines in one finding. More would only repeat them.
 const MOST_LINES: usize = 2;
 
-/// Puts the healthy members' complaints about a sick one under that one's finding.
+/// Adds the healthy members' messages about an unhealthy member to its finding.
 pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let sick: Vec<_> = view
         .listed()
@@ -41,7 +42,7 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
     }
 }
 
-/// The complaints of all others that are alive.
+/// Collects the messages of the other running members.
 fn complaints<'a>(
     view: &'a ClusterView<'_>,
     about: &MemberView<'_>,
@@ -56,7 +57,8 @@ fn complaints<'a>(
         .collect()
 }
 
-/// By the ids or addresses that the line holds; without any, only if nobody else can be meant.
+/// Matches by the ids or addresses in the line. A line without any matches only if no other member can
+/// be meant.
 fn is_about(complaint: &LogFinding, member: &MemberView<'_>, only_sick: bool) -> bool {
     let id = member.seen.id().map(|id: MemberId| id.to_string());
     let named = id

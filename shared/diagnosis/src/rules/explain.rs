@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! From a heap of findings to an explanation: one cause on top, what follows from it beneath.
+//! Groups the findings, so that each cause is listed once with its consequences.
 
 use std::cmp::Reverse;
 
@@ -14,10 +14,10 @@ use super::family::{
 };
 use super::{ClusterView, outage, rank};
 
-/// How much evidence one finding shows; the rest would bury the point.
+/// Limits the evidence of one finding, to keep the report readable.
 const MOST_EVIDENCE: usize = 8;
 
-/// Whatever they are about: where the first is found, the second only follows from it.
+/// Pairs of a cause and its consequence, which apply regardless of the subject.
 const FOLLOWS: &[(&str, &str)] = &[
     (quorum_loss::LOST.id, consistency::NO_LEADER.id),
     (quorum_loss::LOST.id, consistency::LEADERS.id),
@@ -61,7 +61,8 @@ const FOLLOWS: &[(&str, &str)] = &[
     (disk::SLOW.id, load::FAILED.id),
 ];
 
-/// Folds, then sorts: worst first, and the same whatever order the members were observed in.
+/// Groups the findings and sorts them by severity. The result does not depend on the order of the
+/// members.
 pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
     let mut findings = merge_same(findings);
     sort(&mut findings);
@@ -81,7 +82,7 @@ pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Fin
     findings
 }
 
-/// One id about one subject is one finding, with all that shows it.
+/// Merges the evidence of findings with the same id and subject.
 fn merge_same(findings: Vec<Finding>) -> Vec<Finding> {
     let mut merged: Vec<Finding> = Vec::with_capacity(findings.len());
     for finding in findings {
@@ -101,7 +102,7 @@ fn merge_same(findings: Vec<Finding>) -> Vec<Finding> {
     merged
 }
 
-/// About each member the best explanation swallows the others that do not stand for themselves.
+/// Merges each member's findings into the one that explains them best, except for independent findings.
 fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     let (mut folding, standing): (Vec<_>, Vec<_>) = findings
@@ -118,8 +119,8 @@ fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     kept
 }
 
-/// Folds what [`FOLLOWS`] names. What is worse than its would-be cause has another one: a disk that is
-/// only worth a word does not explain lost leaders.
+/// Merges the consequences in [`FOLLOWS`] into their causes. A finding that is more severe than its
+/// supposed cause stays separate: a slightly slow disk does not explain lost leaders.
 fn fold_following(findings: &mut Vec<Finding>) {
     for (cause, echo) in FOLLOWS {
         let Some(at) = findings.iter().position(|f| f.id == *cause) else {
@@ -140,7 +141,7 @@ fn fold_following(findings: &mut Vec<Finding>) {
     }
 }
 
-/// A node in trouble is part of the explanation of a broken member on it.
+/// Merges a node's problems into the finding of a broken member on that node.
 fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut index = 0;
     while let Some(finding) = findings.get(index) {
@@ -180,7 +181,7 @@ fn absorb(cause: &mut Finding, echo: Finding) {
     cause.echoes.extend(echo.echoes);
 }
 
-/// No doubled evidence, no finding that echoes itself.
+/// Removes duplicate evidence, and the finding's own id from its consequences.
 fn tidy(finding: &mut Finding) {
     let mut seen = Vec::new();
     finding.evidence.retain(|e| {

@@ -6,17 +6,17 @@ use std::collections::BTreeMap;
 
 use crate::model::{MetricSample, Metrics};
 
-/// What a figure is measured over.
+/// The period that a measurement covers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Window {
     /// Between two samples of one process, this many seconds apart.
     Seconds(f64),
-    /// The whole life of the process: old trouble and new alike.
+    /// The time since the process started, which includes problems that have ended.
     Lifetime,
 }
 
 impl Window {
-    /// How a text names it.
+    /// Describes the period for a report.
     pub(super) fn label(self) -> String {
         match self {
             Self::Seconds(seconds) => format!("over the last {seconds:.0} s"),
@@ -25,7 +25,7 @@ impl Window {
     }
 }
 
-/// The earlier sample, where it can be compared: same process, earlier, and something between.
+/// Returns the earlier sample and its age, if it comes from the same process.
 fn comparable(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
     let before = metrics.before.as_ref()?;
     let seconds = metrics
@@ -38,7 +38,6 @@ fn comparable(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
     (same_process && seconds > 0.0).then_some((before, seconds))
 }
 
-/// The window of a metric's figures.
 pub(super) fn window(metrics: &Metrics) -> Window {
     comparable(metrics).map_or(Window::Lifetime, |(_, seconds)| Window::Seconds(seconds))
 }
@@ -55,7 +54,7 @@ pub(super) fn growth(metrics: &Metrics, name: &str) -> Option<f64> {
 /// Buckets of a histogram: label part (without `le`) → upper bound → count in the window.
 type Buckets = BTreeMap<String, Vec<(f64, f64)>>;
 
-/// Buckets with this many observations or fewer make no quantile worth telling.
+/// The number of observations below which a quantile is meaningless.
 const FEWEST_OBSERVATIONS: f64 = 10.0;
 
 /// The 99th percentile of a histogram for each set of its other labels, in the metric's unit.
@@ -114,7 +113,7 @@ fn split_bound(labels: &str) -> Option<(String, f64)> {
 
 /// Fewer observations have no 99th percentile: it would be their longest.
 const ENOUGH: f64 = 100.0;
-/// In seconds. Even one that long is worth a word.
+/// A single observation of this many seconds is reported.
 const STALL: f64 = 1.0;
 
 fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
@@ -130,7 +129,7 @@ fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
     Some(value)
 }
 
-/// What this many of the observations do not exceed.
+/// Returns the value that `rank` observations do not exceed.
 fn value_at(buckets: &[(f64, f64)], rank: f64) -> Option<f64> {
     let mut lower = (0.0, 0.0);
     for (bound, count) in buckets {

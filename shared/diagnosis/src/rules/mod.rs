@@ -31,11 +31,10 @@ use crate::model::Finding;
 use crate::view::{ClusterView, MemberView};
 pub use crate::view::{bootstrap_ids, member_health, parse_initial_cluster};
 
-/// One family of rules: what it can find, and how.
+/// A group of related rules and the function that checks them.
 pub(crate) struct Family {
     /// Its name, as docs/reference/rules.md heads it.
     name: &'static str,
-    /// Its rules.
     rules: &'static [Rule],
     /// Looks at the view and adds what it finds.
     check: fn(&ClusterView<'_>, &mut Vec<Finding>),

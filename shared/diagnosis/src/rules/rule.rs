@@ -5,24 +5,23 @@ use std::fmt::Display;
 
 use crate::model::{Choice, Evidence, Finding, FindingId, Remedy, Severity, Subject};
 
-/// How well a finding explains: bands of [`Finding::rank`].
-///
-/// Findings about one member fold into the one of the highest band; those below
-/// [`rank::SYMPTOM`] stand for themselves and neither fold nor are folded into.
+/// The levels of [`Finding::rank`]. A member's findings are merged into the one with the highest rank.
+/// Those below [`rank::SYMPTOM`] are independent and are never merged.
 pub mod rank {
-    /// Stands for itself: a certificate that expires soon does not explain a broken database.
+    /// An independent finding. For example, a certificate that expires soon does not explain a broken
+    /// database.
     pub const OWN: u8 = 10;
-    /// What anything broken shows from outside, such as a refused port.
+    /// An external symptom, such as a refused connection.
     pub(crate) const SYMPTOM: u8 = 20;
-    /// What the process does, such as restarting over and over.
+    /// The state of the process, such as a crash loop.
     pub const STATE: u8 = 40;
-    /// Why: what the log, the certificate or the identity says.
+    /// A cause, from the log, the certificate or the member's identity.
     pub(crate) const CAUSE: u8 = 70;
-    /// The one explanation before all others.
+    /// A cause that takes precedence over all others.
     pub(crate) const ROOT: u8 = 95;
 }
 
-/// What is known of a rule before it looks at anything: the text of `explain`.
+/// The static description of a rule, which `explain` prints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// Stable id, such as "member-unreachable".
@@ -35,18 +34,16 @@ pub struct Rule {
     pub rank: u8,
     /// When it fires, with the threshold.
     pub condition: &'static str,
-    /// Whose threshold that is.
+    /// The source of the threshold.
     pub authority: &'static str,
     /// What it means.
     pub meaning: &'static str,
     /// What to do in general.
     pub remedy: &'static str,
-    /// Where to read more.
     pub reference: &'static str,
 }
 
 impl Rule {
-    /// A finding of this rule.
     pub fn finding(&self, subject: Subject, cause: impl Into<String>) -> Finding {
         Finding {
             id: FindingId(self.id.to_owned()),
@@ -64,7 +61,7 @@ impl Rule {
 }
 
 impl Finding {
-    /// With one more thing that shows it.
+    /// Adds evidence.
     pub(crate) fn shown_by(mut self, source: impl Into<String>, text: impl Into<String>) -> Self {
         self.evidence.push(Evidence {
             source: source.into(),
@@ -87,25 +84,21 @@ impl Finding {
         })
     }
 
-    /// With another severity than the rule's usual one.
     pub(crate) fn rated(mut self, severity: Severity) -> Self {
         self.severity = severity;
         self
     }
 
-    /// With a title of its own.
     pub(crate) fn titled(mut self, title: impl Into<String>) -> Self {
         self.title = title.into();
         self
     }
 
-    /// With a remedy of its own.
     pub(crate) fn remedied(mut self, text: impl Into<String>) -> Self {
         self.remedy.text = text.into();
         self
     }
 
-    /// With one more command to run.
     pub(crate) fn with_command(self, command: impl Into<String>) -> Self {
         self.with_commands([command.into()])
     }

@@ -5,7 +5,7 @@ use crate::model::{Finding, Severity, Verdict};
 use super::family::identity;
 use super::{ClusterView, MemberView, grouped, outage};
 
-/// One sentence for a person at three in the morning.
+/// Summarizes the verdict in one sentence.
 pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Finding]) -> String {
     if let Some(split) = findings.first().filter(|f| f.id == identity::SPLIT.id) {
         return format!("{}: {}", split.title, split.cause);
@@ -37,7 +37,7 @@ fn all_healthy(view: &ClusterView<'_>) -> String {
     }
 }
 
-/// "the cluster survives …", from the tolerance.
+/// Describes how many more failures the cluster can tolerate.
 fn survives(view: &ClusterView<'_>) -> String {
     match view.quorum.tolerance {
         i64::MIN..=0 => "the cluster cannot tolerate another failure".to_owned(),

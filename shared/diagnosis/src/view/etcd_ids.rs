@@ -19,13 +19,11 @@ const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// What a process's own flags would create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootstrapIds {
-    /// Cluster id.
     pub cluster: ClusterId,
     /// Id of the process's own member; `None` where its name is not in the list.
     pub member: Option<MemberId>,
     /// Name and id of every member in the flags' list.
     pub members: Vec<(String, MemberId)>,
-    /// The token used.
     pub token: String,
 }
 

@@ -8,11 +8,9 @@ use crate::model::{
     ReadProbe,
 };
 
-/// Whether a member of this observation does its work.
-///
-/// A voter is healthy when it answered a linearizable read and that answer's cluster id and
-/// member id equal the list's; a learner, when it answered a serializable one so. What could not
-/// be reached and shows no dead process is unknown, not dead.
+/// Decides a member's health. A voter is healthy if it answered a linearizable read with the listed
+/// cluster and member ids. A learner needs a serializable read. An unreachable member is unknown,
+/// unless its process is seen to be down.
 pub fn member_health(observation: &Observation, member: &MemberObservation) -> MemberHealth {
     let read = deciding_read(member);
     match read {
@@ -42,7 +40,7 @@ fn deciding_read(member: &MemberObservation) -> &Probe<ReadProbe> {
     }
 }
 
-/// It answered: is it the member it should be, in the cluster it should be in?
+/// Checks that a response came from the expected member and cluster.
 fn identity(
     observation: &Observation,
     member: &MemberObservation,
@@ -98,7 +96,7 @@ pub(super) fn lists_only_itself(member: &MemberObservation) -> bool {
     list.is_some_and(|list| list.len() == 1) && member.linearizable_read.value().is_some()
 }
 
-/// It was asked and did not give the answer.
+/// Decides the health of a member whose read failed.
 fn failed(
     observation: &Observation,
     member: &MemberObservation,
@@ -124,7 +122,7 @@ fn failed(
         ProbeErrorKind::HandshakeTimeout => unknown("does not complete the TLS handshake"),
         ProbeErrorKind::Dns => unknown("its name does not resolve here"),
         ProbeErrorKind::Refused if listens_to_itself(member) => unknown("listens only on loopback"),
-        // A firewall refuses, too, and then all of them.
+        // If every member refuses connections, a firewall may be the cause.
         ProbeErrorKind::Refused if all_refuse(observation) => unknown("refuses connections"),
         ProbeErrorKind::Refused => unhealthy("nothing listens on its client port"),
         ProbeErrorKind::Auth => unknown("requires a user and password"),
@@ -147,7 +145,8 @@ fn failed(
     }
 }
 
-/// One port that speaks differently is that member's fault; if all do, it may well be ours.
+/// A protocol error on one member is that member's fault. On all members, the client's settings may be
+/// wrong.
 fn tls_or_protocol(
     observation: &Observation,
     member: &MemberObservation,
@@ -169,7 +168,7 @@ fn tls_or_protocol(
     }
 }
 
-/// Whether any member answers here: then the way is open.
+/// Whether any member responds, which shows that the access method works.
 fn others_answer(observation: &Observation) -> bool {
     let mut members = observation.members.iter();
     members.any(|member| member.listed.is_some() && member.answered())
@@ -194,12 +193,12 @@ pub(crate) fn listens_to_itself(member: &MemberObservation) -> bool {
             .iter()
             .any(|host| url.contains(host))
     };
-    // Asked at such an address it is on this machine.
+    // A member that was queried at a loopback address is on this machine.
     let is_here = member.endpoint.as_ref().is_some_and(is_loopback);
     !is_here && !listed.client_urls.is_empty() && listed.client_urls.iter().all(is_loopback)
 }
 
-/// It was not asked (it has no client URL, or the access has no way to it).
+/// Decides the health of a member that has no client URL, or that the access method cannot reach.
 fn not_asked(member: &MemberObservation) -> MemberHealth {
     if let Some(stopped) = stopped_process(member) {
         return stopped;
@@ -210,7 +209,7 @@ fn not_asked(member: &MemberObservation) -> MemberHealth {
     }
 }
 
-/// A process that is seen not to run settles it, whatever the network says.
+/// A stopped process makes the member unhealthy, regardless of the network.
 fn stopped_process(member: &MemberObservation) -> Option<MemberHealth> {
     let process = member.process.as_ref()?;
     let reason = match process.state {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A member's log tail through the log diagnosis, and what its signatures weigh here.
+//! Diagnoses the end of a member's log and classifies its signatures for the rules.
 
 use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Signature};
 
@@ -10,22 +10,20 @@ use crate::model::MemberObservation;
 pub(crate) const MEMBER_REMOVED: &str = "member-removed";
 /// Ranks of the log catalogue (docs/reference/log-signatures.md): up to here a member's own trouble.
 const OWN_TROUBLE: u8 = 49;
-/// Signatures about other members' identity: a healthy member's complaints about a sick one.
+/// Signatures that a healthy member logs about another member's identity.
 const IDENTITY_OF_OTHERS: std::ops::RangeInclusive<u8> = 20..=25;
-/// Signatures of refused connections: on a healthy member, somebody else's certificate.
+/// Signatures of rejected connections. On a healthy member, they concern the other party's certificate.
 const CONNECTIONS: std::ops::RangeInclusive<u8> = 40..=49;
 
 /// What the end of a member's log says.
 #[derive(Clone, Debug)]
 pub struct LogReading {
-    /// Where it was read from.
     pub source: String,
-    /// What it says.
     pub diagnosis: LogDiagnosis,
 }
 
 impl LogReading {
-    /// Reads the log of the member's process; `None` where there is none, or none of etcd.
+    /// Returns `None` if the process has no log, or the log is not etcd's.
     pub(crate) fn of(member: &MemberObservation) -> Option<Self> {
         let tail = member.process.as_ref()?.log.value()?;
         let catalogue = etcd_logs::catalogue().ok()?;
@@ -37,17 +35,17 @@ impl LogReading {
         })
     }
 
-    /// What is wrong by this log, the cause first; echoes apart.
+    /// Returns the problems in the log, starting with the cause and omitting its consequences.
     pub(crate) fn troubles(&self) -> impl Iterator<Item = &LogFinding> {
         self.diagnosis.cause.iter().chain(&self.diagnosis.others)
     }
 
-    /// Everything the log holds against anybody now.
+    /// Returns all current findings, including those about other members.
     pub(crate) fn everything(&self) -> impl Iterator<Item = &LogFinding> {
         self.troubles().chain(&self.diagnosis.echoes)
     }
 
-    /// Whether the process ended in the cause.
+    /// Whether this finding made the process exit.
     pub(crate) fn ended_in(&self, finding: &LogFinding) -> bool {
         self.diagnosis.state == MemberState::Crashed
             && self
@@ -57,7 +55,7 @@ impl LogReading {
                 .is_some_and(|cause| cause.id == finding.id)
     }
 
-    /// Where a line stands, as evidence names it.
+    /// Returns the location of a line for use as evidence.
     pub(crate) fn place(&self, finding: &LogFinding) -> String {
         if finding.count > 1 {
             format!("{}, {} times", self.source, finding.count)
@@ -67,12 +65,12 @@ impl LogReading {
     }
 }
 
-/// The catalogue's entry of a finding; none for an end that the catalogue does not know.
+/// Returns a finding's catalogue entry, or `None` for an unknown fatal error.
 pub(crate) fn signature(finding: &LogFinding) -> Option<&'static Signature> {
     etcd_logs::catalogue().ok()?.get(&finding.id)
 }
 
-/// Whether it is something a member says about others, or that only follows from them.
+/// Whether the finding concerns other members, or only results from their problems.
 pub(crate) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> bool {
     let Some(signature) = signature(finding) else {
         return false;

@@ -42,20 +42,16 @@ use crate::model::{
 /// An observation with the conclusions that can be drawn from it.
 #[derive(Clone, Debug)]
 pub struct ClusterView<'a> {
-    /// The observation.
     pub observation: &'a Observation,
     /// Its members with their health, in an order that does not depend on the observation's.
     pub members: Vec<MemberView<'a>>,
-    /// Quorum arithmetic.
     pub quorum: QuorumFacts,
 }
 
 /// One member with its health.
 #[derive(Clone, Debug)]
 pub struct MemberView<'a> {
-    /// What was seen.
     pub seen: &'a MemberObservation,
-    /// Whether it does its work.
     pub health: MemberHealth,
     /// Whether it answers as the listed member of this cluster.
     pub is_own: bool,
@@ -89,7 +85,6 @@ impl<'a> ClusterView<'a> {
         view
     }
 
-    /// Commands for remedies.
     pub fn commands(&self) -> Commands<'a> {
         Commands(self.observation)
     }
@@ -99,7 +94,6 @@ impl<'a> ClusterView<'a> {
         self.observation.taken_at
     }
 
-    /// Members of the list.
     pub fn listed(&self) -> impl Iterator<Item = (&'a ListedMember, &MemberView<'a>)> {
         self.members
             .iter()
@@ -178,7 +172,6 @@ impl<'a> ClusterView<'a> {
 }
 
 impl<'a> MemberView<'a> {
-    /// Its entry in the list.
     pub fn listed(&self) -> Option<&'a ListedMember> {
         self.seen.listed.as_ref()
     }
@@ -221,7 +214,6 @@ impl<'a> MemberView<'a> {
         !self.is_own && (health::lists_only_itself(self.seen) || cause().is_some_and(damages_data))
     }
 
-    /// Name to show.
     pub fn label(&self) -> &'a str {
         &self.seen.label
     }
@@ -248,7 +240,6 @@ impl<'a> MemberView<'a> {
         name.unwrap_or(&seen.label).to_owned()
     }
 
-    /// The subject of a finding about it.
     pub fn subject(&self) -> Subject {
         Subject::Member {
             id: self.seen.id(),
@@ -256,17 +247,16 @@ impl<'a> MemberView<'a> {
         }
     }
 
-    /// Whether it is listed as a voter.
     pub fn is_voter(&self) -> bool {
         self.listed().is_some_and(|l| !l.is_learner)
     }
 
-    /// The endpoint asked, or a word for it.
+    /// Returns the endpoint that was queried, or a placeholder.
     pub fn endpoint(&self) -> &'a str {
         self.seen.endpoint.as_deref().unwrap_or("its endpoint")
     }
 
-    /// The first error of the calls of etcd's API: the one that tells what is wrong with the way.
+    /// Returns the first API error, which best explains an access problem.
     pub(crate) fn api_error(&self) -> Option<&'a ProbeError> {
         self.seen
             .status
@@ -275,8 +265,8 @@ impl<'a> MemberView<'a> {
             .or_else(|| self.seen.serializable_read.error())
     }
 
-    /// Whether it answers, and so late that clients give up on many of their requests: by a read that took
-    /// longer than any healthy one, or by its own pages, where no alarm is what they tell of.
+    /// Whether the member responds so slowly that clients time out, judging by its read or by a health
+    /// page that fails without an alarm.
     pub fn is_late(&self) -> bool {
         const LATE_MS: f64 = 1500.0;
         let seen = self.seen;
@@ -297,7 +287,7 @@ impl<'a> MemberView<'a> {
         self.api_error().filter(|e| kinds.contains(&e.kind))
     }
 
-    /// Where it stands among the others, whatever order it was observed in.
+    /// Returns a sort key that does not depend on the order of observation.
     fn order(&self) -> impl Ord + use<'a> {
         let process = self.seen.process.as_ref();
         (
@@ -315,7 +305,7 @@ fn says_no_leader(member: &MemberView<'_>) -> bool {
     let no_leader_in_status = status.is_some_and(|s| s.leader.0 == 0);
     let read = member.seen.linearizable_read.error();
     let no_leader_on_read = read.is_some_and(|e| {
-        // etcd's own patience is over: that alone says nothing of a leader that the status names.
+        // A timeout inside etcd does not show that the reported leader is gone.
         let is_late = e.message.contains("request timed out") && status.is_some();
         e.kind == ProbeErrorKind::NoLeader && !is_late
     });
@@ -336,7 +326,7 @@ pub(crate) fn host(url: &str) -> Option<&str> {
     )
 }
 
-/// A list in a form that compares: sorted by id, URLs sorted.
+/// Formats a member list for comparison, with sorted ids and URLs.
 pub fn list_text(list: &[ListedMember]) -> String {
     let mut list: Vec<_> = list.iter().collect();
     list.sort_by_key(|m| m.id);

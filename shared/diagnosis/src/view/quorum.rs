@@ -48,12 +48,10 @@ pub(crate) fn quorum_facts<'a>(
     facts
 }
 
-/// The leader that a majority of the voters follows, by their own words and in one term.
-///
-/// A follower forgets its leader when it has heard nothing of it for an election timeout, and a leader
-/// steps down that hears nothing of a majority (raft's CheckQuorum, on in etcd). Where reads were not
-/// confirmed the status is a later answer than the reads (`observe::second_look`): a term that is the
-/// same in both has outlived that time.
+/// Returns the leader that a majority of the voters report in the same term. A follower forgets its
+/// leader after an election timeout without contact, and a leader steps down without a majority (raft's
+/// CheckQuorum). After failed reads, the status is requested again, so an unchanged term has outlasted
+/// that timeout.
 pub fn followed_leader(observation: &Observation) -> Option<MemberId> {
     let voters = observation.listed().filter(|(l, _)| !l.is_learner);
     let mut followers: BTreeMap<(MemberId, u64), usize> = BTreeMap::new();
@@ -66,7 +64,7 @@ pub fn followed_leader(observation: &Observation) -> Option<MemberId> {
         let is_its_own = super::health::answers_as_listed(observation, seen);
         let before = seen.serializable_read.value();
         let is_stable = before.is_none_or(|read| read.header.raft_term == status.raft_term);
-        // One that refuses to be read, for lack of a login say, tells nothing about the time.
+        // A rejected read, for example without a login, is no evidence of slowness.
         let is_late = seen.linearizable_read.error().is_none_or(|error| {
             matches!(
                 error.kind,

@@ -18,7 +18,6 @@ use crate::{Choices, Kind, StepId};
 /// What the journal says about one run. `history` and `status` print this as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Run {
-    /// The run's id.
     pub run: String,
     pub operation: Kind,
     pub folder: PathBuf,

@@ -9,16 +9,13 @@ use crate::transport::HelperRunner;
 use crate::view::{DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
 
-/// What was seen beside the data besides the data itself.
+/// The state of a member's data, with the lock and the run record beside it.
 #[derive(Clone, Debug, Default)]
 pub struct DataInspection {
-    /// The data.
     pub view: DataView,
-    /// The lock file.
     pub lock: Option<LockHolder>,
-    /// The run record.
     pub record: Option<RunRecord>,
-    /// What forbids the work.
+    /// The problems that prevent an operation.
     pub obstacles: Vec<Obstacle>,
 }
 
@@ -48,7 +45,7 @@ pub async fn inspect(
     commands.push(vec!["read", &record, "--if-there"]);
     commands.push(vec!["head", &wal, ".wal"]);
     commands.push(vec!["tree", data_dir]);
-    // What fails keeps the commands after it from running: the probes come last.
+    // A failed command stops the later ones, so the probes come last.
     if let Some(wal) = &places.wal_dir
         && !wal.starts_with(&format!("{data_dir}/"))
     {
@@ -60,7 +57,7 @@ pub async fn inspect(
         commands.push(vec!["probe", parent]);
         commands.push(vec!["space", parent]);
     }
-    // One that lies in the data folder is no other place, and is not asked about.
+    // A directory inside the data directory needs no separate check.
     let aside = places.aside.as_ref().filter(|dir| !dir.is_inside_data());
     if let Some(aside) = aside {
         commands.extend(aside.commands(&member));
@@ -95,7 +92,7 @@ pub async fn inspect(
     }
     seen.obstacles
         .extend(tls_files::missing(runner, &places.tls_files).await?);
-    // A lock that cannot be read is still one.
+    // An unreadable lock still counts as held.
     seen.lock = node_helper::read_content(&lines, &lock).map(|bytes| run_files::read_lock(&bytes));
     seen.view.certificates = certificates::found(&lines, places);
     seen.record = node_helper::read_content(&lines, &record)
@@ -226,12 +223,11 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 && command != "head"
                 && !places.certificates.iter().any(|(_, own)| own == path) =>
             {
-                // What cannot be read of the log or a certificate is no obstacle to setting the data
-                // aside.
+                // An unreadable log or certificate does not prevent setting the data aside.
                 seen.obstacles
                     .push(failure(place, command, path, tried, *errno));
             }
-            // A rename needs no room; but then what is set aside has to leave.
+            // A rename works on a full disk, but the old data must then be moved elsewhere.
             Outcome::Probe { path, full: true } if places.aside.is_none() => {
                 seen.obstacles
                     .push(failure(place, "probe", path, "write", 28));
@@ -272,7 +268,7 @@ pub fn mount_inside(place: &str, path: &str) -> Obstacle {
     }
 }
 
-/// What has to be renamed is a mount point.
+/// Reports that a path cannot be renamed because it is a mount point.
 pub fn mount_point(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,
@@ -317,7 +313,7 @@ fn stat_obstacle(
     place: &str,
 ) -> Option<Obstacle> {
     let is_data_dir = stat.path == places.data_dir;
-    // Before Linux 5.8 only another device tells a mount.
+    // Before Linux 5.8, a mount point can only be recognized by its device.
     let is_mount = stat
         .mount_point
         .unwrap_or_else(|| !is_data_dir && device_above.is_some_and(|above| above != stat.device));
@@ -333,7 +329,7 @@ fn stat_obstacle(
             sentence: format!("{place}: \"{}\" is not a directory", stat.path),
             remedy: "inspect that path on the node".to_owned(),
         }),
-        // The data folder itself usually is one: what gets renamed lies inside it.
+        // The data directory may be a mount point, because only its contents are renamed.
         Kind::Folder if !is_data_dir && is_mount => Some(mount_point(place, &stat.path)),
         _ => None,
     }

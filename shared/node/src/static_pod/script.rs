@@ -40,7 +40,7 @@ pub fn write(file: &str, manifest: &str, needs: Option<&str>) -> String {
     )
 }
 
-/// What an operator would type on the node.
+/// Returns the manual commands that are equivalent to a step.
 pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
     let manifest = names::of_kubelet(names::FILE);
     let (stopped, staged) = (names::stopped(), names::staged());

@@ -335,11 +335,11 @@ impl ReplacementState {
                 || (self.data_is_the_entrys() && state == ProcessState::RunningAsMember))
     }
 
-    /// Whether no data is in the new member's way.
+    /// Whether the new member would start without old data.
     pub(crate) fn data_is_clear(&self) -> bool {
         let data = &self.node.data;
         if data.in_container_layer {
-            // It stays with the old container; the new one begins empty.
+            // The data stays in the old container, so the new one starts empty.
             return self.definition_is_new();
         }
         !data.member_present && !data.wal_present

@@ -310,7 +310,7 @@ fn may_have_quorum(state: &ReplacementState) -> bool {
     awaits_vote || !state.survivors().is_empty() || followed_leader(&state.observation).is_some()
 }
 
-/// What the new member has yet to do.
+/// Describes the condition that the new member has not yet met.
 pub(crate) fn awaited(state: &ReplacementState) -> String {
     let Some(entry) = state.entry() else {
         return match state.node.joins_itself {

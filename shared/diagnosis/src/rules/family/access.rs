@@ -5,7 +5,6 @@ use crate::rules::advice::SSH_USER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::labels;
 
-/// The way from here to etcd.
 pub(crate) const FAMILY: Family = Family {
     name: "access",
     rules: &[
@@ -138,7 +137,7 @@ const FROM_CACHE: Rule = Rule {
     reference: "docs/guides/access.md",
 };
 
-/// Failures that say more about the way than about one member, if all of them show it.
+/// Failures that indicate an access problem if every member shows them.
 const BY_KIND: &[(&[ProbeErrorKind], &Rule)] = &[
     (&[ProbeErrorKind::ClientCertificate], &CLIENT_CERT),
     (&[ProbeErrorKind::UnknownCa], &CA),
@@ -207,7 +206,7 @@ fn login_timeout(view: &ClusterView<'_>) -> Option<Finding> {
     Some(finding).filter(|finding| !finding.evidence.is_empty())
 }
 
-/// No member answers, and these fail alike: one finding about the way, not one for each.
+/// Returns one access finding if no member responds and they fail in the same way.
 fn shared_failure(
     view: &ClusterView<'_>,
     kinds: &[ProbeErrorKind],

@@ -3,7 +3,6 @@
 use crate::model::{Alarm, AlarmKind, Finding, RefusalId, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// etcd's own alarms.
 pub(crate) const FAMILY: Family = Family {
     name: "alarms",
     rules: &[NOSPACE, CORRUPT, REMOVED, OTHER],

@@ -6,14 +6,13 @@ use crate::model::{CertificateFacts, Finding, Severity, Subject, TlsObservation}
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::host;
 
-/// What the handshakes with the client and peer ports show.
 pub(crate) const FAMILY: Family = Family {
     name: "certificates",
     rules: &[FOREIGN, ADDRESS, USAGE],
     check,
 };
 
-/// Shares its place with what the log says about unknown authorities.
+/// Also covers the log signature for unknown authorities.
 pub(super) const FOREIGN: Rule = Rule {
     id: "cert-foreign",
     title: "the member's certificate is from another CA",
@@ -40,7 +39,7 @@ pub(crate) const ADDRESS: Rule = Rule {
     remedy: "Reissue the certificate with this address as a subject alternative name.",
     reference: "https://github.com/etcd-io/etcd/issues/13485",
 };
-/// The same where it already keeps a member from being reached.
+/// A missing address that already makes the member unreachable.
 pub(super) const ADDRESS_REFUSED: Rule = Rule {
     severity: Severity::Degraded,
     rank: rank::CAUSE + 18,
@@ -188,7 +187,8 @@ fn usage(port: &Port<'_>) -> Option<Finding> {
     )
 }
 
-/// Whose issuer differs from the majority's: that one is foreign, whatever CA we were given.
+/// Reports certificates whose issuer differs from the majority's, regardless of the CA that the user
+/// gave.
 fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
     let ports: Vec<_> = ports.iter().filter(|p| p.what == what).collect();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
@@ -204,10 +204,11 @@ fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
     let any_verified = ports.iter().any(|p| p.tls.verified.is_ok());
     for port in &ports {
         let Some(leaf) = port.leaf() else { continue };
-        // Intermediates of one CA are no strangers.
+        // Different intermediates of one CA are acceptable.
         let other_issuer =
             usual.is_some_and(|usual| usual != leaf.issuer) && port.tls.verified.is_err();
-        // The same name can stand on another key: then only the failed verification tells.
+        // Two CAs can have the same name, in which case only the failed verification shows the
+        // difference.
         let unknown_ca = any_verified
             && port
                 .tls
@@ -236,7 +237,7 @@ fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
     }
 }
 
-/// The words for an unknown CA, ours and rustls' and Go's.
+/// Matches our own message for an unknown CA, and those of rustls and Go.
 fn says_unknown_ca(reason: &str) -> bool {
     let reason = reason.to_lowercase();
     [
@@ -253,8 +254,8 @@ fn says_unknown_ca(reason: &str) -> bool {
     .any(|words| reason.contains(words))
 }
 
-/// Whether the member's own certificates were seen and are good: then a complaint about
-/// certificates in its log is about somebody else's.
+/// Whether the member's certificates were verified. If so, certificate errors in its log concern
+/// another party.
 pub(super) fn are_sound(member: &MemberView<'_>) -> bool {
     let seen = [&member.seen.client_tls, &member.seen.peer_tls];
     let mut observed = seen.iter().filter_map(|probe| probe.value()).peekable();

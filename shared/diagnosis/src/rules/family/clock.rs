@@ -3,14 +3,13 @@
 use crate::model::{Finding, Severity};
 use crate::rules::{ClusterView, Family, Rule, rank};
 
-/// Clocks.
 pub(crate) const FAMILY: Family = Family {
     name: "clock",
     rules: &[DIFFERS],
     check,
 };
 
-/// etcd's prober warns from here (rafthttp/probing_status.go).
+/// The offset at which etcd's prober warns (rafthttp/probing_status.go).
 const MOST_SECONDS: f64 = 1.0;
 /// The Date header counts whole seconds.
 const HEADER_SECONDS: f64 = 1.0;
@@ -28,7 +27,7 @@ pub(super) const DIFFERS: Rule = Rule {
     reference: "https://etcd.io/docs/latest/faq/",
 };
 
-/// Against the middle of the members, not against us: our own clock may be the one that is off.
+/// Compares each clock with the members' median, because the local clock may be the wrong one.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut offsets: Vec<_> = view
         .listed()

@@ -4,7 +4,6 @@ use crate::model::{Finding, Severity, Status, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{group_by, labels};
 
-/// Whether the members hold the same and follow the same leader.
 pub(crate) const FAMILY: Family = Family {
     name: "consistency",
     rules: &[
@@ -203,7 +202,7 @@ fn revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> 
     })
 }
 
-/// Nothing is said where no hashes were wanted.
+/// Reports why hashes could not be compared, if they were requested.
 fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     view.observation.hash_revision?;
     let missing = view.compare_hashes(|_| true).missing;
@@ -273,7 +272,7 @@ fn raft_lag(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) ->
 }
 
 fn applied_lag(member: &MemberView<'_>, status: &Status) -> Option<Finding> {
-    // Before 3.4 there is no applied index: 0 is "not told".
+    // Releases before 3.4 report no applied index.
     if status.raft_applied_index == 0 {
         return None;
     }

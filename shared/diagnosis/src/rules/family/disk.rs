@@ -4,14 +4,13 @@ use crate::model::{Finding, Metrics, Severity};
 use crate::rules::histogram::{Window, p99, window};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// How fast the disk takes what etcd writes.
 pub(crate) const FAMILY: Family = Family {
     name: "disk",
     rules: &[SLOW, COMMIT_SLOW, NO_ROOM],
     check,
 };
 
-/// Shares its place with what the log says about the disk.
+/// Also covers the log signatures for a slow disk.
 pub(crate) const SLOW: Rule = Rule {
     id: "disk-slow",
     title: "the disk is too slow for etcd",
@@ -52,7 +51,7 @@ pub(crate) const NO_ROOM: Rule = Rule {
     reference: "docs/guides/replace.md",
 };
 
-/// One histogram and the steps from which it is worth a word, in seconds.
+/// A histogram and its thresholds in seconds.
 struct Steps {
     rule: &'static Rule,
     metric: &'static str,
@@ -115,7 +114,7 @@ fn slow(member: &MemberView<'_>, metrics: &Metrics, steps: &Steps) -> Option<Fin
                 window.label()
             ),
         );
-    // Where the member does not answer as it should, a disk this slow explains that.
+    // If the member is unhealthy, a disk this slow explains it.
     Some(
         if (member.health.is_healthy() && !member.is_late()) || *severity < Severity::Warning {
             finding

@@ -19,7 +19,7 @@ const DAY_SECONDS: i64 = 86_400;
 const WARNING_DAYS: i64 = 30;
 const URGENT_DAYS: i64 = 7;
 
-/// Shares its place with what the log says about expired certificates.
+/// Also covers the log signature for expired certificates.
 pub(crate) const EXPIRED: Rule = Rule {
     id: "cert-expired",
     title: "a certificate has expired",

@@ -3,7 +3,6 @@
 use crate::model::{Finding, HttpHealth, Probe, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// `/health` and `/readyz`.
 pub(crate) const FAMILY: Family = Family {
     name: "health pages",
     rules: &[HEALTH, READYZ],

@@ -11,7 +11,6 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, bootstrap_ids, rank};
 use crate::view::health::is_split_off;
 use crate::view::labels;
 
-/// Who answers at a member's address.
 pub(crate) const FAMILY: Family = Family {
     name: "identity",
     rules: &[
@@ -40,7 +39,7 @@ pub(crate) const FOREIGN: Rule = Rule {
     remedy: "Replace the member. Its data is kept. Do not let clients write to it meanwhile.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
-/// Shares its id with the log signature: both say the same, one from outside, one from inside.
+/// Shares its id with the log signature for the same problem.
 pub(crate) const MISMATCH: Rule = Rule {
     id: "cluster-id-mismatch",
     title: "the member has a different cluster id",
@@ -321,7 +320,7 @@ fn flags_text(member: &MemberView<'_>) -> Option<String> {
     }
 }
 
-/// What the process's own flags would make, against what is seen.
+/// Compares the observed cluster id with the one that the process's flags would create.
 pub(super) fn explain_cluster_id(
     member: &MemberView<'_>,
     expected: ClusterId,
@@ -365,7 +364,7 @@ fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: Response
         )
 }
 
-/// The same from a sick member's log: the ids that its lines hold.
+/// Explains a mismatch from the ids in an unhealthy member's log.
 pub(super) fn explain_from_log(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

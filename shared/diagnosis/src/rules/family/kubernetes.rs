@@ -4,7 +4,6 @@ use crate::model::{Finding, NodeObservation, Severity, Subject};
 use crate::rules::advice::SSH_USER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// What Kubernetes says around etcd.
 pub(crate) const FAMILY: Family = Family {
     name: "kubernetes",
     rules: &[WITH_MEMBER, NOT_READY, PRESSURE, API_DOWN],

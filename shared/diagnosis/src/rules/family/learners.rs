@@ -4,7 +4,6 @@ use crate::model::{Choice, Finding, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::learners::{Stall, has_caught_up, leader_index, stall};
 
-/// Learners.
 pub(crate) const FAMILY: Family = Family {
     name: "learners",
     rules: &[PRESENT, STALLED],

@@ -5,7 +5,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, parse_initial_cluster,
 
 use super::process;
 
-/// Flags that were meant for one start and bite at the next.
+/// Flags that were meant for one start and do harm at the next.
 pub(crate) const FAMILY: Family = Family {
     name: "left-over flags",
     rules: &[FORCE_NEW, DISCOVERY],
@@ -89,7 +89,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// A list of one although the flags or other processes tell of more: the flag has done its work.
+/// Whether the flag has taken effect: the list has one member, although the settings or other processes
+/// name more.
 fn has_bitten(view: &ClusterView<'_>, member: &MemberView<'_>, source: &str) -> Option<Finding> {
     let process = member.seen.process.as_ref()?;
     let meant = process

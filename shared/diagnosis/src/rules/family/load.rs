@@ -4,7 +4,6 @@ use crate::model::{Finding, Metrics, Severity};
 use crate::rules::histogram::{Window, growth, label_value, p99, window};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// Network between the members, elections, requests.
 pub(crate) const FAMILY: Family = Family {
     name: "load",
     rules: &[
@@ -173,7 +172,8 @@ fn peers(
     }
 }
 
-/// Between members that are both healthy; to a sick one it only follows.
+/// Reports lost connections between healthy members. For an unhealthy peer, they are only a
+/// consequence.
 fn cut_off(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -243,7 +243,7 @@ fn lifetime_seconds(metrics: &Metrics) -> Option<f64> {
     (metrics.now.process_start_seconds > 0.0 && seconds > 0.0).then_some(seconds)
 }
 
-/// What only means something between two samples.
+/// Checks the rates, which need two samples.
 fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &mut Vec<Finding>) {
     let grown = |name| growth(metrics, name).filter(|g| *g > 0.0);
     let over = format!("over the last {seconds:.0} s");
@@ -307,7 +307,7 @@ fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &
     }
 }
 
-/// The process's own counts, or etcd's where those are missing.
+/// Checks the file descriptors, using the process metrics or else etcd's own.
 fn files(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding> {
     let value = |name: &str| metrics.now.values.get(name).copied();
     let open = value("process_open_fds").or_else(|| value("os_fd_used"))?;

@@ -7,15 +7,15 @@ use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity
 use crate::rules::{ClusterView, Family, MemberView, Rule, host_faults, rank};
 use crate::view::log_reading::{LogReading, is_complaint, signature};
 
-/// What the end of a member's log says. The ids are the log signatures' own
-/// (docs/reference/log-signatures.md), except where a rule sees the same from outside: then the rule's.
+/// Findings from the end of a member's log. They use the signature's id
+/// (docs/reference/log-signatures.md), unless a rule detects the same problem.
 pub(crate) const FAMILY: Family = Family {
     name: "logs",
     rules: &[],
     check,
 };
 
-/// Signatures that say what a rule says: one id for one trouble, however it shows.
+/// Signatures that detect the same problem as a rule, and therefore use the rule's id.
 const SAME_AS: &[(&str, &Rule)] = &[
     ("tls-expired", &expiry::EXPIRED),
     ("tls-unknown-ca", &certificates::FOREIGN),
@@ -31,13 +31,13 @@ const SAME_AS: &[(&str, &Rule)] = &[
     ("clock", &clock::DIFFERS),
 ];
 
-/// Alarms are read from etcd itself; what the log says of them is older.
+/// These signatures are ignored, because the alarms that etcd reports are more current.
 const TOLD_BY_ALARMS: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"];
 
-/// Not deadly, but over as soon as the member answers.
+/// Problems that are not fatal, and have ended once the member responds.
 const OVER_ONCE_IT_ANSWERS: &[&str] = &["db-flock", "publish", "discovery"];
 
-/// From this rank of the catalogue on it is housekeeping, such as a left-over v2 store.
+/// Signatures from this rank on are harmless, such as a leftover v2 store.
 const HOUSEKEEPING: u8 = 80;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -64,14 +64,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// A sick member: the cause of its trouble, and beneath it all else that its log holds.
+/// Reports the cause in an unhealthy member's log, with the other messages as consequences.
 fn sick(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
     found: &LogFinding,
 ) -> Finding {
-    // Somebody stopped it: then nothing that its log complained of is why it does not run.
+    // If the member was stopped deliberately, earlier errors do not explain why it is down.
     let stopped = log.diagnosis.state == MemberState::Stopped;
     let rank = if is_housekeeping(found) {
         // It never kept a member from running, and it explains nothing.
@@ -110,7 +110,7 @@ fn sick(
     with_remedy(view, member, found, finding)
 }
 
-/// What is no trouble by itself, such as foreign files in the data folder.
+/// Whether the finding is harmless by itself, such as unexpected files in the data directory.
 fn is_housekeeping(found: &LogFinding) -> bool {
     let Some(signature) = signature(found) else {
         return false;
@@ -118,14 +118,14 @@ fn is_housekeeping(found: &LogFinding) -> bool {
     signature.rank >= HOUSEKEEPING && found.severity < LogSeverity::Fatal
 }
 
-/// Nothing that etcd waits for keeps its machine from taking a connection; and where the network is down, reads
-/// that wait for the others are slow, too.
+/// Slowness does not explain a failed connection, and a network outage also slows reads that wait for
+/// peers.
 fn is_slow_and_out_of_reach(member: &MemberView<'_>, found: &LogFinding) -> bool {
     let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
     id(found).starts_with("slow-") && member.silent_with(&out_of_reach).is_some()
 }
 
-/// A process that runs, does not answer and complains of its own disk: that is why.
+/// Whether a running process is unresponsive and logs that its disk is slow.
 fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, found: &LogFinding) -> bool {
     let runs = member
         .seen
@@ -144,8 +144,7 @@ fn is_cause(log: &LogReading, found: &LogFinding) -> bool {
     cause.is_some_and(|cause| cause.id == found.id)
 }
 
-/// A healthy member: only what is its own, and only what still matters. What kept it from running
-/// is over, since it runs.
+/// Reports a healthy member's own current problems. Fatal errors in its log have evidently ended.
 fn healthy(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -178,14 +177,14 @@ fn healthy(
     }
     Some(Finding {
         severity,
-        // What it can live with explains nothing else.
+        // A problem of a working member does not explain other findings.
         rank: finding.rank.min(rank::OWN + 5),
         ..finding
     })
 }
 
-/// A process that no list names, and why it does not run: a removed member, or one whose start
-/// does not fit the entry that was made for it.
+/// Explains why an unlisted process is down: it was removed, or its settings do not match the entry
+/// that was added for it.
 fn left_over(view: &ClusterView<'_>, member: &MemberView<'_>, log: &LogReading) -> Option<Finding> {
     let cause = log.diagnosis.cause.as_ref()?;
     let process = member.seen.process.as_ref()?;
@@ -198,7 +197,7 @@ fn left_over(view: &ClusterView<'_>, member: &MemberView<'_>, log: &LogReading) 
     Some(with_remedy(view, member, cause, finding))
 }
 
-/// The finding with the very line.
+/// Builds a finding that quotes the log line.
 fn shown(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -232,8 +231,8 @@ fn shown(
     .shown_by(place, &found.last.text)
 }
 
-/// The rule that says the same. A line about certificates may be about another member's, so it
-/// is only this member's where its own handshake does not say otherwise.
+/// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if
+/// the member's own handshake does not contradict it.
 fn same_as(member: &MemberView<'_>, found: &LogFinding) -> Option<&'static Rule> {
     let (_, rule) = SAME_AS.iter().find(|(id, _)| *id == found.id)?;
     let about_certificates = found.id.starts_with("tls-");
@@ -243,7 +242,7 @@ fn same_as(member: &MemberView<'_>, found: &LogFinding) -> Option<&'static Rule>
     Some(rule)
 }
 
-/// The catalogue's remedy, with a replacement only where it can lose nothing.
+/// Adds the catalogue's remedy. A replacement is only advised if it cannot lose data.
 fn with_remedy(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -8,7 +8,6 @@ use crate::model::{
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// The kubelet's manifest folder, where it could be read on the node.
 pub(crate) const FAMILY: Family = Family {
     name: "manifests",
     rules: &[EXTRA, BROKEN, DIFFERS],
@@ -61,7 +60,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             },
             MemberView::subject,
         );
-        // Beside a member that does its work this stands for itself, and explains nothing else of it.
+        // If the member is healthy, this finding is independent and explains no other.
         let of_well = member.is_some_and(|member| member.health.is_healthy());
         // kops has etcd-manager in the files that are named after etcd.
         let broken = broken(folder, &subject).into_iter();
@@ -75,7 +74,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// The member that the folder's etcd is: by node, else by the name in the manifest.
+/// Finds the member of a manifest directory by its node, or else by the name in the manifest.
 fn member_of<'a, 'b>(
     view: &'b ClusterView<'a>,
     folder: &ManifestFolder,
@@ -96,8 +95,8 @@ fn member_of<'a, 'b>(
     })
 }
 
-/// Whether two manifests cannot both be meant: etcd for the API server's events has data and ports of its
-/// own.
+/// Whether two manifests conflict. A separate etcd for events does not, because it has its own data and
+/// ports.
 fn are_in_each_others_way(one: &ManifestFile, other: &ManifestFile) -> bool {
     let (Some(one), Some(other)) = (&one.config, &other.config) else {
         return false;

@@ -13,7 +13,6 @@ use crate::view::{group_by, host, is_loopback, labels, list_text};
 
 use super::{identity, process};
 
-/// The member list.
 pub(crate) const FAMILY: Family = Family {
     name: "membership",
     rules: &[

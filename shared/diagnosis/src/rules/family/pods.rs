@@ -5,16 +5,15 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 use super::process::source;
 
-/// What only pods can suffer from.
 pub(crate) const FAMILY: Family = Family {
     name: "pods",
     rules: &[REJECTED, IMAGE, CANNOT_START, PROBES, TERMINATION, NO_POD],
     check,
 };
 
-/// An event older than this tells of something that is over.
+/// Older events are not treated as current problems.
 const FRESH_SECONDS: i64 = 900;
-/// One failed probe is a hiccup; the kubelet acts after several.
+/// A single failed probe is harmless, because the kubelet only acts after several.
 const FAILED_PROBES: i64 = 3;
 
 const REJECTED: Rule = Rule {
@@ -168,7 +167,7 @@ fn image(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Findin
     ))
 }
 
-/// Events of these reasons that still say something of the life that the process has now, the newest last.
+/// Returns the events with these reasons that concern the current run of the process, newest last.
 fn fresh<'a>(
     view: &'a ClusterView<'_>,
     process: &'a ProcessObservation,
@@ -232,7 +231,7 @@ fn probes(
         )
         .shown_by(source(process), &last.message)
         .with_command(view.commands().log_command(process));
-    // Where the member does its work, this stands for itself.
+    // If the member is healthy, this finding is independent.
     Some(if member.health.is_healthy() {
         Finding {
             rank: rank::OWN,
@@ -271,7 +270,7 @@ fn termination(
 fn no_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let place = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
     let node = member.seen.node.as_ref()?;
-    // With another access nobody has looked at the pods.
+    // Other access methods do not read the pods.
     let mut processes = view
         .observation
         .members

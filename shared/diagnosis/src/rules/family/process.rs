@@ -5,7 +5,6 @@ use base::human::counted;
 use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// The container, pod or unit that runs etcd.
 pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
@@ -16,7 +15,7 @@ pub(crate) const FAMILY: Family = Family {
 
 /// Restarts that make a running process suspect; cozystack's etcd-operator replaces from 5 on.
 const MANY_RESTARTS: u64 = 5;
-/// A process that has been up for longer than this has got over its restarts.
+/// Restarts are ignored once the process has run for this long.
 const SETTLED_SECONDS: i64 = 3600;
 
 const PAUSED: Rule = Rule {
@@ -75,7 +74,7 @@ pub(crate) const OOM: Rule = Rule {
     remedy: "Raise the memory limit or free up memory, then check the database size.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/",
 };
-/// Only the log tells it: from outside it is a port that answers nothing.
+/// Only the log shows this. From outside, the port just does not respond.
 pub(super) const LOCKED: Rule = Rule {
     id: "db-locked",
     title: "the database is locked by another process",
@@ -171,7 +170,7 @@ fn state(
         ProcessState::Running | ProcessState::Unknown | ProcessState::Restarting
     );
     if is_down && member.health.is_healthy() {
-        // What answers is another process: this one is a left-over of an engine that the node had before.
+        // Another process responds, so this one is left over from the node's previous engine.
         return None;
     }
     if process.state == ProcessState::Restarting && is_told_late(member, process) {
@@ -266,7 +265,8 @@ fn state(
     Some(finding.with_commands(command))
 }
 
-/// Whether it answers while its pod's status says that it does not run: a kubelet reports that some seconds later.
+/// Whether the member responds although its pod is reported as stopped. The kubelet's status lags by
+/// seconds.
 fn is_told_late(member: &MemberView<'_>, process: &ProcessObservation) -> bool {
     process.kind == ProcessKind::Pod && member.health.is_healthy()
 }
@@ -321,7 +321,7 @@ fn out_of_memory(
     })
 }
 
-/// A life that a reboot ended, and not one more fault of a row.
+/// A run of this length was probably ended by a reboot, and is not part of a crash loop.
 const LONG_SECONDS: i64 = 24 * 3600;
 
 fn restarts(
@@ -359,7 +359,7 @@ fn restarts(
     })
 }
 
-/// A static pod's count is that of its whole life: a node that was rebooted adds one to it.
+/// Whether the previous run was long. A static pod's restart count never resets, and includes reboots.
 fn ended_a_long_life(process: &ProcessObservation) -> bool {
     let last = process
         .pod
@@ -380,7 +380,7 @@ fn restarted_lately(view: &ClusterView<'_>, process: &ProcessObservation) -> boo
         })
 }
 
-/// A process that may be a listed member's, by its name.
+/// Reports a process whose name suggests that it belongs to a listed member.
 fn unclear(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -3,7 +3,6 @@
 use crate::model::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
 
-/// Quorum.
 pub(crate) const FAMILY: Family = Family {
     name: "quorum",
     rules: &[LOST, SLOW],

@@ -9,7 +9,6 @@ use crate::view::host;
 
 use super::{certificates, expiry};
 
-/// Whether members answer.
 pub(crate) const FAMILY: Family = Family {
     name: "reachability",
     rules: &[
@@ -163,7 +162,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Nothing of etcd's API answered.
+/// Explains a member that answered no request.
 fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if member.seen.answered() || member.seen.cannot_log_in() {
         return None;
@@ -207,7 +206,7 @@ fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
             (&SERVER_ERROR, "etcd is running but rejects the request")
         }
         ProbeErrorKind::Other => (&BROKEN, "the connection closed without a response"),
-        // If nobody answers, it is more likely our side: then the family "access" speaks.
+        // If no member responds, the cause is probably local, and the access rules report it.
         _ if member.health.is_unknown() => return None,
         ProbeErrorKind::UnknownCa => (
             &certificates::FOREIGN,
@@ -251,7 +250,7 @@ fn not_asked(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding>
     Some(advise(view, member, finding))
 }
 
-/// Something answered, but not the read that counts.
+/// Explains a member that answered some requests, but not the read that decides its health.
 fn partial(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if !member.seen.answered() || !matches!(member.health, MemberHealth::Unhealthy { .. }) {
         return None;
@@ -278,7 +277,7 @@ fn partial(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     Some(advise(view, member, finding))
 }
 
-/// A replacement is advised only for what is known to be dead, never for what may live.
+/// Advises a replacement only if the member is known to be dead.
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
     let looking = member.seen.process.as_ref().map(|process| {
         if process.state == ProcessState::Running {

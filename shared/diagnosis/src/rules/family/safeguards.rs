@@ -5,7 +5,6 @@ use crate::rules::{ClusterView, Family, Rule, rank};
 
 use super::process;
 
-/// What would help on the day something breaks, and is off.
 pub(crate) const FAMILY: Family = Family {
     name: "safeguards",
     rules: &[CORRUPTION_CHECKS, RESTART_POLICY],

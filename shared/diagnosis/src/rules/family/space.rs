@@ -5,7 +5,6 @@ use base::human::human_bytes;
 use crate::model::{Finding, Severity, Status};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// The size of the database.
 pub(crate) const FAMILY: Family = Family {
     name: "space",
     rules: &[QUOTA, FRAGMENTED],
@@ -85,8 +84,8 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
     Some(defragment(view, member, finding, may_shrink(status)))
 }
 
-/// A member rewrites its whole database when it is defragmented, and does not answer meanwhile: not while
-/// another one is missing, and never the last good copy.
+/// Advises a defragmentation, unless another member is down or this is the last good copy. The member
+/// rewrites its whole database and does not respond meanwhile.
 fn defragment(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -110,8 +109,7 @@ fn defragment(
     finding.with_commands(is_worth_it.then(|| view.commands().defrag_command()))
 }
 
-/// Whether a defragmentation, for which the member stands still, would win anything; before 3.4 that is
-/// not told.
+/// Whether a defragmentation could free space. Releases before 3.4 do not report that.
 pub(crate) fn may_shrink(status: &Status) -> bool {
     let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes);
     in_use.is_none_or(|share| share < 0.9)

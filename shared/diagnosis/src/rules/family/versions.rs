@@ -5,7 +5,6 @@ use crate::releases::{self, Releases};
 use crate::rules::{ClusterView, Family, Rule, rank};
 use crate::view::group_by;
 
-/// etcd's versions.
 pub(crate) const FAMILY: Family = Family {
     name: "versions",
     rules: &[

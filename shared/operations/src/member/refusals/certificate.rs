@@ -80,7 +80,7 @@ pub(crate) fn fault(own: &OwnCertificate, target: &Target, now: Timestamp) -> Op
             day(facts.not_before)
         ));
     }
-    // Without any of these names it was never checked against one.
+    // A certificate without alternative names was never checked against an address.
     if facts.dns_names.is_empty() && facts.ip_addresses.is_empty() {
         return None;
     }
