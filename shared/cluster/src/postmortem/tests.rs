@@ -188,7 +188,11 @@ async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk
         // Pages 6 and 7 are the root of the bucket `key` in the last two transactions. Each loses
         // the second of its two leaves.
         for page in [6, 7] {
-            bytes[page * 4096 + 10] = 1;
+            let page = &mut bytes[page * 4096..][..4096];
+            page[10] = 1;
+            // In a well-formed page, the first key directly follows the elements.
+            page[16] = 16;
+            page.copy_within(48.., 32);
         }
     });
     let data = dir.path().display().to_string();
