@@ -5,12 +5,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use lab::Output;
+use lab::{Output, Run};
 use serde_json::json;
 
 use crate::bolt::Bolt;
 use crate::command::{salvage, served};
-use crate::etcd::{Etcd, db_of};
+use crate::etcd::{Etcd, binaries, db_of};
 use crate::http::{b64, post};
 use crate::operated::{ROOT, assert_refused, lose_metas, releases};
 use crate::recording::{Cluster, copy_member};
@@ -137,5 +137,92 @@ fn a_write_that_a_forced_start_removed_from_the_log_is_kept_or_reported() {
     match run(release, &[&data], &[]) {
         (ran, result) if ran.code == Some(0) => assert_eq!(Bolt(&result).state(), expected),
         (ran, _) => assert_refused(&ran, "Review the 1 key"),
+    }
+}
+
+/// The user may not write the other key of the lease, which only the newer release checks.
+#[test]
+fn a_transaction_that_a_newer_release_denies_needs_consent() {
+    let (release, newer, directory) = ("3.5.16", "3.5.30", tempfile::tempdir().unwrap());
+    let cluster = Cluster::start(release, 1, directory.path());
+    let etcd = &cluster.members[0];
+    etcd.call("/v3/lease/grant", &json!({ "ID": 7, "TTL": 3600 }));
+    etcd.etcdctl(&["put", "other", "value", "--lease=7"]);
+    etcd.etcdctl(&["user", "add", ROOT]);
+    etcd.etcdctl(&["user", "add", "app:pw"]);
+    etcd.etcdctl(&["role", "add", "app"]);
+    etcd.etcdctl(&["role", "grant-permission", "app", "readwrite", "own"]);
+    etcd.etcdctl(&["user", "grant-role", "app", "app"]);
+    etcd.etcdctl(&["auth", "enable"]);
+    let (old, data) = (
+        directory.path().join("old.db"),
+        directory.path().join("data"),
+    );
+    etcd.etcdctl(&["--user", ROOT, "snapshot", "save", old.to_str().unwrap()]);
+    let old = fs::read(db_of(&cluster.directories[0])).unwrap();
+    let endpoint = format!("--endpoints=127.0.0.1:{}", etcd.port);
+    let transaction = Run::new(binaries(release).etcdctl).args([
+        endpoint.as_str(),
+        "--user=app:pw",
+        "--dial-timeout=60s",
+        "--command-timeout=60s",
+        "txn",
+    ]);
+    let sent = transaction
+        .input("\nput own value --lease=7\n\n\n")
+        .done()
+        .unwrap();
+    assert!(sent.stdout.contains("SUCCESS"), "{}", sent.stderr);
+    // A later write ensures that the transaction is in the log before the copy.
+    etcd.etcdctl(&["--user", ROOT, "put", "later", "value"]);
+    copy_member(&cluster.directories[0], &data, false);
+
+    for database in [old, Vec::new()] {
+        fs::write(db_of(&data), database).unwrap();
+        let (ran, result) = run(release, &[&data], &[]);
+        assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+        assert!(Bolt(&result).state().contains_key("own"));
+
+        let (ran, result) = run(newer, &[&data], &[]);
+        assert_refused(&ran, "the cluster's exact release");
+        assert!(result.is_empty());
+    }
+    let file = directory.path().join("out.db");
+    let ran = salvage(Some(newer), &[data], &file, &["--accept-data-loss"]);
+    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    let review = fs::read_to_string(file.with_extension("db.review.txt")).unwrap();
+    assert!(
+        review.starts_with("own\t") && review.lines().count() == 1,
+        "{review}"
+    );
+}
+
+/// A member whose log was deleted starts a new one, and skips its entries up to the old index.
+#[test]
+fn a_new_log_does_not_replace_the_old_database_beside_it() {
+    for release in releases() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut cluster = Cluster::start(release, 1, directory.path());
+        (0..30).for_each(|n| cluster.members[0].put(&format!("k{n}"), &[b'v'; 900]));
+        let expected = served(&cluster.members[0]);
+        let sound = fs::read(db_of(&copy(&cluster, "old"))).unwrap();
+        let mut damaged = sound.clone();
+        lose_metas(&mut damaged);
+        // A skipped put is never answered, so the new log is recorded without the old database.
+        cluster.members.clear();
+        fs::remove_dir_all(&cluster.directories[0]).unwrap();
+        cluster.restart();
+        (0..3).for_each(|n| cluster.members[0].put(&format!("skipped{n}"), b"value"));
+        let data = copy(&cluster, "data");
+        for database in [sound, damaged] {
+            fs::write(db_of(&data), database).unwrap();
+            assert_refused(
+                &run(release, &[&data], &["--auth-was-off"]).0,
+                "holds 3 writes that the result may lack",
+            );
+            let (ran, result) = run(release, &[&data], &["--auth-was-off", "--accept-data-loss"]);
+            assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+            assert_eq!(Bolt(&result).state(), expected);
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 //! Verifies a replay against the records that were found, and writes the result.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::path::Path;
 
@@ -20,8 +20,12 @@ use crate::review::Doubt;
 use crate::salvage::Salvage;
 use crate::snapshot::{mark_compacted, put_bump, write_snapshot};
 use crate::stage::is_replayed;
-use crate::summary::{Case, Summary};
+use crate::summary::{Case, Omission, Summary};
 use crate::version::MinorVersion;
+
+const POSSIBLY_DENIED: &str = "holds a transaction of a user other than root that the replay may have denied, \
+    because patch releases of etcd check permissions differently. Name the cluster's exact release with \
+    `--etcd-binary FILE`. If this replay already used it, the transaction had its original outcome";
 
 /// The records that a replay wrote.
 type Written = BTreeMap<Revision, Option<KeyId>>;
@@ -59,12 +63,15 @@ impl Salvage {
         let requirements = self.auth_requirements();
         requirements.check(Some(&auth))?;
         let auth = requirements.later.unwrap_or(auth);
-        let mut written = Written::new();
+        let (mut written, mut denied) = (Written::new(), BTreeSet::new());
         write_snapshot(snapshot, |writer| {
             let mut bumped = None;
             writer.bucket(b"key", |records| {
                 match &replayed {
-                    Some(bolt) => written = self.copy_records(bolt, records, watch)?,
+                    Some(bolt) => {
+                        written = self.copy_records(bolt, records, watch)?;
+                        denied = self.possibly_denied(bolt)?;
+                    }
                     None => self.write_records(records, watch)?,
                 }
                 let highest = self.highest_revision().max(self.last_revision(&written));
@@ -76,7 +83,17 @@ impl Salvage {
             }
             self.write_small_buckets(writer, replayed.as_ref(), bumped)
         })?;
-        Ok(self.verify(&written))
+        let doubts = denied.iter().map(|key| (*key, Doubt::PossiblyDenied));
+        self.plan.keys.doubts.extend(doubts);
+        let mut summary = self.verify(&written);
+        if let Some((log, _)) = self.replayed().filter(|_| !denied.is_empty()) {
+            summary.case = Case::Incomplete;
+            summary.omissions.push(Omission {
+                file: log.directory.display().to_string(),
+                reason: POSSIBLY_DENIED.to_owned(),
+            });
+        }
+        Ok(summary)
     }
 
     fn last_revision(&self, written: &Written) -> i64 {
@@ -218,7 +235,7 @@ impl Salvage {
     }
 }
 
-fn bucket_of(bolt: &Bolt, name: &str) -> io::Result<Vec<u8>> {
+pub(crate) fn bucket_of(bolt: &Bolt, name: &str) -> io::Result<Vec<u8>> {
     let bucket = bolt.buckets()?.remove(name.as_bytes());
     bucket.ok_or_else(|| io::Error::other(format!("the replay left no bucket \"{name}\"")))
 }

@@ -29,6 +29,7 @@ mod omissions;
 mod overflow;
 mod pages;
 mod past_reads;
+mod permissions;
 mod plan;
 mod request;
 mod review;

@@ -40,6 +40,7 @@ pub(crate) enum Doubt {
     FromLog,
     DeletedInLog,
     DiffersFromReplay,
+    PossiblyDenied,
 }
 
 impl Doubt {
@@ -63,6 +64,7 @@ impl Doubt {
             Self::FromLog => "was taken from a request in the log",
             Self::DeletedInLog => "has a request in the log that deletes it",
             Self::DiffersFromReplay => "has a record that the replay did not reproduce",
+            Self::PossiblyDenied => "is in a transaction that the replay may have denied",
         }
     }
 }

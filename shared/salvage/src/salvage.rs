@@ -182,7 +182,7 @@ impl Salvage {
             .max(self.plan.revision)
     }
 
-    fn replayed_requests(&self) -> impl Iterator<Item = &Request> {
+    pub(crate) fn replayed_requests(&self) -> impl Iterator<Item = &Request> {
         self.replayed()
             .into_iter()
             .flat_map(|(_, entries)| entries)

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the transactions that a replay may have denied although the cluster allowed them.
+//!
+//! etcd 3.5.30 checks the permissions for a nested transaction, and for the lease and the previous
+//! value of a put in a transaction. etcd 3.5.16 does not, and no file records the patch release.
+
+use std::collections::{BTreeSet, HashMap};
+use std::io;
+
+use etcd_files::format::{KeyValue, Revision};
+use prost::Message;
+
+use crate::bolt::Bolt;
+use crate::finish::bucket_of;
+use crate::keys::{Content, KeyId};
+use crate::request::Request;
+use crate::salvage::Salvage;
+
+/// The name of both the user and the role that have every permission.
+const ROOT: &[u8] = b"root";
+
+/// `etcdserverpb.InternalRaftRequest`, with only the fields that those checks depend on.
+#[derive(Message)]
+struct SentRequest {
+    #[prost(message, optional, tag = "6")]
+    transaction: Option<Transaction>,
+    #[prost(message, optional, tag = "100")]
+    header: Option<Header>,
+}
+
+/// `etcdserverpb.RequestHeader`.
+#[derive(PartialEq, Message)]
+struct Header {
+    #[prost(bytes = "vec", tag = "2")]
+    user: Vec<u8>,
+}
+
+/// `etcdserverpb.TxnRequest`.
+#[derive(PartialEq, Message)]
+struct Transaction {
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<Operation>,
+    #[prost(message, repeated, tag = "3")]
+    failure: Vec<Operation>,
+}
+
+/// `etcdserverpb.RequestOp`.
+#[derive(PartialEq, Message)]
+struct Operation {
+    #[prost(message, optional, tag = "2")]
+    put: Option<Put>,
+    #[prost(message, optional, tag = "4")]
+    transaction: Option<()>,
+}
+
+/// `etcdserverpb.PutRequest`.
+#[derive(PartialEq, Message)]
+struct Put {
+    #[prost(int64, tag = "3")]
+    lease: i64,
+    #[prost(bool, tag = "4")]
+    returns_previous: bool,
+}
+
+/// `authpb.User`.
+#[derive(Message)]
+struct User {
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    roles: Vec<Vec<u8>>,
+}
+
+/// The sender of `request`, if releases check its permissions differently.
+fn affected_user(request: &[u8]) -> Option<Vec<u8>> {
+    let request = SentRequest::decode(request).ok()?;
+    let Transaction { success, failure } = request.transaction?;
+    let is_affected = success.into_iter().chain(failure).any(|operation| {
+        let put = operation.put.unwrap_or_default();
+        operation.transaction.is_some() || put.lease != 0 || put.returns_previous
+    });
+    is_affected.then(|| request.header.unwrap_or_default().user)
+}
+
+impl Salvage {
+    /// The keys of the affected transactions of which `replayed` does not show a put.
+    pub(crate) fn possibly_denied(&self, replayed: &Bolt) -> io::Result<BTreeSet<KeyId>> {
+        let mut affected = self.affected_transactions()?;
+        if affected.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        // Several requests can ask for the same put. It shows their success only if each has a record.
+        let puts = affected.iter().flat_map(|request| request.puts());
+        let mut unwritten: HashMap<_, i64> = puts.map(|put| (put, 0)).collect();
+        for put in self.replayed_requests().flat_map(Request::puts) {
+            unwritten.entry(put).and_modify(|count| *count += 1);
+        }
+        replayed.visit(&bucket_of(replayed, "key")?, &mut |revision, value| {
+            if Revision::parse(revision)
+                .is_some_and(|at| at.main > self.plan.revision && !at.is_tombstone)
+                && let Some(record) = KeyValue::parse(value, value.len() as u64)
+                && let Some(key) = self.inputs.keys.find(record.key)
+            {
+                let put = (key, Content::of(record.value, record.lease));
+                unwritten.entry(put).and_modify(|count| *count -= 1);
+            }
+            Ok(())
+        })?;
+        affected.retain(|request| !request.puts().any(|put| unwritten.get(&put) == Some(&0)));
+        let writes = affected.into_iter().flat_map(Request::writes);
+        Ok(writes.map(|write| write.key).collect())
+    }
+
+    fn affected_transactions(&self) -> io::Result<Vec<&Request>> {
+        let mut affected = Vec::new();
+        let Some((log, entries)) = self.replayed() else {
+            return Ok(affected);
+        };
+        let mut is_enabled = self.is_auth_enabled();
+        let mut administrators = self.plan.buckets.get("authUsers");
+        administrators.retain(|_, user| {
+            User::decode(user.as_slice())
+                .is_ok_and(|user| user.roles.iter().any(|role| role == ROOT))
+        });
+        for entry in entries {
+            if let Request::Auth { enables, .. } = entry.request {
+                // A request to disable authentication can fail, and any other one can revoke a role.
+                is_enabled |= enables == Some(true);
+                administrators.clear();
+            } else if is_enabled
+                && !entry.request.writes().is_empty()
+                && let Some(user) = affected_user(&log.load(entry)?.data)
+                && user != ROOT
+                && !administrators.contains_key(&user)
+            {
+                affected.push(&entry.request);
+            }
+        }
+        Ok(affected)
+    }
+}
