@@ -25,3 +25,4 @@ mod recording;
 mod replays;
 mod score;
 mod seeded;
+mod stored;
