@@ -3,6 +3,7 @@
 //! Seeded damage of each kind, compared with the acknowledged writes.
 //!
 //! `ETCD_SALVAGE_SEEDS` sets the runs of each kind. The output is the table in `docs/reference/salvage.md`.
+//! `ETCD_SALVAGE_ROWS` selects kinds by their names, separated by semicolons.
 
 use fastrand::Rng;
 
@@ -117,18 +118,34 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
     }
 }
 
+fn selected_kinds() -> Vec<Kind> {
+    let Ok(names) = std::env::var("ETCD_SALVAGE_ROWS") else {
+        return KINDS.to_vec();
+    };
+    let kinds = names.split(';').map(|name| {
+        let kind = KINDS.into_iter().find(|kind| kind.0 == name);
+        assert!(
+            kind.is_some(),
+            "ETCD_SALVAGE_ROWS: no row is named {name:?}"
+        );
+        kind.unwrap()
+    });
+    kinds.collect()
+}
+
 fn measure(release: &'static str) {
     let runs = std::env::var("ETCD_SALVAGE_SEEDS").map_or(1, |runs| runs.parse().unwrap());
-    let mut scores = KINDS.map(|_| Score::default());
+    let kinds = selected_kinds();
+    let mut scores: Vec<_> = kinds.iter().map(|_| Score::default()).collect();
     for first in (0..runs).step_by(SEEDS_PER_HISTORY as usize) {
         let recording = Recording::new(release, first, runs >= FULL_RUNS);
         let end = runs.min(first + SEEDS_PER_HISTORY);
         for seed in first..end {
-            for (kind, score) in KINDS.iter().zip(&mut scores) {
+            for (kind, score) in kinds.iter().zip(&mut scores) {
                 run(release, &recording, *kind, seed, score);
             }
         }
-        let rows = KINDS.iter().zip(&scores);
+        let rows = kinds.iter().zip(&scores);
         let rows: String =
             (rows.map(|((name, ..), score)| format!("| {name} {score}\n"))).collect();
         println!(
@@ -136,7 +153,7 @@ fn measure(release: &'static str) {
             Score::HEADINGS
         );
     }
-    for ((name, .., target), score) in KINDS.iter().zip(&scores) {
+    for ((name, .., target), score) in kinds.iter().zip(&scores) {
         let is_within = |count: u64, limit: u64| count * FULL_RUNS <= limit * runs;
         let is_met = match *target {
             Exact => score.exact == runs,
