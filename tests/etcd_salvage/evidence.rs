@@ -218,6 +218,21 @@ fn authentication_after_a_restore() {
             .with(&backup)
             .assert_exact(&[]);
 
+        // A password hash has a changed bit, and the log is damaged after all intact copies of it.
+        let sound = recorded.database(0);
+        let hash = sound.bucket("authUsers").pairs[0][1].start + 30;
+        let case = recorded.damaged(|bytes| bytes[hash] ^= 1);
+        let value = &sound.0[sound.records().into_iter().nth_back(1).unwrap().value_at];
+        let segment = crate::recording::segments(&case.inputs[0]).pop().unwrap();
+        let mut log = fs::read(&segment).unwrap();
+        let logged = log.windows(value.len()).rposition(|bytes| bytes == value);
+        log[logged.unwrap()] ^= 1;
+        fs::write(segment, log).unwrap();
+        match case.run(&[ACCEPT]) {
+            ran if ran.code == Some(0) => assert!(case.has_same_auth(), "{}", ran.stdout),
+            ran => assert_refused(&ran, "authentication data"),
+        }
+
         // Without the log, nothing shows that the backup has the current authentication data.
         let case = recorded.damaged(Vec::clear).with(&backup);
         fs::remove_dir_all(case.inputs[0].join("member/wal")).unwrap();

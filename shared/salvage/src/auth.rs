@@ -106,7 +106,9 @@ pub(crate) fn at(
         .iter()
         .filter(|db| db.shares_indexes)
         .flat_map(candidates);
-    let current = all.filter_map(|candidate| {
+    let (earlier, all): (Vec<_>, Vec<_>) =
+        all.partition(|candidate| candidate.list.consistent_index < log.offset);
+    let current = all.into_iter().filter_map(|candidate| {
         let BucketList {
             consistent_index,
             trust,
@@ -156,10 +158,15 @@ pub(crate) fn at(
             Some(_) => other_span == span,
             None => is_same_version(best, other),
         });
-    Some((
-        *applied,
-        agree(&equal.map(|(.., candidate)| candidate).collect::<Vec<_>>())?,
-    ))
+    // The last part of a damaged log can begin after every other copy, which must still agree.
+    let earlier = earlier
+        .iter()
+        .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(best, other));
+    let copies: Vec<_> = equal
+        .map(|(.., candidate)| candidate)
+        .chain(earlier)
+        .collect();
+    Some((*applied, agree(&copies)?))
 }
 
 /// Orders the versions of the authentication data. Only enabling does not raise its revision.
