@@ -342,11 +342,11 @@ fn assert_steps(advice: &str, steps: &[&str]) {
 fn k0s_gets_a_token_before_the_member_leaves() {
     let steps = [
         "k0scontroller.service on etcd-n2",
-        "ssh 10.0.0.3 'sudo k0s token create --role=controller",
-        "ssh 10.0.0.2 'sudo k0s stop'",
-        "ssh 10.0.0.3 'sudo k0s etcd leave --peer-address 10.0.0.2'",
-        "ssh 10.0.0.2 'sudo mv /var/lib/k0s/etcd /var/lib/k0s/etcd.before-20261122T080000Z'",
-        "ssh 10.0.0.2 'sudo k0s start'",
+        "ssh ssh://root@10.0.0.3 sudo k0s token create --role=controller",
+        "ssh ssh://root@10.0.0.2 sudo systemctl stop k0scontroller",
+        "ssh ssh://root@10.0.0.3 sudo k0s etcd leave --peer-address 10.0.0.2",
+        "ssh ssh://root@10.0.0.2 sudo mv -T /var/lib/k0s/etcd /var/lib/k0s/etcd.before-20261122T080000Z",
+        "ssh ssh://root@10.0.0.2 sudo k0s start",
     ];
     assert_steps(&advice(found_in("k0s-1.31"), Distribution::K0s), &steps);
 }
@@ -377,13 +377,14 @@ fn canonical_kubernetes_rejoins_through_its_arguments_file() {
     assert_eq!((found.nodes.len(), found.found.endpoints.len()), (3, 3));
     let steps = [
         "Do not use `k8s remove-node`",
-        "ssh 10.0.0.2 'sudo snap stop --disable k8s.etcd'",
+        "ssh ssh://root@10.0.0.2 sudo snap stop --disable k8s.etcd",
         "member remove a100000000000002",
-        "ssh 10.0.0.2 'sudo mv /var/snap/k8s/common/var/lib/etcd/data/member ",
+        "ssh ssh://root@10.0.0.2 sudo mv -T /var/snap/k8s/common/var/lib/etcd/data/member ",
         "--initial-cluster=etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=",
-        "=existing | ssh 10.0.0.2 'sudo tee -a /var/snap/k8s/common/args/etcd'",
+        "--initial-cluster-state=existing",
+        "/var/snap/k8s/common/args/etcd",
         "member add etcd-n2 --peer-urls https://10.0.0.2:2380",
-        "ssh 10.0.0.2 'sudo snap start --enable k8s.etcd'",
+        "ssh ssh://root@10.0.0.2 sudo snap start --enable k8s.etcd",
     ];
     assert_steps(&advice(found, Distribution::Canonical), &steps);
 }
@@ -412,9 +413,9 @@ fn talos_resets_only_the_broken_machine() {
 #[test]
 fn openshift_removes_the_member_from_a_healthy_pod() {
     let steps = [
-        "oc debug node/master-1 -- chroot /host mv /etc/kubernetes/manifests/etcd-pod.yaml",
+        "oc debug node/master-1 -- chroot /host mv -T /etc/kubernetes/manifests/etcd-pod.yaml",
         "oc rsh -n openshift-etcd etcd-master-2 etcdctl member remove a100000000000002",
-        "oc debug node/master-1 -- chroot /host mv /var/lib/etcd/member",
+        "oc debug node/master-1 -- chroot /host mv -T /var/lib/etcd/member",
         r#""forceRedeploymentReason":"replace-a100000000000002""#,
     ];
     let found = found_in("openshift-4.16");
