@@ -186,10 +186,16 @@ fn has_right_name(recorded: &Recorded, case: &Case<'_>, key: &str) -> bool {
         return true;
     };
     let holds = |path: &Path, part: &[u8]| {
-        fs::read(path)
-            .unwrap()
-            .windows(part.len())
-            .any(|bytes| bytes == part)
+        let file = fs::read(path).unwrap();
+        // A client can write any bytes, so a copy inside another key's value must not be evidence.
+        let is_in_value = |at: usize| {
+            sound.records().into_iter().any(|other| {
+                other.key != key
+                    && other.value_at.contains(&at)
+                    && file.get(other.value_at.clone()) == sound.0.get(other.value_at)
+            })
+        };
+        (file.windows(part.len()).enumerate()).any(|(at, bytes)| bytes == part && !is_in_value(at))
     };
     let whole = &sound.0[record.key_at.start - 19..record.value_at.end];
     case.inputs.iter().any(|input| match input.is_file() {
