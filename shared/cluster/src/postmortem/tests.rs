@@ -192,7 +192,9 @@ async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk
             page[10] = 1;
             // In a well-formed page, the first key directly follows the elements.
             page[16] = 16;
-            page.copy_within(48.., 32);
+            let key_bytes = usize::from(page[20]);
+            page.copy_within(48..48 + key_bytes, 32);
+            page[32 + key_bytes..].fill(0);
         }
     });
     let data = dir.path().display().to_string();
