@@ -564,6 +564,28 @@ pub fn a_certificate_that_has_expired(stand: &Stand) {
     assert!(text.contains("--even-if-certificate"), "{text}");
 }
 
+/// A constructed observation stands in for the lab, where a working learner catches up at once.
+#[test]
+fn a_learner_is_promoted_only_when_it_has_caught_up() {
+    use diagnosis::blockers::Candidate;
+    use diagnosis::testing::{answered, at, cluster, status};
+    use diagnosis::view::{ClusterView, Target};
+
+    for (index, is_refused) in [(1, true), (status(1).raft_index, false)] {
+        let (mut observation, mut progress) = (cluster(3), status(3));
+        progress.is_learner = true;
+        progress.raft_index = index;
+        progress.raft_applied_index = index;
+        let learner = at(&mut observation, 3);
+        learner.listed.as_mut().unwrap().is_learner = true;
+        learner.status = answered(progress);
+        let target = Target::of(learner.listed.as_ref(), None);
+        let blockers = Candidate::new(ClusterView::new(&observation), target).promotion_blockers();
+        let ids: Vec<_> = blockers.iter().map(|it| it.id.as_str()).collect();
+        assert_eq!(ids.contains(&"learner-not-ready"), is_refused, "{ids:?}");
+    }
+}
+
 /// What a test of this suite cannot see, and why.
 const NOT_HERE: &[(&str, &str)] = &[
     (
@@ -584,7 +606,7 @@ const NOT_HERE: &[(&str, &str)] = &[
 #[test]
 fn every_refusal_has_its_test() {
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests");
-    let sources: String = ["etcd_replace", "etcd_kubeadm"]
+    let sources: String = ["etcd_replace", "etcd_kubeadm", "etcd_maintenance"]
         .iter()
         .flat_map(|suite| fs::read_dir(format!("{tests}/{suite}")).unwrap())
         .filter_map(|file| fs::read_to_string(file.unwrap().path()).ok())
