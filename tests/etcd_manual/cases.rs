@@ -42,6 +42,17 @@ pub fn all() -> Vec<Case> {
                 .map(|action| action.on(LAST))
                 .to_vec();
         }),
+        // As with kubeadm, the first member names only itself, so it gets its old ids again.
+        Case {
+            members: 1,
+            named: &[1],
+            steps: [1, LAST]
+                .into_iter()
+                .flat_map(|node| [Add, Configure, Start, CatchUp, Promote].map(|it| it.on(node)))
+                .chain([Stop, Wipe, Start].map(|it| it.on(0)))
+                .collect(),
+            ..on_last("replace/wiped-first-member", &[])
+        },
         // This member's log does not show that it was removed.
         on_last("replace/stopped-before-removal", &[Stop, Remove]),
     ];

@@ -18,6 +18,7 @@ const MAX_ROUNDS: usize = 3;
 const MAX_REFERRALS: usize = 3;
 /// How long a started member may take to change the report.
 const EFFECT: Duration = Duration::from_secs(30);
+const LOSS_FLAGS: [&str; 2] = ["--accept-data-loss", "--even-if-more-data"];
 const REFUSED: i32 = 3;
 const PLANNED: i32 = 4;
 
@@ -158,7 +159,6 @@ impl<'a> Operator<'a> {
             // The text report shows these as one finding.
             let mut done = Vec::new();
             for finding in report.findings.iter().filter(|it| it["id"] == first["id"]) {
-                self.has_accepted_loss |= finding["remedy"]["choices"][0]["loses"].is_string();
                 self.follow_text(finding);
                 for command in commands(finding) {
                     if !done.contains(&command) {
@@ -212,7 +212,7 @@ impl<'a> Operator<'a> {
         let needs_yes = command.starts_with("kubectl etcd-replace")
             && !is_dry_run
             && !command.contains(" --yes");
-        self.has_accepted_loss |= gives_consent(command);
+        self.has_accepted_loss |= LOSS_FLAGS.iter().any(|flag| command.contains(flag));
         let output = self.run(&format!(
             "{command}{}",
             if needs_yes { " --yes" } else { "" }

@@ -132,6 +132,9 @@ impl Step {
             "name" => node.name.clone(),
             "learner" => "true".to_owned(),
             "peer-urls" | "initial-advertise-peer-urls" => node.peer_url(),
+            "initial-cluster" if self.action == Action::Configure => {
+                site.initial_cluster(self.node + 1)
+            }
             "initial-cluster" => site.initial_cluster(NODES.len()),
             "initial-cluster-state" => "existing".to_owned(),
             "initial-cluster-token" => "restored".to_owned(),

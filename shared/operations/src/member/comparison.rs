@@ -4,13 +4,14 @@
 
 use std::rc::Rc;
 
+use diagnosis::view::Responder;
 use engine::Context;
 use engine::target::Located;
 use node::MemberManager;
 use node::view::RuntimeState;
 
 use super::state::ReplacementState;
-use crate::member_files::forced::{other_data, unreplicated_writes};
+use crate::member_files::forced::{OtherData, other_data, unreplicated_writes};
 
 impl ReplacementState {
     /// Only a command that is about to set the member's data aside needs this.
@@ -18,8 +19,10 @@ impl ReplacementState {
         // Only its files show whether a stopped member was restored from a later backup.
         let is_stopped_member =
             self.node.runtime == RuntimeState::Stopped && self.data_is_the_entrys();
+        let may_differ =
+            is_stopped_member || self.view().responder(&self.target) == Responder::OtherCluster;
         let identity = self.node.data.identity.filter(|identity| {
-            is_stopped_member
+            may_differ
                 || Some(identity.cluster) != self.observation.cluster_id
                 || self.view().member(identity.member).is_none()
         });
@@ -30,9 +33,15 @@ impl ReplacementState {
             target: self.target.clone(),
             process: None,
         };
-        if is_stopped_member || Some(identity.cluster) != self.observation.cluster_id {
+        if may_differ || Some(identity.cluster) != self.observation.cluster_id {
             let data = other_data(context, &self.observation, &located, Rc::clone(node)).await;
-            self.other_data = Some(data.unwrap_or_default());
+            let live = self
+                .target_seen()
+                .and_then(|seen| Some(seen.header()?.revision));
+            self.other_data = Some(OtherData {
+                has_answered_empty: live == Some(1),
+                ..data.unwrap_or_default()
+            });
             return;
         }
         match unreplicated_writes(context, &self.observation, (&located, identity.member), Rc::clone(node)).await {

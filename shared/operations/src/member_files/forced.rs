@@ -24,6 +24,8 @@ pub struct OtherData {
     pub is_restored: bool,
     /// Whether hashes showed that the running cluster has all of its data.
     pub is_in_cluster: bool,
+    /// Whether it was running at the first revision. This is also known without the files.
+    pub has_answered_empty: bool,
     /// The number of writes in its log.
     pub writes: Option<usize>,
 }
@@ -57,6 +59,7 @@ pub async fn other_data(
             .and_then(|log| log.replay.as_ref())
             .is_some_and(|it| !it.has_full_history),
         is_in_cluster: ClusterView::new(observation).has_writes_of(&located.target),
+        has_answered_empty: false,
         writes: files.log().filter(|log| log.ending.is_whole()).map(|log| {
             log.history
                 .entries()

@@ -6,7 +6,9 @@ use base::human::counted;
 use base::shell::quote;
 use diagnosis::model::{Choice, Refusal, RefusalId};
 use diagnosis::recovery::supersedes;
+use diagnosis::view::Responder;
 use engine::Options;
+use node::view::WalIdentity;
 
 use crate::member::state::ReplacementState;
 
@@ -27,7 +29,7 @@ pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
 
 fn writes_in_files(state: &ReplacementState) -> Option<String> {
     let (data, name) = (state.other_data.as_ref()?, &state.target.name);
-    let cluster = state.node.data.identity?.cluster;
+    let WalIdentity { member, cluster } = state.node.data.identity?;
     let here = state.view().revision()?;
     let is_same_cluster = Some(cluster) == state.observation.cluster_id;
     if let Some(there) = data
@@ -38,30 +40,33 @@ fn writes_in_files(state: &ReplacementState) -> Option<String> {
             "{name} has other data at revision {there}, and the cluster is only at revision {here}"
         ));
     }
-    // A recovery has already decided against the data of the members that it left out.
-    if is_same_cluster || (!data.is_restored && supersedes(here, data.revision.unwrap_or(0))) {
-        return None;
-    }
-    // An API server fills an empty etcd by itself, so such writes are no sign of anybody's data.
-    if state.node.own_bootstrap_cluster() == Some(cluster)
-        && data.members.len() <= 1
-        && !data.is_restored
-    {
+    let is_alone = matches!(&data.members[..], [only] if only.id == member);
+    if is_same_cluster {
+        // A wiped first member creates its cluster again, with the same ids.
+        let has_split_off = (is_alone && data.is_database_sound)
+            || state.view().responder(&state.target) == Responder::OtherCluster;
+        if !has_split_off {
+            return None;
+        }
+    } else if !is_alone && !data.is_restored && supersedes(here, data.revision.unwrap_or(0)) {
+        // A recovery has already decided against the data of the members that it left out.
         return None;
     }
     let live = state
         .target_seen()
         .and_then(|seen| Some(seen.header()?.revision));
     // An empty log says nothing about what a restored database holds.
-    let is_covered = (live.max(data.revision) <= Some(1) && !data.is_restored)
-        || (data.is_in_cluster && live <= data.revision);
+    let is_empty = live.max(data.revision) <= Some(1) && !data.is_restored;
+    let is_covered = is_empty || (data.is_in_cluster && live <= data.revision);
     match data.writes {
         Some(0) if is_covered => None,
+        // Its files could not be read, but it reported that it has never stored a key.
+        None if is_empty && data.has_answered_empty => None,
         Some(0) | None => Some(format!(
-            "{name} has data of cluster {cluster}, and nothing shows that the running cluster has all of it"
+            "{name} has data of a separate cluster ({cluster}), and nothing shows that the running cluster has all of it"
         )),
         Some(count) => Some(format!(
-            "the log of {name} has {} from cluster {cluster}, which the running cluster may lack",
+            "the log of {name} has {} from a separate cluster ({cluster}), which the running cluster may lack",
             counted(count as u64, "write")
         )),
     }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, RefusalId};
 
-use super::fixtures::{dead, header, healthy, options, state};
+use super::fixtures::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
 
 use crate::member::refusals;
+use crate::member_files::forced::OtherData;
 use crate::steps::is_temporary;
-use node::view::RuntimeState;
+use node::view::{RuntimeState, WalIdentity};
 
 fn hashed(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
     let hash = HashKv {
@@ -66,7 +67,7 @@ fn a_target_that_cannot_be_compared_just_now_is_looked_at_again() {
 fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
     for (lead, is_database_sound, asks) in [(1, true, true), (0, true, false), (1, false, false)] {
         let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
-        state.other_data = Some(crate::member_files::forced::OtherData {
+        state.other_data = Some(OtherData {
             revision: state.view().revision().map(|revision| revision + lead),
             is_database_sound,
             ..Default::default()
@@ -77,5 +78,37 @@ fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
             ids,
             Vec::from_iter(asks.then_some(RefusalId::MoreDataThanHere))
         );
+    }
+}
+
+#[test]
+fn the_writes_of_a_wiped_member_that_ran_alone_need_consent() {
+    let mut state = incident();
+    // The first member of a cluster gets the cluster's id again.
+    for cluster in [CLUSTER, state.node.own_bootstrap_cluster().unwrap()] {
+        for (writes, has_answered_empty, asks) in [
+            (Some(0), false, false),
+            (Some(1), false, true),
+            (None, false, true),
+            (None, true, false),
+        ] {
+            state.node.data.identity = Some(WalIdentity {
+                member: id(2),
+                cluster,
+            });
+            state.other_data = Some(OtherData {
+                members: vec![listed(2)],
+                is_database_sound: true,
+                has_answered_empty,
+                writes,
+                ..OtherData::default()
+            });
+            let found = refusals::check(&state, &options());
+            let ids: Vec<_> = found.iter().map(|refusal| refusal.id).collect();
+            assert_eq!(
+                ids,
+                Vec::from_iter(asks.then_some(RefusalId::MoreDataThanHere))
+            );
+        }
     }
 }
