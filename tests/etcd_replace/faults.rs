@@ -62,7 +62,7 @@ faults! {
     disk_full: "disk-full", [refusals::a_full_disk, aside_dir::the_data_of_a_full_disk_leaves_it];
     slow_disk: "disk-slow", [];
     nospace_alarm: "alarm-nospace", [];
-    diverged_data: "hash-mismatch", [advised_repair];
+    diverged_data: "hash-mismatch", [the_plan_names_the_loss, advised_repair];
     cert_expired: "cert-expired", [refusals::a_certificate_that_has_expired];
     cert_foreign: "cert-foreign", [advice::a_stopped_member_with_another_ca_is_refused, advice::a_node_with_another_ca_does_not_hide_the_quorum];
     node_link_down: "member-unreachable", [];
@@ -129,6 +129,11 @@ fn advised_repair(stand: &Stand) {
     let output = run_advice(stand, "--yes");
     assert_eq!(output.code, Some(0), "{output:?}");
     stand.assert_whole();
+}
+
+fn the_plan_names_the_loss(stand: &Stand) {
+    let plan = run_advice(stand, "--dry-run");
+    assert!(plan.stdout.contains("any writes that only"), "{plan:?}");
 }
 
 /// Every damaged database is repaired with the same steps, so CI only plans these repairs.

@@ -44,6 +44,14 @@ impl Replacement {
         let id = candidate
             .removes
             .map_or_else(String::new, |id| format!(" ({id})"));
+        if candidate
+            .removes
+            .is_some_and(|id| candidate.view.has_wrong_data(id))
+        {
+            let loss =
+                format!("any writes that only {name} has; its old data is set aside, not deleted");
+            facts.push(("loses", loss));
+        }
         let cluster_api = state.observation.has_cluster_api();
         let (entry, process) = (state.entry_state(), state.process_state());
         Summary {
