@@ -71,6 +71,8 @@ fn following_the_report_finishes_the_procedure() {
 
 fn run(site: &Site, case: &Case, transcript: &Path) -> String {
     let mut operator = Operator::new(site, case.named, transcript);
+    // One of these cases leads to `node`, and the other to `recover`.
+    site.is_detached.set(!case.name.contains("/only-data-dir"));
     site.reset(case.members, case.has_small_disk());
     let mut writes = Writes::around_a_snapshot(site);
     for step in &case.steps {

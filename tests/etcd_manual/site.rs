@@ -2,7 +2,7 @@
 
 //! Three nodes on which systemd or Docker runs etcd as an unprivileged user.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
@@ -33,6 +33,8 @@ pub struct Site {
     lab: Nodes,
     etcdutl: PathBuf,
     settings: RefCell<[Settings; 3]>,
+    /// Whether new containers look like those of `docker run --detach`, not of a plain `docker create`.
+    pub is_detached: Cell<bool>,
 }
 
 impl Site {
@@ -57,6 +59,7 @@ impl Site {
             lab,
             etcdutl: EtcdBinaries::of(&release).unwrap().etcdutl.unwrap(),
             settings: RefCell::default(),
+            is_detached: Cell::new(true),
         }
     }
 
@@ -184,8 +187,7 @@ impl Site {
             "--user",
             OWNER,
         ])
-        // As with `docker run --detach`, no client is attached to the output.
-        .arg("--attach=stdin")
+        .args(self.is_detached.get().then_some("--attach=stdin"))
         .arg(format!("--volume={VOLUME}:/var/lib/rancher/etcd"))
         .args([
             "--volume=/etc/kubernetes:/etc/kubernetes",

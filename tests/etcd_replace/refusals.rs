@@ -530,6 +530,7 @@ fn a_container_that_a_service_holds() {
     let stand = Stand::broken("multiref", 1);
     stand.remake_held(1);
     let text = assert_refused(&stand, &stand.name(1), "held-by-a-service", 0, 1);
+    assert!(text.contains(" --even-if-held --"), "{text}");
     assert!(text.contains("systemctl stop etcd"), "{text}");
 }
 

@@ -30,7 +30,10 @@ pub struct Refusal {
 impl RefusalId {
     /// Whether it leaves a decision to the operator, and prints the command for each answer.
     pub fn asks_for_consent(self) -> bool {
-        matches!(self, Self::MoreDataThanHere | Self::VoterBesideOne)
+        matches!(
+            self,
+            Self::MoreDataThanHere | Self::VoterBesideOne | Self::HeldByAService
+        )
     }
 }
 

@@ -69,8 +69,8 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
     } else if is_held(template, Timestamp::now()) {
         add(
             RefusalId::HeldByAService,
-            format!("{place} runs in the foreground, so a systemd service probably manages it"),
-            "stop that service on the node (`systemctl stop etcd` on kubespray), wait half a minute, and start it again after the replacement; if there is no such service, override this refusal",
+            format!("{place} was not created with `--detach`, so a systemd service may manage it"),
+            "stop that service on the node (`systemctl stop etcd` on kubespray), wait half a minute, and start it again after the replacement. `docker create` gives a container the same settings, so if there is no such service, override this refusal",
         );
     }
     if !containers.referring.is_empty() {

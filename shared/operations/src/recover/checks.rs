@@ -138,6 +138,13 @@ impl Recovery {
                 "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
             )));
         }
+        if let Some(held) = refusals
+            .iter_mut()
+            .find(|it| it.id == RefusalId::HeldByAService)
+        {
+            let consent = self.command("recover --even-if-held", |_| {});
+            held.commands.extend((!self.is_resumed).then_some(consent));
+        }
         match refusals.is_empty() {
             true => Ok(()),
             false => Err(Failure::Refused(refusals)),

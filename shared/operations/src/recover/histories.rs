@@ -86,7 +86,7 @@ impl Recovery {
     }
 
     /// This command again, with changed flags.
-    fn command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
+    pub(super) fn command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
         let mut flags = self.record.choices.clone();
         change(&mut flags);
         let mut words = vec![verb.to_owned()];

@@ -91,6 +91,9 @@ pub(super) fn with_choices(
         );
         return Refusal { remedy, ..refusal }.with([consent]);
     }
+    if refusal.id == RefusalId::HeldByAService {
+        return refusal.with([consent]);
+    }
     let recover = state.view().recover_with(&format!(" --source {name}"));
     refusal.with_choices([
         Choice::new(

@@ -85,6 +85,7 @@ pub(crate) fn before_stop(
         .obstacles
         .iter()
         .filter(|obstacle| !irrelevant.contains(&obstacle.refusal));
-    found.extend(obstacles.map(|it| Refusal::new(it.refusal, &it.sentence, &it.remedy)));
+    let refusals = obstacles.map(|it| Refusal::new(it.refusal, &it.sentence, &it.remedy));
+    found.extend(refusals.map(|it| consent::with_choices(it, state, options, "remove")));
     options.mark_overridden(found)
 }
