@@ -33,6 +33,7 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
         member,
         member.process_state() == ProcessState::Running,
     )
+    .filter(|_| !has_regained_access(member))
     .or_else(|| {
         let storage = member.storage().filter(|it| it.is_closed())?;
         let sentence = format!(
@@ -46,6 +47,20 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
                 .with([view.commands().health_command()]),
         )
     })
+}
+
+/// Whether a stopped member was denied access to data that its user now owns. Only a start would
+/// update its log, and without a quorum a start is not advised until the files have been checked.
+fn has_regained_access(member: &MemberView<'_>) -> bool {
+    let cause = member.log().and_then(|log| log.diagnosis.cause.as_ref());
+    let process = member.seen.process.as_ref();
+    let directory = process.and_then(|it| it.config.get("data-dir"));
+    let ownership = member.storage().and_then(|it| it.ownership.as_ref());
+    member.process_state() == ProcessState::Exited
+        && ownership.is_some_and(|it| it.obstacle.is_none() && it.closed_parent.is_none())
+        && cause.zip(directory).is_some_and(|(cause, directory)| {
+            cause.id == "perm" && cause.last.text.contains(directory)
+        })
 }
 
 fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {

@@ -7,7 +7,7 @@ use base::shell::join;
 
 use super::family::disk::NO_ROOM;
 use super::family::quorum_loss::LOST;
-use crate::model::{FileSystem, Finding, Ownership, StorageFacts, Via};
+use crate::model::{FileSystem, Finding, Ownership, ProcessState, StorageFacts, Via};
 use crate::view::{ClusterView, MemberView};
 
 /// At its start, etcd can allocate two log segments of 64 MB.
@@ -190,9 +190,11 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         let Some(storage) = member.storage().filter(|it| it.is_closed()) else {
             continue;
         };
-        let first = findings
-            .iter_mut()
-            .find(|it| it.subject == member.subject() || it.id == LOST.id);
+        let first = findings.iter_mut().find(|it| {
+            it.subject == member.subject()
+                || it.id == LOST.id
+                || it.remedy.all_commands().any(|command| is_recovery(command))
+        });
         let first = first.filter(|it| it.id != "perm");
         let Some((finding, ownership)) = first.zip(storage.ownership.as_ref()) else {
             continue;
@@ -201,6 +203,13 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         let repair = denied(view, member, blank, &storage.data_dir, ownership);
         finding.evidence.extend(repair.evidence);
         let remedy = &mut finding.remedy;
+        // Once it has access, it starts by itself, and that can bring the quorum back.
+        if member.process_state() == ProcessState::Restarting && finding.id == LOST.id {
+            for command in remedy.commands.iter_mut().filter(|it| is_recovery(it)) {
+                *command = view.commands().health_command();
+                remedy.text = "A member that keeps restarting needs no start command, so check again after its next restart.".to_owned();
+            }
+        }
         remedy.text += &format!(
             " First give the data directory of {} to user {}.",
             member.label(),
@@ -211,4 +220,8 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         }
         remedy.commands.splice(..0, repair.remedy.commands);
     }
+}
+
+fn is_recovery(command: &str) -> bool {
+    command.starts_with("kubectl etcd-replace recover")
 }

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use crate::blockers::would_fail;
 use crate::model::{
-    DiskEntry, FileAccess, FileSystem, Finding, HostFacts, Ownership, StorageFacts,
+    DiskEntry, EtcdConfig, FileAccess, FileSystem, Finding, HostFacts, Ownership, ProcessState,
+    StorageFacts,
 };
 use crate::testing::*;
+use crate::view::ClusterView;
 
 /// The finding about a member whose log ends with `error`, while `down` members have that fault.
 fn finding(error: &str, storage: &StorageFacts, down: usize) -> Finding {
@@ -102,4 +105,34 @@ fn a_recovery_begins_with_an_owner_that_no_log_has_reported() {
     let first = findings(observation).remove(0);
     assert_eq!(first.id, "quorum-lost");
     assert!(first.remedy.commands[0].contains("chown etcd /d"));
+    assert!(first.remedy.commands[1].starts_with("kubectl etcd-health"));
+}
+
+#[test]
+fn an_old_log_does_not_block_a_recovery_after_the_owner_was_corrected() {
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: permission denied";
+    for (state, is_corrected, is_blocked) in [
+        (ProcessState::Exited, false, true),
+        (ProcessState::Exited, true, false),
+        (ProcessState::Restarting, true, true),
+    ] {
+        let (mut observation, mut storage) = (cluster(3), owned_by_root("/d"));
+        storage
+            .ownership
+            .as_mut()
+            .unwrap()
+            .obstacle
+            .take_if(|_| is_corrected);
+        let member = at(&mut observation, 3);
+        crash_loop(member, &[line]);
+        let process = member.process.as_mut().unwrap();
+        process.state = state;
+        process.config = EtcdConfig::from_command(["etcd", "--data-dir=/d"], []);
+        process.host = Some(HostFacts {
+            storage: Some(storage),
+            ..HostFacts::default()
+        });
+        let view = ClusterView::new(&observation);
+        assert_eq!(would_fail(&view, &view.members[2]).is_some(), is_blocked);
+    }
 }
