@@ -12,6 +12,9 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
     assert_eq!(report["verdict"], "degraded", "{report}");
     assert_ne!(code, Some(0));
     assert_eq!(report["observation"]["access"]["via"], "api-exec");
+    let members = report["observation"]["members"].as_array().unwrap();
+    let has_metrics = |member: &serde_json::Value| member["metrics"]["outcome"] == "answered";
+    assert!(members.iter().any(has_metrics), "{report}");
 
     let kubectl = || stand.lab.kubectl().unwrap();
     let name = stand.name(0);

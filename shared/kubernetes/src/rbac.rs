@@ -41,7 +41,7 @@ const FORWARD: &[Rule] = &[
 const EXEC: &[Rule] = &[
     rule(&["pods", "events"], &["get", "list"]),
     rule(&["pods/log"], &["get"]),
-    rule(&["pods/exec"], &["get", "create"]),
+    rule(&["pods/exec", "pods/portforward"], &["get", "create"]),
 ];
 
 const HELPER: &[Rule] = &[
@@ -75,7 +75,7 @@ const ROLES: &[(Via, Role)] = &[
         Via::ApiExec,
         Role {
             name: "kubectl-etcd-api-exec",
-            what: "--via api-exec: runs etcdctl in the etcd pods. Anyone who can exec \
+            what: "--via api-exec: runs etcdctl in the etcd pods, and forwards their metrics port. Anyone who can exec \
                    into those pods can read every Secret in the cluster.",
             cluster: NODES,
             namespace: EXEC,

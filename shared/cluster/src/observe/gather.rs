@@ -13,14 +13,12 @@ use etcd_api::Endpoint;
 use etcd_api::config::endpoints_of;
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use net::TlsMaterial;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, own_endpoints};
 use super::http_listener::HttpListeners;
-use super::login::SharedLogin;
 use super::owners::peer_endpoints;
 use super::recheck::{self, RecheckReason};
 use super::{
@@ -56,18 +54,8 @@ enum TaskResult {
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
     let prober = Prober {
-        dialer: access.dialer()?,
-        etcdctl: access.etcdctl.clone(),
-        // A port-forward ends at the pod's loopback address, where the peer port does not listen.
-        reaches_peers: !matches!(
-            access.report.via,
-            Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
-        ),
-        verifier: strict_verifier(&access.tls)?,
-        skips_verification: access.tls.insecure,
-        call_timeout: settings.command_timeout,
-        login: access.login.clone().map(SharedLogin::new),
         sample: options.sample,
+        ..Prober::new(&access)?
     };
     let (notify, response_receiver) = mpsc::unbounded_channel();
     let mut collector = Collector {
@@ -192,19 +180,6 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         super::history_hashes::add(&mut observation, &collector.prober, &collector.reached).await;
     }
     Ok(observation)
-}
-
-/// Creates a verifier that checks certificates even if `insecure` is set.
-fn strict_verifier(
-    tls: &TlsMaterial,
-) -> Result<Arc<dyn rustls::client::danger::ServerCertVerifier>, ShownError> {
-    let strict = TlsMaterial {
-        insecure: false,
-        cert: None,
-        key: None,
-        ..tls.clone()
-    };
-    Ok(net::server_verifier(&strict)?)
 }
 
 struct Collector {

@@ -10,14 +10,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use diagnosis::model::{Distribution, MemberObservation, Probe, ProbeErrorKind, Via};
+use diagnosis::model::{
+    Distribution, MemberId, MemberObservation, MetricSample, Probe, ProbeErrorKind, Via,
+};
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use machine::{Machine, Socket};
 
 use super::Prober;
 use crate::access::DiscoveredNodes;
+use crate::access::api::etcdctl::RANCHER_METRICS_URL;
 
-const RANCHER_METRICS_URL: &str = "http://127.0.0.1:2381";
 const ONLY_LOOPBACK: &str =
     "etcd serves HTTP only on its node's loopback address, which `--ssh` can reach";
 
@@ -31,6 +33,10 @@ pub(super) struct HttpListeners<'a> {
 impl HttpListeners<'_> {
     /// Replaces the member's failed HTTP probes with the answers of another of its listeners.
     pub async fn complete(&self, member: &mut MemberObservation) {
+        // The probe in a pod has already used the metrics listener.
+        if self.prober.etcdctl.is_some() {
+            return;
+        }
         // A member that is only slow would be as slow on another port.
         let error = member.metrics.error().map(|error| error.kind);
         if !member.answered() || error.is_none_or(|kind| kind == ProbeErrorKind::NoAnswer) {
@@ -47,16 +53,14 @@ impl HttpListeners<'_> {
             member.http_health = Probe::Skipped { reason: reason() };
             member.http_readyz = Probe::Skipped { reason: reason() };
         }
-        let own_series = member
-            .id()
-            .map(|id| format!("etcd_server_id{{server_id=\"{id}\"}}"));
         for (prober, endpoint) in routes {
             let http = prober.http(&endpoint).await;
             // Another etcd can have that port, for example if the member has its own network.
-            let series = http.metrics.value().map(|metrics| &metrics.now.values);
-            if series
-                .zip(own_series.as_ref())
-                .is_some_and(|(all, own)| all.contains_key(own))
+            if http
+                .metrics
+                .value()
+                .zip(member.id())
+                .is_some_and(|(metrics, id)| is_from(&metrics.now, id))
             {
                 member.metrics = http.metrics;
                 member.http_health = http.health;
@@ -64,6 +68,21 @@ impl HttpListeners<'_> {
                 member.clock_offset_seconds = http.clock_offset_seconds;
                 return;
             }
+        }
+    }
+
+    /// Reads a member's metrics again, in the way that worked before.
+    pub async fn metrics_again(&self, member: &MemberObservation) -> Option<MetricSample> {
+        let own = Endpoint::parse(member.endpoint.as_deref()?, true).ok()?;
+        let url = member.metrics.value()?.url.strip_suffix("/metrics")?;
+        let listener = Endpoint::parse(url, true).ok()?;
+        if listener == own || self.prober.etcdctl.is_some() {
+            return self.prober.sample(&own).await.ok();
+        }
+        match self.route(member, &listener) {
+            Some((prober, endpoint)) => prober.sample(&endpoint).await.ok(),
+            None if listener.host == own.host => self.prober.sample(&listener).await.ok(),
+            None => None,
         }
     }
 
@@ -106,6 +125,13 @@ impl HttpListeners<'_> {
         prober.dialer = prober.dialer.over(Arc::new(FromNode(machine)));
         Some((prober, listener.clone()))
     }
+}
+
+/// Whether these are the metrics of this member.
+pub(super) fn is_from(sample: &MetricSample, id: MemberId) -> bool {
+    sample
+        .values
+        .contains_key(&format!("etcd_server_id{{server_id=\"{id}\"}}"))
 }
 
 /// Opens every connection from one node.

@@ -13,6 +13,7 @@ mod named;
 mod neighbours;
 mod owners;
 mod peer_traffic;
+mod pod_probe;
 mod probe;
 mod recheck;
 mod reference_list;

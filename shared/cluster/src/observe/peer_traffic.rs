@@ -7,8 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use diagnosis::model::{MemberId, MemberObservation};
-use etcd_api::Endpoint;
+use diagnosis::model::{MemberId, MemberObservation, MetricSample};
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
@@ -49,7 +48,10 @@ async fn is_heard(
     peers
         .iter()
         .find(|peer| peer.status.value().map(|status| status.leader) == peer.id())?;
-    let first: Option<Vec<_>> = peers.iter().map(|peer| received(peer, id)).collect();
+    let first: Option<Vec<_>> = peers
+        .iter()
+        .map(|peer| Some(received(&peer.metrics.value()?.now, id)))
+        .collect();
     // The first samples were taken before the wait for the silent member, so that time counts too.
     let samples = peers.iter().map(|peer| peer.metrics.value()?.now.taken_at);
     let sampled = samples.collect::<Option<Vec<_>>>()?.into_iter().max()?;
@@ -57,8 +59,12 @@ async fn is_heard(
     let (first, end) = (first?, Instant::now() + WATCH.saturating_sub(age));
     loop {
         let is_last = Instant::now() >= end;
-        let again = peers.iter().map(|peer| received_now(listeners, peer, id));
-        let again: Option<Vec<_>> = join_all(again).await.into_iter().collect();
+        let again = peers.iter().map(|peer| listeners.metrics_again(peer));
+        let again: Option<Vec<_>> = join_all(again)
+            .await
+            .into_iter()
+            .map(|sample| Some(received(&sample?, id)))
+            .collect();
         if again? != first {
             return Some(true);
         }
@@ -69,28 +75,8 @@ async fn is_heard(
     }
 }
 
-/// Returns the number of bytes that `peer` has received from a member.
-fn received(peer: &MemberObservation, from: MemberId) -> Option<f64> {
+/// Returns the number of bytes that a peer had received from a member.
+fn received(peer: &MetricSample, from: MemberId) -> f64 {
     let series = format!("etcd_network_peer_received_bytes_total{{From=\"{from}\"}}");
-    Some(
-        peer.metrics
-            .value()?
-            .now
-            .values
-            .get(&series)
-            .copied()
-            .unwrap_or(0.0),
-    )
-}
-
-async fn received_now(
-    listeners: &HttpListeners<'_>,
-    peer: &MemberObservation,
-    from: MemberId,
-) -> Option<f64> {
-    let endpoint = Endpoint::parse(peer.endpoint.as_ref()?, true).ok()?;
-    let mut peer = peer.clone();
-    peer.metrics = listeners.prober.http(&endpoint).await.metrics;
-    listeners.complete(&mut peer).await;
-    received(&peer, from)
+    peer.values.get(&series).copied().unwrap_or(0.0)
 }

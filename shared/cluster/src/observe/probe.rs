@@ -3,22 +3,25 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
 use diagnosis::model::{
     Alarm, HashKv, HttpHealth, ListedMember, MetricSample, Metrics, Probe, ProbeError,
-    ProbeErrorKind, ReadProbe, ResponseHeader, Status, TlsObservation,
+    ProbeErrorKind, ReadProbe, ResponseHeader, Status, TlsObservation, Via,
 };
 use etcd_api::{
     Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust, alarms_of,
     parse_metrics,
 };
 use jiff::Timestamp;
+use net::TlsMaterial;
 use rustls::client::danger::ServerCertVerifier;
 use tokio::sync::oneshot;
 
 use super::health_page;
 use super::hedged_read::{HEDGE_DELAY, first_answer};
 use super::login::SharedLogin;
-use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
+use crate::access::Access;
+use crate::access::api::etcdctl::PodEtcdctl;
 
 /// How long `/readyz` waits for an idle connection before it opens its own.
 const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
@@ -134,6 +137,46 @@ pub struct Prober {
 }
 
 impl Prober {
+    /// Fails if the certificates are unusable.
+    pub fn new(access: &Access) -> Result<Self, ShownError> {
+        let strict = TlsMaterial {
+            insecure: false,
+            cert: None,
+            key: None,
+            ..access.tls.clone()
+        };
+        Ok(Self {
+            dialer: access.dialer()?,
+            etcdctl: access.etcdctl.clone(),
+            // A port-forward ends at the pod's loopback address, where the peer port does not listen.
+            reaches_peers: !matches!(
+                access.report.via,
+                Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
+            ),
+            verifier: net::server_verifier(&strict)?,
+            skips_verification: access.tls.insecure,
+            call_timeout: access.settings.command_timeout,
+            login: access.login.clone().map(SharedLogin::new),
+            sample: None,
+        })
+    }
+
+    /// Reads only the metrics of the member at `endpoint`, on a new connection.
+    pub async fn sample(&self, endpoint: &Endpoint) -> Result<MetricSample, EtcdError> {
+        let stream = match &self.etcdctl {
+            Some(etcdctl) => {
+                let no_route = |why| EtcdError::NoRoute {
+                    endpoint: endpoint.to_string(),
+                    why,
+                };
+                etcdctl.metrics_stream(endpoint).await.map_err(no_route)?.0
+            }
+            None => self.dialer.stream(endpoint, false).await?,
+        };
+        self.scrape(&mut HttpConnection::over(stream, endpoint).await?, endpoint)
+            .await
+    }
+
     /// Runs all probes of one endpoint concurrently.
     pub async fn probe(&self, endpoint: Endpoint) -> EndpointProbes {
         self.probe_and_notify(endpoint, |_| ()).await
@@ -146,14 +189,7 @@ impl Prober {
         notify: impl FnOnce(FirstResponse),
     ) -> EndpointProbes {
         if let Some(etcdctl) = &self.etcdctl {
-            let probes = from_etcdctl(etcdctl.probe(&endpoint).await, endpoint);
-            notify(FirstResponse {
-                endpoint: probes.endpoint.clone(),
-                header: probes.header(),
-                list: listed(&probes.member_list),
-                client: None,
-            });
-            return probes;
+            return self.probe_in_pod(etcdctl, endpoint, notify).await;
         }
         let grpc = async {
             let answers = self.grpc(&endpoint).await;
@@ -346,7 +382,7 @@ impl Prober {
     }
 
     /// Completes the metrics with a second sample, if one is wanted.
-    async fn metrics(
+    pub(super) async fn metrics(
         &self,
         first: Result<MetricSample, EtcdError>,
         endpoint: &Endpoint,
@@ -365,11 +401,7 @@ impl Prober {
             return Probe::answered(metrics, Duration::ZERO);
         };
         tokio::time::sleep(pause).await;
-        let second = match HttpConnection::open(&self.dialer, endpoint).await {
-            Ok(mut connection) => self.scrape(&mut connection, endpoint).await,
-            Err(error) => Err(error),
-        };
-        match second {
+        match self.sample(endpoint).await {
             Ok(now) => Probe::answered(
                 Metrics {
                     url,
@@ -382,7 +414,7 @@ impl Prober {
         }
     }
 
-    async fn scrape(
+    pub(super) async fn scrape(
         &self,
         connection: &mut HttpConnection,
         endpoint: &Endpoint,
@@ -505,7 +537,7 @@ impl Prober {
     }
 }
 
-fn listed(list: &Probe<(ResponseHeader, Vec<ListedMember>)>) -> Vec<ListedMember> {
+pub(super) fn listed(list: &Probe<(ResponseHeader, Vec<ListedMember>)>) -> Vec<ListedMember> {
     list.value().map_or_else(Vec::new, |(_, list)| list.clone())
 }
 
@@ -548,29 +580,6 @@ fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
         endpoint: endpoint.to_owned(),
         why,
     })
-}
-
-/// Converts etcdctl's results, and marks the probes that it cannot perform as skipped.
-fn from_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
-    fn skipped<T>() -> Probe<T> {
-        Probe::Skipped {
-            reason: "etcdctl in the pod does not report it".to_owned(),
-        }
-    }
-    EndpointProbes {
-        endpoint,
-        status: told.status,
-        linearizable_read: told.linearizable_read,
-        serializable_read: told.serializable_read,
-        member_list: told.member_list,
-        alarms: told.alarms,
-        http_health: skipped(),
-        http_readyz: skipped(),
-        metrics: skipped(),
-        client_tls: skipped(),
-        clock_offset_seconds: None,
-        client: None,
-    }
 }
 
 /// The answers of a member's HTTP endpoints.

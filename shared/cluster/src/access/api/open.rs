@@ -244,7 +244,7 @@ async fn read_certificate<'a>(
             }
             Err(ReadError::NoShell) => {
                 let why = format!(
-                    "certificates and metrics were not checked, because the image of {place} has no shell; --ssh can check them"
+                    "certificates were not checked, because the image of {place} has no shell; --ssh can check them"
                 );
                 let is_first = pods
                     .iter()

@@ -6,6 +6,8 @@
 mod command;
 mod failure;
 mod json;
+mod metrics_port;
 mod runner;
 
+pub(crate) use metrics_port::RANCHER_METRICS_URL;
 pub use runner::{EtcdctlAnswers, PodEtcdctl};

@@ -9,7 +9,7 @@ use diagnosis::model::{
     Status,
 };
 use etcd_api::config::endpoints_of;
-use etcd_api::{Endpoint, alarms_of};
+use etcd_api::{Endpoint, Stream, alarms_of};
 use futures_util::future::join;
 use kubernetes::pods::{ExecOutput, exec};
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
@@ -17,7 +17,7 @@ use tokio::sync::OnceCell;
 
 use super::command::{Etcdctl, conflicting_endpoints};
 use super::failure::failure;
-use super::json;
+use super::{json, metrics_port};
 
 /// The time that the API server, the kubelet and the runtime may add to a command's run time.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
@@ -101,6 +101,17 @@ impl PodEtcdctl {
             Probe::Failed { error } => Err(error),
             _ => Ok(()),
         }
+    }
+
+    /// Opens a port-forward to the metrics listener of the member at `endpoint`, and names that listener.
+    pub(crate) async fn metrics_stream(
+        &self,
+        endpoint: &Endpoint,
+    ) -> Result<(Box<dyn Stream>, Endpoint), String> {
+        let pod = self
+            .own_pod(endpoint)
+            .ok_or("no running etcd pod has the member's address")?;
+        metrics_port::open(&self.target, pod, self.command_timeout).await
     }
 
     /// Runs all queries for one endpoint concurrently.
@@ -316,11 +327,13 @@ impl PodEtcdctl {
 
     /// Returns the pod at the endpoint's address, or else any running pod.
     fn pod_for(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
-        let own = self
-            .pods
+        self.own_pod(endpoint).or_else(|| self.pods.first())
+    }
+
+    fn own_pod(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
+        self.pods
             .iter()
-            .find(|pod| pod.own_hosts().contains(&endpoint.host));
-        own.or_else(|| self.pods.first())
+            .find(|pod| pod.own_hosts().contains(&endpoint.host))
     }
 }
 

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reaches the metrics listener of a pod, which needs no client certificate if it is plain HTTP.
+
+use std::time::Duration;
+
+use diagnosis::model::EtcdConfig;
+use etcd_api::{Endpoint, Stream};
+use kubernetes::pods::port_forward;
+use kubernetes::{EtcdPod, KubeError, KubeTarget};
+
+/// The metrics listener of RKE2 and k3s, whose configuration file the Kubernetes API does not show.
+pub const RANCHER_METRICS_URL: &str = "http://127.0.0.1:2381";
+
+/// Returns a stream and the listener that it leads to, or the reason why there is none.
+pub(super) async fn open(
+    target: &KubeTarget,
+    pod: &EtcdPod,
+    limit: Duration,
+) -> Result<(Box<dyn Stream>, Endpoint), String> {
+    let listener = listener(&pod.process.config)
+        .ok_or("etcd serves its metrics only over TLS, and there is no client certificate")?;
+    let forward = port_forward(target, &pod.namespace, &pod.name, listener.port);
+    match tokio::time::timeout(limit, forward).await {
+        Ok(Ok(stream)) => Ok((Box::new(stream), listener)),
+        Ok(Err(KubeError::Answered { code: 403, .. })) => Err(
+            "the metrics need the permission for pods/portforward; `--rbac --via api-exec` prints the roles"
+                .to_owned(),
+        ),
+        Ok(Err(error)) => Err(error.to_string()),
+        Err(_) => Err("the port-forward for the metrics timed out".to_owned()),
+    }
+}
+
+fn listener(config: &EtcdConfig) -> Option<Endpoint> {
+    let flags = [
+        "listen-metrics-urls",
+        "listen-client-http-urls",
+        "listen-client-urls",
+    ];
+    let assumed = config
+        .get("config-file")
+        .map(|_| RANCHER_METRICS_URL.to_owned());
+    let urls = flags
+        .into_iter()
+        .flat_map(|flag| config.urls(flag))
+        .chain(assumed);
+    urls.filter_map(|url| Endpoint::parse(&url, true).ok())
+        .find(|listener| !listener.tls)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plain_listener_is_used() {
+        for (flag, port) in [
+            (
+                "--listen-metrics-urls=https://10.0.0.1:9978,http://127.0.0.1:2391",
+                Some(2391),
+            ),
+            ("--listen-client-urls=https://127.0.0.1:2379", None),
+            (
+                "--config-file=/var/lib/rancher/rke2/server/db/etcd/config",
+                Some(2381),
+            ),
+        ] {
+            let found = listener(&EtcdConfig::from_command([flag], []));
+            assert_eq!(found.map(|listener| listener.port), port, "{flag}");
+        }
+    }
+}

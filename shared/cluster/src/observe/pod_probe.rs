@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Probes a member without a client certificate: with its pod's etcdctl, and a port-forward for the metrics.
+
+use diagnosis::model::{Metrics, Probe};
+use etcd_api::{Endpoint, HttpConnection};
+
+use super::http_listener::is_from;
+use super::probe::listed;
+use super::{EndpointProbes, FirstResponse, Prober};
+use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
+
+impl Prober {
+    pub(super) async fn probe_in_pod(
+        &self,
+        etcdctl: &PodEtcdctl,
+        endpoint: Endpoint,
+        notify: impl FnOnce(FirstResponse),
+    ) -> EndpointProbes {
+        let execs = async {
+            let probes = from_etcdctl(etcdctl.probe(&endpoint).await, endpoint.clone());
+            notify(FirstResponse {
+                endpoint: endpoint.clone(),
+                header: probes.header(),
+                list: listed(&probes.member_list),
+                client: None,
+            });
+            probes
+        };
+        let (probes, metrics) = tokio::join!(execs, self.forwarded_metrics(etcdctl, &endpoint));
+        let metrics = match probes.header().zip(metrics.value()) {
+            Some((header, read)) if !is_from(&read.now, header.member_id) => Probe::Skipped {
+                reason: "another process answers on the metrics port of the pod".to_owned(),
+            },
+            _ => metrics,
+        };
+        EndpointProbes { metrics, ..probes }
+    }
+
+    async fn forwarded_metrics(&self, etcdctl: &PodEtcdctl, endpoint: &Endpoint) -> Probe<Metrics> {
+        let (stream, listener) = match etcdctl.metrics_stream(endpoint).await {
+            Ok(opened) => opened,
+            Err(reason) => return Probe::Skipped { reason },
+        };
+        let first = match HttpConnection::over(stream, &listener).await {
+            Ok(mut connection) => self.scrape(&mut connection, &listener).await,
+            Err(error) => Err(error),
+        };
+        let mut metrics = self.metrics(first, endpoint).await;
+        if let Probe::Answered { value, .. } = &mut metrics {
+            value.url = format!("{listener}/metrics");
+        }
+        metrics
+    }
+}
+
+/// Converts etcdctl's results, and marks the probes that it cannot perform as skipped.
+fn from_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
+    fn skipped<T>() -> Probe<T> {
+        Probe::Skipped {
+            reason: "etcdctl in the pod does not report it".to_owned(),
+        }
+    }
+    EndpointProbes {
+        endpoint,
+        status: told.status,
+        linearizable_read: told.linearizable_read,
+        serializable_read: told.serializable_read,
+        member_list: told.member_list,
+        alarms: told.alarms,
+        http_health: skipped(),
+        http_readyz: skipped(),
+        metrics: skipped(),
+        client_tls: skipped(),
+        clock_offset_seconds: None,
+        client: None,
+    }
+}
