@@ -33,6 +33,9 @@ pub struct Candidate {
     /// Whether it is configured for another address than the one at which it is listed.
     #[serde(skip)]
     pub has_moved: bool,
+    /// Whether a quorum removed it. It can still count as a voter of an older member list.
+    #[serde(skip)]
+    pub(super) is_retired: bool,
     /// Whether its own log ties its database to the source's history.
     #[serde(skip)]
     pub(super) is_database_verified: bool,
@@ -51,6 +54,16 @@ pub struct Candidate {
     /// An estimate of how much has been written to it, for comparing different histories.
     #[serde(skip)]
     pub(super) extent: u64,
+}
+
+impl Candidate {
+    /// The role that decides whether it joins the recovered cluster.
+    pub fn role_after_recovery(&self) -> Role {
+        match self.is_retired {
+            true => Role::Removed,
+            false => self.role,
+        }
+    }
 }
 
 /// How a member's files relate to the source's.

@@ -11,6 +11,7 @@ mod lineage;
 mod loss;
 mod membership;
 mod restored;
+mod retired;
 #[cfg(test)]
 mod simulation;
 mod survey;

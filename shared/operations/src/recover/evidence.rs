@@ -65,7 +65,7 @@ impl Recovery {
         self.record_shared_revisions();
         let candidates = self.survey().evidence().candidates;
         for (member, candidate) in self.members.iter_mut().zip(candidates) {
-            (member.id, member.record.role) = (candidate.id, candidate.role);
+            (member.id, member.record.role) = (candidate.id, candidate.role_after_recovery());
         }
         Ok(())
     }

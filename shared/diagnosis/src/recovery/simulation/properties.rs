@@ -5,10 +5,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::disk::{Disk, Entry, Write};
+use etcd_files::ChangeKind;
+
+use super::disk::{Action, Disk, Entry, Write};
 use super::raft::World;
 use super::reading::{Reading, survey};
-use crate::recovery::{BaseData, Evidence, Lineage, Loss, Source};
+use crate::recovery::{BaseData, Evidence, Lineage, Loss, Role, Source};
 
 /// In this incident, a removed voter helped to commit entries that follow its removal.
 const RARE_SEED: u64 = 96_336;
@@ -247,4 +249,45 @@ fn elections_lag_and_membership_changes_are_not_taken_for_another_history() {
             );
         }
     }
+}
+
+#[test]
+fn a_node_is_left_out_if_a_log_shows_that_a_quorum_removed_it() {
+    let (mut still_listed, mut failures) = (0, Vec::new());
+    for incident in incidents(0..=1) {
+        let evidence = survey(&incident.readings).evidence();
+        let entries = incident
+            .world
+            .disks
+            .iter()
+            .flatten()
+            .flat_map(|disk| &disk.log);
+        for (reading, member) in incident.readings.iter().zip(&evidence.candidates) {
+            let changes = Vec::from_iter(entries.clone().filter_map(|entry| match entry.action {
+                Action::Change(kind, peer) if peer.node == reading.node => Some((kind, peer.id)),
+                _ => None,
+            }));
+            let logs = incident.readings.iter().flat_map(|it| &it.log);
+            let committed = logs.flat_map(|(log, _)| {
+                let changes = log.member_changes().iter();
+                changes.filter(move |it| it.position.index <= log.commit().index)
+            });
+            let mut removals = committed.filter(|it| it.kind == ChangeKind::Remove);
+            let owner = reading
+                .log
+                .as_ref()
+                .and(reading.disk.as_ref())
+                .map(|disk| disk.id);
+            let must_stay_out = removals.any(|it| Some(it.member_id) == owner)
+                && changes.iter().all(|(_, id)| Some(*id) == owner);
+            let may_stay_out = changes.iter().any(|(kind, _)| *kind == ChangeKind::Remove);
+            let joins = member.role_after_recovery() == Role::Voter;
+            still_listed += usize::from(must_stay_out && member.role == Role::Voter);
+            if must_stay_out && joins || member.is_retired && !may_stay_out {
+                failures.push(format!("{} with {incident}", member.name));
+            }
+        }
+    }
+    assert!(still_listed > 10, "only {still_listed} were still listed");
+    assert_none(&failures, still_listed);
 }
