@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
@@ -58,6 +59,11 @@ struct Round {
     /// The `loss` of the last recovery, or "none" after the promise that a start loses nothing.
     /// It is "accepted" after the consent to discard a member's writes.
     claim: Option<String>,
+    /// Whether a choice was followed that promised to lose no write which another one keeps.
+    chose_lossless: bool,
+    /// The acknowledged keys that each forced member lacked afterwards. Its log file can still
+    /// contain them, because etcd discards entries by appending others with the same index.
+    discarded: BTreeMap<usize, Keys>,
     powered_off: Vec<usize>,
 }
 
@@ -73,10 +79,13 @@ fn round(seed: u64) -> String {
         acknowledged: Keys::new(),
         story: vec![release.to_owned()],
         claim: None,
+        chose_lossless: false,
+        discarded: BTreeMap::new(),
         powered_off: Vec::new(),
     };
     round.make_mistakes();
-    let on_disk = round.keys_on_disk();
+    let (on_disk, files) = (round.keys_on_disk(), round.open_files());
+    let in_a_history = round.keys_in_a_history();
     round.story.push("|".to_owned());
     let serving = round.follow_advice();
     let story = round.story.join(" ");
@@ -85,6 +94,12 @@ fn round(seed: u64) -> String {
         round.keys_on_disk().is_superset(&on_disk),
         "seed {seed} lost a file: {story}"
     );
+    for file in files {
+        assert!(
+            file.metadata().unwrap().nlink() > 0,
+            "seed {seed} deleted {file:?}: {story}"
+        );
+    }
     let written = Written {
         acknowledged: round.acknowledged.clone(),
         ..Written::default()
@@ -93,8 +108,12 @@ fn round(seed: u64) -> String {
     let missing = written.missing(lab.etcdctl_on([lab.node(serving)]));
     let missing = missing.unwrap();
     let avoidable = missing.iter().filter(|key| on_disk.contains(*key)).count();
+    let kept_elsewhere = missing
+        .iter()
+        .filter(|key| in_a_history.contains(*key))
+        .count();
     let result = format!(
-        "{story} => claim {}, {} of {} writes missing, {avoidable} of them still on a disk",
+        "{story} => claim {}, {} of {} writes missing, {avoidable} of them still on a disk and {kept_elsewhere} in a history",
         round.claim.as_deref().unwrap_or("not made"),
         missing.len(),
         round.acknowledged.len()
@@ -107,6 +126,10 @@ fn round(seed: u64) -> String {
         None => avoidable == 0,
     };
     assert!(is_true, "seed {seed}: {result}");
+    assert!(
+        !round.chose_lossless || kept_elsewhere == 0,
+        "seed {seed}: {result}"
+    );
     result
 }
 
@@ -164,7 +187,10 @@ impl Round {
         let (outage, data) = (&self.outage, self.outage.lab.node(node).data_dir());
         match kind {
             0..3 => outage.wipe(&[node]),
-            3 => force(outage, node),
+            3 => {
+                let kept = force(outage, node);
+                self.discarded.insert(node, &self.acknowledged - &kept);
+            }
             4 => restore(outage, node, backup),
             5 => outage.corrupt(&[node]),
             6 => fs::remove_dir_all(data.join("member/wal")).unwrap(),
@@ -189,12 +215,38 @@ impl Round {
         until("a quorum", patience, find).ok()
     }
 
-    /// The acknowledged keys that a database or a log on a reachable node contains.
+    fn reachable(&self) -> impl Iterator<Item = usize> {
+        ALL.into_iter()
+            .filter(|node| !self.powered_off.contains(node))
+    }
+
+    /// Opens every database and log segment. The handles follow the files when they are renamed.
+    fn open_files(&self) -> Vec<fs::File> {
+        let directories = ALL.map(|node| self.outage.lab.node(node).data_dir());
+        let find = Run::new("find")
+            .args(directories)
+            .args(["-name", "db", "-o", "-name", "*.wal"]);
+        let paths = find.done().unwrap().stdout;
+        paths.lines().flat_map(fs::File::open).collect()
+    }
+
     fn keys_on_disk(&self) -> Keys {
-        let nodes = ALL.iter().filter(|node| !self.powered_off.contains(node));
+        self.reachable()
+            .flat_map(|node| self.keys_on(node))
+            .collect()
+    }
+
+    fn keys_in_a_history(&self) -> Keys {
+        let none = Keys::new();
+        let kept = |node: usize| &self.keys_on(node) - self.discarded.get(&node).unwrap_or(&none);
+        self.reachable().flat_map(kept).collect()
+    }
+
+    /// The acknowledged keys that a database or a log on this node contains.
+    fn keys_on(&self, node: usize) -> Keys {
         let pattern = "/writer/[0-9]+/[0-9]+/[0-9]{6}";
         let grep = Run::new("env").args(["LC_ALL=C", "grep", "-rahoE", pattern]);
-        let grep = grep.args(nodes.map(|node| self.outage.lab.node(*node).data_dir()));
+        let grep = grep.arg(self.outage.lab.node(node).data_dir());
         let found = grep.done().unwrap().stdout;
         let found = found.lines().map(str::to_owned);
         found
@@ -204,10 +256,7 @@ impl Round {
 
     /// Returns a member of the resulting cluster, unless the advice ends without one.
     fn follow_advice(&mut self) -> Option<usize> {
-        let reachable: Vec<_> = ALL
-            .into_iter()
-            .filter(|n| !self.powered_off.contains(n))
-            .collect();
+        let reachable: Vec<_> = self.reachable().collect();
         for _ in 0..8 {
             let report = self.outage.user.health();
             let findings = report["findings"].as_array().into_iter().flatten();
@@ -225,7 +274,11 @@ impl Round {
                     || command.ends_with(" start etcd")
             };
             let has_quorum = report["quorum"]["healthy_voters"] != 0;
-            match commands.find(is_action) {
+            let action = commands.find(is_action);
+            for finding in serious.clone() {
+                self.note_choice(&finding["remedy"], action);
+            }
+            match action {
                 Some(command) if command.contains(" recover ") => self.recover(command),
                 Some(command) if command.contains(" node ") => self.replace(command),
                 Some(command) => self.run(command),
@@ -244,6 +297,17 @@ impl Round {
         let top = &findings[0]["id"];
         self.story.push(format!("stuck:{top}"));
         None
+    }
+
+    /// Records the promise of the choice, if any, that has the command which is followed.
+    fn note_choice(&mut self, advice: &Value, followed: Option<&str>) {
+        let mut choices = advice["choices"].as_array().into_iter().flatten();
+        let choice = choices.find(|choice| commands_of(choice).any(|it| Some(it) == followed));
+        let loses = choice.and_then(|choice| choice["loses"].as_str());
+        if loses.is_some_and(|it| it.starts_with("no write")) {
+            self.chose_lossless = true;
+            self.story.push("lossless-choice".to_owned());
+        }
     }
 
     fn run(&mut self, command: &str) {
@@ -300,6 +364,7 @@ impl Round {
                 return;
             };
             self.story.push(id.to_owned());
+            self.note_choice(refusal, commands_of(refusal).next());
             let remedy = refusal["remedy"].as_str().unwrap();
             let mut flags = remedy
                 .split('`')
@@ -327,7 +392,8 @@ fn commands_of(advice: &Value) -> impl Iterator<Item = &str> {
 }
 
 /// Runs etcd once with `--force-new-cluster` on a stopped member's data, without a network.
-fn force(outage: &Outage, node: usize) {
+/// Returns the keys that it then has.
+fn force(outage: &Outage, node: usize) -> Keys {
     let (binaries, directory) = (outage.lab.binaries(), tempfile::tempdir().unwrap());
     let mut etcd = Command::new("unshare");
     etcd.arg("--net").arg(&binaries.etcd).args([
@@ -342,13 +408,19 @@ fn force(outage: &Outage, node: usize) {
     etcd.arg(outage.lab.node(node).data_dir());
     let etcd = etcd.current_dir(directory.path()).stderr(Stdio::null());
     let _etcd = Leash::from(etcd.spawn().unwrap());
-    until("the forced member", PATIENCE, || {
+    let keys = until("the forced member", PATIENCE, || {
         let etcdctl = Run::new(&binaries.etcdctl).without_env("ETCDCTL_");
-        let get = ["--endpoints=unix://c:0", "get", "x"];
+        let get = [
+            "--endpoints=unix://c:0",
+            "get",
+            "/writer/",
+            "--prefix",
+            "--keys-only",
+        ];
         let result = etcdctl.dir(directory.path()).args(get).ok();
         result.map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
+    keys.unwrap().lines().map(str::to_owned).collect()
 }
 
 /// Restores a backup with the cluster's own token, which gives the member its old ids.

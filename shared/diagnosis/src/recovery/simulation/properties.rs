@@ -10,7 +10,7 @@ use etcd_files::ChangeKind;
 use super::disk::{Action, Disk, Entry, Write};
 use super::raft::World;
 use super::reading::{Reading, survey};
-use crate::recovery::{BaseData, Evidence, Lineage, Loss, Role, Source};
+use crate::recovery::{BaseData, Evidence, Lineage, Loss, Role, Source, choices};
 
 /// In this incident, a removed voter helped to commit entries that follow its removal.
 const RARE_SEED: u64 = 96_336;
@@ -290,4 +290,32 @@ fn a_node_is_left_out_if_a_log_shows_that_a_quorum_removed_it() {
     }
     assert!(still_listed > 10, "only {still_listed} were still listed");
     assert_none(&failures, still_listed);
+}
+
+#[test]
+fn a_choice_that_loses_no_write_keeps_those_of_every_other_choice() {
+    let (mut claims, mut failures) = (0, Vec::new());
+    for incident in incidents(1..=2).filter(|incident| !incident.has_hidden_mistake()) {
+        if !survey(&incident.readings).evidence().needs_choice() {
+            continue;
+        }
+        let outcomes = Vec::from_iter(incident.choices().skip(1));
+        let offered = choices(&outcomes, str::to_owned);
+        let kept = Vec::from_iter(offered.iter().map(|choice| {
+            let mut members = outcomes[0].candidates.iter();
+            let member = members.position(|it| it.name == choice.commands[0]);
+            incident.restored(outcomes[member.unwrap()].source().unwrap())
+        }));
+        for (choice, own) in offered.iter().zip(&kept) {
+            if choice.text().contains("loses no write") {
+                claims += 1;
+                let mut lost = kept.iter().flat_map(|other| other.difference(own));
+                if let Some(write) = lost.find(|it| incident.world.acknowledged.contains_key(*it)) {
+                    failures.push(format!("w{write}, {offered:?} with {incident}"));
+                }
+            }
+        }
+    }
+    assert!(claims > 100, "only {claims} claims were made");
+    assert_none(&failures, claims);
 }
