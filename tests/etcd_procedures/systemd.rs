@@ -180,6 +180,16 @@ pub fn expired_then_all_moved() {
         .unwrap();
         lab.shell(node, &expire).unwrap();
     }
+    // Only the last node has the right key. The first has another one, and the second an encrypted one.
+    let ca_keys = [
+        "cat member-key.pem",
+        "openssl pkey -in /etc/issuer.pem -aes256 -passout pass:secret",
+        "cat /etc/issuer.pem",
+    ];
+    for (node, key) in ca_keys.iter().enumerate() {
+        lab.shell(node, &format!("cd {PKI}; {key} > ca-key.pem"))
+            .unwrap();
+    }
     let report = operator.follow("cert-expired");
     assert!(report.contains("members n1, n2, n3") && !report.contains("kubeadm"));
     assert_whole(&lab, &operator, &keys);

@@ -53,7 +53,7 @@ impl Procedures for Kubeadm {
                 remedy.text += " The other certificates of the control plane are not renewed.";
                 return remedy;
             }
-            let text = "The CA's key was not found on the nodes. Have your CA issue the certificates \
+            let text = "No node has a usable copy of the CA's key. Have your CA issue the certificates \
                         again with the same names, and restart the control plane.";
             return Remedy::new(text, []);
         }

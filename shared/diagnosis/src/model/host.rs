@@ -30,13 +30,29 @@ pub struct HostAddress {
     pub interface: String,
 }
 
-/// A certificate on disk. Keys are named, but never read.
+impl HostFacts {
+    /// Whether a certificate is due for renewal, or names only addresses that the machine lacks.
+    pub fn may_need_certificate(&self, now: jiff::Timestamp) -> bool {
+        self.certificates.iter().any(|file| {
+            let named = file
+                .facts
+                .ip_addresses
+                .iter()
+                .flat_map(|it| it.parse::<IpAddr>());
+            let named = Vec::from_iter(named.filter(|it| !it.is_loopback()));
+            let is_own = self.addresses.iter().any(|it| named.contains(&it.address));
+            file.facts.is_due(now) || !(named.is_empty() || self.addresses.is_empty() || is_own)
+        })
+    }
+}
+
+/// A certificate on disk. Keys are only named.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateFile {
     pub role: CertificateRole,
     pub path: String,
     pub facts: CertificateFacts,
-    /// `None` if the key or the CA's key is not on this machine.
+    /// `None` if the key or the CA's key is not on this machine, or is known to be unusable.
     pub signing: Option<SigningFiles>,
     /// `None` if the file cannot be issued again, because it also holds a chain or a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -35,6 +35,11 @@ pub struct CertificateFacts {
 }
 
 impl CertificateFacts {
+    /// Whether it has expired, or will within 30 days.
+    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
+        self.not_after.as_second() - now.as_second() < 30 * 86_400
+    }
+
     /// Whether the certificate is valid for this host.
     pub fn is_for(&self, host: &str) -> bool {
         if let Ok(address) = host.parse::<std::net::IpAddr>() {

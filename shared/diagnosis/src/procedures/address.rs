@@ -98,7 +98,7 @@ false => "Correct the member list. The data is not changed.",
         if !paths.is_empty() {
             return Some(format!(
                 "first issue {} on {name} again, with {new} as a subject alternative name. No command \
-                 is printed, because the CA's key was not found on any member's node, or because \
+                 is printed, because no usable copy of the CA's key is on a member's node, or because \
                  the file holds more than the certificate.",
                 paths.join(" and ")
             ));

@@ -14,7 +14,7 @@ use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, hosts};
 
 const DAY_SECONDS: i64 = 86_400;
-/// The check never reads a key, so it cannot know which node has a usable one.
+/// The check tests a key only if several nodes have one.
 const KEY_HINT: &str = "If this CA key is wrong or encrypted, rename it and run the check again.";
 
 impl ClusterView<'_> {

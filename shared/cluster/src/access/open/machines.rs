@@ -17,7 +17,7 @@ use crate::access::nodes::{DiscoveredNode, Installation, SourceResult, names_in}
 use crate::access::settings::named::{NamedNode, uses_endpoints};
 use crate::access::settings::{Origin, Settings, endpoints};
 use crate::access::source::machine::{Search, find_installation, survey};
-use crate::access::source::ssh::{SshDiscovery, client_tls};
+use crate::access::source::ssh::{SshDiscovery, client_tls, rule_out_wrong_ca_keys};
 
 /// The etcd on this machine.
 pub(super) struct LocalEtcd {
@@ -112,7 +112,8 @@ impl Opener {
             options: self.discovery_options(&[]),
             connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
         };
-        let visits = discovery.run(&known.nodes).await?;
+        let mut visits = discovery.run(&known.nodes).await?;
+        rule_out_wrong_ca_keys(&mut visits).await;
         let tls = client_tls(&visits, &self.tls)?;
         let (mut seeds, mut folders, mut arrivals) = (Vec::new(), Vec::new(), Vec::new());
         let (mut hosts, mut distribution) = (Vec::new(), None);

@@ -16,7 +16,6 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 const DAY_SECONDS: i64 = 86_400;
-const WARNING_DAYS: i64 = 30;
 const URGENT_DAYS: i64 = 7;
 
 /// Also covers the log signature for expired certificates.
@@ -118,7 +117,7 @@ fn due<'a>(now: Timestamp, member: &MemberView<'a>) -> Vec<Sighting<'a>> {
     let mut due: Vec<Sighting<'_>> = Vec::new();
     for it in sightings(member) {
         let is_known = it.file.is_none() && due.iter().any(|d| d.facts.sha256 == it.facts.sha256);
-        if !is_known && seconds_left(now, it.facts) < WARNING_DAYS * DAY_SECONDS {
+        if !is_known && it.facts.is_due(now) {
             due.push(it);
         }
     }

@@ -2,7 +2,9 @@
 
 //! Finds the members' nodes over ssh.
 
+mod ca_keys;
 mod discovery;
 mod port_probe;
 
+pub use ca_keys::rule_out_wrong_ca_keys;
 pub use discovery::{SshDiscovery, client_tls};

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Rules out the CA keys that cannot sign, so that the printed commands use another node's key.
+//!
+//! openssl reads the key on its node and prints only the public part. A health check should not
+//! open a CA's key without need, so this happens only if a certificate may have to be issued.
+
+use std::collections::BTreeSet;
+
+use diagnosis::model::HostFacts;
+use futures_util::future::join_all;
+use machine::Machine;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use super::discovery::NodeVisit;
+
+pub async fn rule_out_wrong_ca_keys(visits: &mut [NodeVisit]) {
+    let hosts = visits.iter_mut().filter_map(|visit| {
+        let mut processes = visit.survey.as_mut()?.processes.iter_mut();
+        let host = processes.find_map(|process| process.host.as_mut())?;
+        Some((visit.node.machine.as_ref().ok()?.as_ref(), host))
+    });
+    let mut hosts: Vec<_> = hosts.collect();
+    let now = jiff::Timestamp::now();
+    let is_needed = hosts.iter().any(|(_, host)| host.may_need_certificate(now));
+    hosts.retain(|(_, host)| host.certificates.iter().any(|it| it.signing.is_some()));
+    if is_needed && hosts.len() > 1 {
+        let checks = Vec::from_iter(
+            hosts
+                .into_iter()
+                .map(|(machine, host)| check(machine, host)),
+        );
+        join_all(checks).await;
+    }
+}
+
+async fn check(machine: &dyn Machine, host: &mut HostFacts) {
+    let mut pairs = BTreeSet::new();
+    for signing in host.certificates.iter().flat_map(|file| &file.signing) {
+        pairs.insert((signing.ca.clone(), signing.ca_key.clone()));
+    }
+    for (ca, key) in pairs {
+        if is_key_of(machine, &key, &ca).await == Some(false) {
+            for file in &mut host.certificates {
+                file.signing.take_if(|signing| signing.ca_key == key);
+            }
+        }
+    }
+}
+
+/// Returns false for an encrypted key too, and `None` if the node has no openssl.
+async fn is_key_of(machine: &dyn Machine, key: &str, ca: &str) -> Option<bool> {
+    let command = [
+        "openssl", "pkey", "-passin", "pass:", "-pubout", "-outform", "DER", "-in", key,
+    ];
+    let (public, ca) = tokio::join!(machine.run(&command), machine.read_text(ca));
+    let (public, ca) = (public.ok()?, ca.ok()?);
+    let mut certificates = CertificateDer::pem_slice_iter(ca.as_bytes()).map_while(Result::ok);
+    match (public.code?, public.stdout.as_slice()) {
+        // A certificate holds its public key in this same encoding.
+        (0, key @ [_, ..]) => {
+            Some(certificates.any(|der| der.windows(key.len()).any(|it| it == key)))
+        }
+        (1, _) => Some(false),
+        _ => None,
+    }
+}
