@@ -159,6 +159,20 @@ pub fn expired_then_all_moved() {
         &[Rpm, Debian, Kubeasz],
         "--ssh n1 --ssh n2 --ssh n3",
     );
+    for file in ["member.pem", "ca.pem"] {
+        let on_all = |script: String| {
+            for node in 0..3 {
+                lab.shell(node, &format!("cd {PKI}; {script}")).unwrap();
+            }
+        };
+        on_all(format!("cp -a {file} copy; : > {file}"));
+        let report = operator.report("cert-empty");
+        assert!(report.contains("members n1, n2, n3") && report.contains(file));
+        assert!(!report.contains("etcd-replace"));
+        on_all(format!("mv copy {file}"));
+        operator.assert_healthy(3);
+    }
+
     let shorten = format!("cd {PKI}; openssl x509 -in ca.pem -signkey ca-key.pem -days 3");
     let ca = lab.shell(0, &shorten).unwrap();
     for node in lab.nodes() {

@@ -13,6 +13,9 @@ pub struct HostFacts {
     /// Empty if they could not be read.
     pub addresses: Vec<HostAddress>,
     pub certificates: Vec<CertificateFile>,
+    /// The certificate files that were read, but hold no certificate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub empty_certificates: Vec<String>,
     /// The files in which the machine's own address is configured.
     pub settings_files: Vec<String>,
     /// The systemd unit that runs etcd, or the program that manages it.

@@ -13,6 +13,7 @@ use crate::model::{Finding, ProcessState, Severity, Subject};
 /// The causes after whose repair the quorum returns by itself, or whose remedy includes the recovery.
 const SELF_CONTAINED: &[&str] = &[
     expiry::EXPIRED.id,
+    certificates::EMPTY.id,
     addresses::MOVED.id,
     kubelet::CGROUPS.id,
     kubelet::PROBE.id,

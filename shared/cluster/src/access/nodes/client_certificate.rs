@@ -6,7 +6,7 @@
 //! the cluster would appear to have no quorum.
 
 use etcd_api::certificate_facts;
-use net::TlsMaterial;
+use net::{TlsMaterial, ca_certificates, client_config};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
@@ -36,6 +36,27 @@ pub fn is_confirmed(found: &[TlsMaterial]) -> bool {
         let tls = &found[index];
         nodes_with_the_ca(found, tls) > 1 && tls.has_valid_certificate()
     })
+}
+
+/// Drops the unusable files that came from a node, so that the check can still report on the nodes.
+/// Returns a note for each. A file that the user gave remains an error.
+pub fn drop_unusable(tls: &mut TlsMaterial, given: &TlsMaterial) -> Vec<String> {
+    let mut notes = Vec::new();
+    if given.ca.is_none()
+        && let Some(Err(error)) = tls.ca.as_ref().map(ca_certificates)
+    {
+        notes.push(format!("the node's CA is not used: {error}"));
+        tls.ca = None;
+    }
+    if given.cert.is_none()
+        && given.key.is_none()
+        && tls.cert.is_some()
+        && let Err(error) = client_config(tls)
+    {
+        notes.push(format!("no client certificate is used: {error}"));
+        (tls.cert, tls.key) = (None, None);
+    }
+    notes
 }
 
 fn nodes_with_the_ca(found: &[TlsMaterial], tls: &TlsMaterial) -> usize {
@@ -99,6 +120,17 @@ pub(crate) mod tests {
         let [_, expired, ..] = examples();
         assert_eq!(best(&[expired]), Some(0));
         assert_eq!(best(&[]), None);
+    }
+
+    #[test]
+    fn an_empty_file_is_dropped_unless_the_user_gave_it() {
+        let [mut given, ..] = examples();
+        given.cert.as_mut().unwrap().text.clear();
+        given.key = given.cert.clone();
+        let mut tls = given.clone();
+        assert!(drop_unusable(&mut tls, &given).is_empty());
+        assert_eq!(drop_unusable(&mut tls, &TlsMaterial::default()).len(), 1);
+        assert!(client_config(&tls).is_ok() && tls.ca == given.ca);
     }
 
     #[test]

@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use super::kube_task::{KubeReceiver, KubeTask};
 use super::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache};
+use crate::access::nodes::client_certificate::drop_unusable;
 use crate::access::settings::disposable::Loopback;
 use crate::access::source::docker::{self, ContainerConfig};
 use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
@@ -96,15 +97,16 @@ impl Opener {
         reason = "the parts of one result, put together once"
     )]
     pub(super) fn finish(
-        self,
+        mut self,
         via: Via,
         source: String,
         seeds: Vec<Endpoint>,
-        tls: TlsMaterial,
+        mut tls: TlsMaterial,
         processes: Option<Processes>,
         kubernetes: Option<KubeReceiver>,
         cached: Option<Topology>,
     ) -> Result<Access, ShownError> {
+        self.notes.extend(drop_unusable(&mut tls, &self.tls));
         let cache_keys = self.keys(&seeds, &tls);
         let cached = cached.or_else(|| self.cached(&cache_keys));
         let used_cache = cached

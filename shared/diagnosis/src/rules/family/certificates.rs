@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{CertificateFacts, Finding, Severity, Subject, TlsObservation};
+use crate::model::{CertificateFacts, Finding, ProcessState, Severity, Subject, TlsObservation};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::host;
 
 pub(crate) const FAMILY: Family = Family {
     name: "certificates",
-    rules: &[FOREIGN, ADDRESS, USAGE],
+    rules: &[FOREIGN, ADDRESS, USAGE, EMPTY],
     check,
 };
 
@@ -56,6 +56,21 @@ const USAGE: Rule = Rule {
     remedy: "Reissue the certificate with serverAuth and clientAuth.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
+pub(crate) const EMPTY: Rule = Rule {
+    id: "cert-empty",
+    title: "a certificate file holds no certificate",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE + 22,
+    condition: "with access to the node, a server, peer, client or CA certificate file is empty, \
+                truncated or not in PEM format",
+    authority: "RFC 7468",
+    meaning: "New connections that need the file fail, and etcd cannot start without its own \
+              certificates. The data is not affected.",
+    remedy: "Restart nothing, because open connections still work. Put back a copy of each file, \
+             such as NAME.before-TIME from a renewal, or issue it again from the same CA. A \
+             running etcd needs no restart afterwards.",
+    reference: "docs/guides/certificates.md",
+};
 
 /// One port of one member.
 struct Port<'a> {
@@ -75,9 +90,26 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         view.listed()
             .filter_map(|(_, member)| address_in_files(view, member)),
     );
+    findings.extend(view.members.iter().filter_map(|it| empty_files(view, it)));
     for what in ["client", "peer"] {
         issuers(&ports, what, findings);
     }
+}
+
+fn empty_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let paths = Some(&member.host()?.empty_certificates).filter(|it| !it.is_empty())?;
+    let mut finding = EMPTY
+        .finding(
+            member.subject(),
+            "the file is empty, truncated or not in PEM format",
+        )
+        .shown_by(format!("files of {}", member.label()), paths.join(", "))
+        .with_command(view.commands().health_command());
+    // If the member is down, its log shows whether this is the reason.
+    if member.seen.answered() || member.process_state() != ProcessState::Running {
+        finding.rank = rank::OWN;
+    }
+    Some(finding)
 }
 
 fn ports<'a>(view: &'a ClusterView<'_>) -> Vec<Port<'a>> {

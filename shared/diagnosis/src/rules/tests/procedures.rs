@@ -73,6 +73,19 @@ fn kubeadm_renews_every_node_before_it_restarts_any() {
 }
 
 #[test]
+fn empty_certificates_explain_an_outage() {
+    let mut observation = on_nodes(3, None);
+    for index in 1..=3 {
+        host(&mut observation, index).empty_certificates = vec!["/pki/member.crt".to_owned()];
+        silence(
+            at(&mut observation, index),
+            ProbeErrorKind::ClientCertificate,
+        );
+    }
+    assert_eq!(ids(&assess(observation)), ["cert-empty"; 3]);
+}
+
+#[test]
 fn a_file_that_no_port_shows_is_checked() {
     for (days, expected) in [(31, ""), (29, "cert-expiring"), (-1, "cert-expired")] {
         let mut observation = on_nodes(3, None);

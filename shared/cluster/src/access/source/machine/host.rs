@@ -49,10 +49,12 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         certificates(machine, installation),
         settings_files(machine, installation),
     );
+    let (certificates, empty_certificates) = certificates;
     let addresses = addresses.unwrap_or_default().stdout;
     Some(HostFacts {
         addresses: parse_addresses(&String::from_utf8_lossy(&addresses)),
         certificates,
+        empty_certificates,
         settings_files,
         unit: installation.unit.clone(),
         kubelet: None,
@@ -103,7 +105,11 @@ fn sets_url(line: &str) -> bool {
         && (line.contains("://") || value.trim_matches('"').parse::<std::net::IpAddr>().is_ok())
 }
 
-async fn certificates(machine: &dyn Machine, installation: &Installation) -> Vec<CertificateFile> {
+/// Also returns the paths of etcd's files that hold no certificate.
+async fn certificates(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> (Vec<CertificateFile>, Vec<String>) {
     use CertificateRole::{ApiServer, Ca, Client, Peer, Server};
     let (etcd, api_server) = (&installation.config, &api_server_flags(machine).await);
     let named = [
@@ -157,7 +163,19 @@ async fn certificates(machine: &dyn Machine, installation: &Installation) -> Vec
         ca: Some(path),
     }));
     let files = join_all(wanted.iter().map(|wanted| load(machine, wanted))).await;
-    files.into_iter().flatten().collect()
+    let mut empty = Vec::new();
+    for (wanted, file) in wanted.iter().zip(&files) {
+        let path = wanted.path.to_owned();
+        if file.is_none()
+            && wanted.role != ApiServer
+            && !empty.contains(&path)
+            && let Ok(text) = machine.read_text(&path).await
+            && !text.contains("-----END CERTIFICATE-----")
+        {
+            empty.push(path);
+        }
+    }
+    (files.into_iter().flatten().collect(), empty)
 }
 
 async fn api_server_flags(machine: &dyn Machine) -> EtcdConfig {
