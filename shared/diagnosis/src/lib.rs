@@ -8,6 +8,7 @@ pub mod defrag;
 pub mod distributions;
 pub mod evidence;
 pub mod explain;
+mod leadership;
 pub mod model;
 mod procedures;
 pub mod recovery;

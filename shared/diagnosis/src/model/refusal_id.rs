@@ -285,8 +285,11 @@ refusals! {
         "the member to remove may still be joining",
         "It has connected to the cluster, so whatever added it may be about to promote it.";
     MemberUnhealthy "member-unhealthy":
-        "a defragmentation was requested while a member is unhealthy",
-        "A member serves nothing while it is defragmented, so the cluster could lose its quorum.";
+        "maintenance was requested while a member is unhealthy",
+        "A member serves nothing while it is defragmented or restarted, so the cluster could lose its quorum. Only a leader that responds can hand over its role.";
+    NoSuccessor "no-successor":
+        "the leadership cannot be moved to that member, or to any other",
+        "etcd drops writes while it waits for the successor, which must be a healthy voter that has caught up.";
     DefragDefect "defrag-defect":
         "a defect of this etcd release applies to the defragmentation",
         "Before 3.4.4, it can corrupt data. In 3.5.0 to 3.5.5, a kill during it can. Before 3.4.38, 3.5.23 and 3.6.5, a snapshot that arrives during it can.";

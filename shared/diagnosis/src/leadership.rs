@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Which member should lead, and when the leadership may be moved.
+
+use std::time::Duration;
+
+use base::shell::quote;
+
+use crate::blockers::{Candidate, quorum};
+use crate::model::{AlarmKind, MetricSample, Refusal, RefusalId};
+use crate::view::{ClusterView, MemberView, Target};
+
+const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
+/// The limit in etcd's FAQ. Differences below it do not matter.
+const FAST_FSYNC: Duration = Duration::from_millis(10);
+
+/// The total seconds and the number of the syncs.
+fn syncs(sample: &MetricSample) -> Option<(f64, f64)> {
+    let value = |suffix| sample.values.get(&format!("{FSYNC}_{suffix}")).copied();
+    value("sum").zip(value("count"))
+}
+
+/// The same between the member's two samples, if it synced at all.
+fn recent_syncs(member: &MemberView<'_>) -> Option<(f64, f64)> {
+    let metrics = member.seen.metrics.value()?;
+    let (before, now) = (metrics.before.as_ref()?, &metrics.now);
+    let is_same_process = (now.process_start_seconds - before.process_start_seconds).abs() < 1.0;
+    let (before, now) = (syncs(before)?, syncs(now)?);
+    (is_same_process && now.1 > before.1).then_some((now.0 - before.0, now.1 - before.1))
+}
+
+impl<'a> ClusterView<'a> {
+    /// The member's mean WAL fsync time between its samples, or since its start if the cluster is idle.
+    /// `None` if it finished no sync while another voter did, because its disk may be stalled.
+    pub fn fsync_time(&self, member: &MemberView<'_>) -> Option<Duration> {
+        let (seconds, count) = match self.voters().any(|it| recent_syncs(it).is_some()) {
+            true => recent_syncs(member)?,
+            false => syncs(&member.seen.metrics.value()?.now)?,
+        };
+        Duration::try_from_secs_f64(seconds / count).ok()
+    }
+
+    /// The leader that the healthy voters follow. It need not be healthy itself.
+    pub fn current_leader(&self) -> Option<&MemberView<'a>> {
+        let mut healthy = self.voters().filter(|it| it.health.is_healthy());
+        self.member(healthy.find_map(MemberView::leader)?)
+    }
+
+    /// Whether the member's disk is slow, and at least twice as slow as the leader's.
+    pub fn is_slower_than_leader(&self, member: &MemberView<'_>) -> bool {
+        let leader = self.current_leader().and_then(|it| self.fsync_time(it));
+        let times = self.fsync_time(member).zip(leader);
+        times.is_some_and(|(own, leader)| own > FAST_FSYNC && own / 2 > leader)
+    }
+
+    /// Why the member must not lead. etcd drops all writes while it waits for a successor to catch up.
+    fn unfit_to_lead(&self, member: &MemberView<'_>) -> Option<String> {
+        let mut alarms = self.alarms().into_iter();
+        let reason = if !member.is_voter() {
+            "has no vote"
+        } else if !member.health.is_healthy() {
+            "is not healthy"
+        } else if alarms.any(|it| it.kind == AlarmKind::Corrupt && it.member_id == member.id()) {
+            "has a CORRUPT alarm"
+        } else if self.is_behind(member) {
+            "has not caught up with the leader"
+        } else {
+            return None;
+        };
+        Some(format!("{} {reason}", member.label()))
+    }
+
+    fn voters_except_leader(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        let leader = self.current_leader().map(MemberView::id);
+        self.voters().filter(move |it| Some(it.id()) != leader)
+    }
+
+    /// The fastest suitable follower that may lead. Without metrics, the time of a read decides.
+    pub fn fastest_successor(
+        &self,
+        is_suitable: impl Fn(&MemberView<'_>) -> bool,
+    ) -> Option<&MemberView<'a>> {
+        self.voters_except_leader()
+            .filter(|it| self.unfit_to_lead(it).is_none() && is_suitable(it))
+            .min_by_key(|it| {
+                let read_ms = it.seen.linearizable_read.took_ms().unwrap_or(f64::MAX);
+                (self.fsync_time(it).unwrap_or(Duration::MAX), read_ms as u64)
+            })
+    }
+
+    /// What blocks a transfer to `successor`, which is `None` if no member could be chosen.
+    pub fn leadership_blocker(&self, successor: Option<&MemberView<'_>>) -> Option<Refusal> {
+        let candidate = Candidate::new(self.clone(), Target::default());
+        if let Some(blocker) = quorum::lost(&candidate).or_else(|| candidate.disagreement()) {
+            return Some(blocker);
+        }
+        let health = self.commands().health_command();
+        if !self.current_leader().is_some_and(|leader| leader.is_own) {
+            let sentence = "only the leader can hand over its role, and it does not respond";
+            let remedy = "Check that this machine can reach it. If it is down, the other members \
+                          elect a leader themselves.";
+            return Some(Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with([health]));
+        }
+        let reason = match successor {
+            Some(member) => self.unfit_to_lead(member)?,
+            None if self.quorum.voters == 1 => "the leader is the only voting member".to_owned(),
+            None => {
+                let reasons = self
+                    .voters_except_leader()
+                    .filter_map(|it| self.unfit_to_lead(it));
+                Vec::from_iter(reasons).join(", and ")
+            }
+        };
+        let (remedy, command) = match self.fastest_successor(|_| true) {
+            Some(other) => ("Choose another member.", self.move_leader_to(other)),
+            None => ("A transfer needs a second healthy voting member.", health),
+        };
+        let sentence = format!("the leadership cannot be moved, because {reason}");
+        Some(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with([command]))
+    }
+
+    /// The fastest suitable follower and the command that makes it lead, unless that would be refused.
+    pub fn move_leader_command(
+        &self,
+        is_suitable: impl Fn(&MemberView<'_>) -> bool,
+    ) -> Option<(&MemberView<'a>, String)> {
+        let successor = self.fastest_successor(is_suitable)?;
+        let is_allowed = self.leadership_blocker(Some(successor)).is_none();
+        is_allowed.then(|| (successor, self.move_leader_to(successor)))
+    }
+
+    fn move_leader_to(&self, member: &MemberView<'_>) -> String {
+        let name = quote(&member.name_to_replace());
+        self.commands()
+            .ours(&format!("kubectl etcd-replace move-leader {name}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Alarm, Observation, Probe, ProbeErrorKind};
+    use crate::testing::*;
+
+    /// Each member has made 1,000 syncs in the first number of seconds, and then as many as the second
+    /// number says in one more second. The first member leads.
+    fn with_syncs(members: [(f64, f64); 3]) -> Observation {
+        let mut observation = cluster(3);
+        let scrape = |sum, count| MetricSample {
+            values: [
+                (format!("{FSYNC}_sum"), sum),
+                (format!("{FSYNC}_count"), count),
+            ]
+            .into(),
+            ..MetricSample::default()
+        };
+        for (member, (seconds, recent)) in observation.members.iter_mut().zip(members) {
+            if let Probe::Answered { value, .. } = &mut member.metrics {
+                value.before = Some(scrape(seconds, 1000.0));
+                value.now = scrape(seconds + recent.min(1.0), 1000.0 + recent);
+            }
+        }
+        observation
+    }
+
+    #[test]
+    fn recent_syncs_decide_unless_the_cluster_is_idle() {
+        for (members, expected) in [
+            ([(1.0, 3.0), (1.0, 5.0), (90.0, 500.0)], 3),
+            ([(1.0, 3.0), (1.0, 0.0), (90.0, 500.0)], 3),
+            ([(0.5, 0.0), (1.0, 0.0), (90.0, 0.0)], 2),
+        ] {
+            let observation = with_syncs(members);
+            let view = ClusterView::new(&observation);
+            let (member, command) = view.move_leader_command(|_| true).unwrap();
+            assert_eq!(member.id(), id(expected), "{members:?}");
+            assert!(command.contains(&format!("move-leader {}", member.label())));
+        }
+    }
+
+    #[test]
+    fn only_a_slow_disk_counts_as_slower() {
+        let observation = with_syncs([(1.0, 900.0), (1.0, 200.0), (1.0, 5.0)]);
+        let view = ClusterView::new(&observation);
+        let slower = view.voters().map(|it| view.is_slower_than_leader(it));
+        assert_eq!(Vec::from_iter(slower), [false, false, true]);
+    }
+
+    #[test]
+    fn an_unfit_member_is_refused_and_another_is_offered() {
+        let faults: [fn(&mut Observation); 4] = [
+            |it| silence(at(it, 2), ProbeErrorKind::DialTimeout),
+            |it| at(it, 2).listed.as_mut().unwrap().is_learner = true,
+            |it| {
+                at(it, 1).alarms = answered(vec![Alarm {
+                    member_id: id(2),
+                    kind: AlarmKind::Corrupt,
+                }])
+            },
+            |it| {
+                if let Probe::Answered { value, .. } = &mut at(it, 2).status {
+                    value.raft_applied_index -= 2000;
+                }
+            },
+        ];
+        for fault in faults {
+            let mut observation = cluster(3);
+            fault(&mut observation);
+            let view = ClusterView::new(&observation);
+            let refusal = view.leadership_blocker(view.member(id(2))).unwrap();
+            let (other, command) = view.move_leader_command(|_| true).unwrap();
+            assert_eq!((refusal.id, other.id()), (RefusalId::NoSuccessor, id(3)));
+            assert_eq!(refusal.commands, [command]);
+        }
+    }
+
+    #[test]
+    fn a_transfer_needs_a_second_voter_and_a_leader_that_responds() {
+        let refusal = |it: &Observation| ClusterView::new(it).leadership_blocker(None).unwrap().id;
+        assert_eq!(refusal(&cluster(1)), RefusalId::NoSuccessor);
+        let mut observation = cluster(3);
+        silence(at(&mut observation, 1), ProbeErrorKind::DialTimeout);
+        assert_eq!(refusal(&observation), RefusalId::MemberUnhealthy);
+    }
+}
