@@ -42,6 +42,33 @@ const KUBECTL_FLAGS: &[(&str, &str)] = &[
 /// The location of a process that was found on the local machine.
 const HERE: &str = "this machine";
 
+/// `kubectl …` with those of our access flags that it has.
+pub fn kubectl_with(flags: &[String], words: &str) -> String {
+    let flags = translate(flags, KUBECTL_FLAGS);
+    let flags = flags.iter().map(|(flag, value)| format!("{flag} {value}"));
+    let flags: Vec<String> = flags.map(|flag| format!("{} ", flag.trim_end())).collect();
+    format!("kubectl {}{words}", flags.concat())
+}
+
+fn translate<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
+    let mut given: Vec<(&str, String)> = Vec::new();
+    let mut awaits_value = false;
+    for word in flags {
+        if !word.starts_with("--") {
+            if let Some((_, value)) = given.last_mut().filter(|_| awaits_value) {
+                value.clone_from(word);
+            }
+            awaits_value = false;
+            continue;
+        }
+        let (name, value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
+        let theirs = known.iter().find(|(ours, _)| *ours == name);
+        awaits_value = theirs.is_some() && value.is_empty();
+        given.extend(theirs.map(|(_, theirs)| (*theirs, value.to_owned())));
+    }
+    given
+}
+
 /// Builds commands that reach the members in the same way as the observation did.
 #[derive(Clone, Copy, Debug)]
 pub struct Commands<'a>(pub &'a Observation);
@@ -84,10 +111,7 @@ impl Commands<'_> {
 
     /// `kubectl …` for the cluster in use.
     pub(crate) fn kubectl(&self, words: &str) -> String {
-        let flags = self.given(KUBECTL_FLAGS);
-        let flags = flags.iter().map(|(flag, value)| format!("{flag} {value}"));
-        let flags: Vec<String> = flags.map(|flag| format!("{} ", flag.trim_end())).collect();
-        format!("kubectl {}{words}", flags.concat())
+        kubectl_with(&self.0.access.flags, words)
     }
 
     /// A command of ours that reaches the nodes over ssh. It is valid as printed: the tool fills in
@@ -464,22 +488,7 @@ impl Commands<'_> {
 
     /// Translates the access flags that another program supports to its names, with their values.
     fn given<'k>(&self, known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
-        let mut given: Vec<(&str, String)> = Vec::new();
-        let mut awaits_value = false;
-        for word in &self.0.access.flags {
-            if !word.starts_with("--") {
-                if let Some((_, value)) = given.last_mut().filter(|_| awaits_value) {
-                    value.clone_from(word);
-                }
-                awaits_value = false;
-                continue;
-            }
-            let (name, value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
-            let theirs = known.iter().find(|(ours, _)| *ours == name);
-            awaits_value = theirs.is_some() && value.is_empty();
-            given.extend(theirs.map(|(_, theirs)| (*theirs, value.to_owned())));
-        }
-        given
+        translate(&self.0.access.flags, known)
     }
 
     /// `docker [-H ENGINE] VERB NAME`.

@@ -26,7 +26,7 @@ pub(crate) use family::space::{
 pub use grouping::{Group, grouped};
 pub use rule::{Rule, rank};
 
-pub use crate::commands::Commands;
+pub use crate::commands::{Commands, kubectl_with};
 use crate::model::Finding;
 use crate::view::{ClusterView, MemberView};
 pub use crate::view::{bootstrap_ids, member_health, parse_initial_cluster};
@@ -56,6 +56,7 @@ const FAMILIES: &[Family] = &[
     family::consistency::FAMILY,
     family::alarms::FAMILY,
     family::space::FAMILY,
+    family::growth::FAMILY,
     family::disk::FAMILY,
     family::load::FAMILY,
     family::certificates::FAMILY,

@@ -10,6 +10,7 @@ pub mod clock;
 pub mod consistency;
 pub mod disk;
 pub mod expiry;
+pub mod growth;
 pub mod health_pages;
 pub mod identity;
 pub mod kubelet;

@@ -1,0 +1,280 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Predicts a full database, and notices when the history is no longer compacted.
+
+use base::human::{counted, human_bytes};
+
+use super::space::{is_quota_guessed, quota_bytes};
+use crate::model::{Finding, MetricSample, Severity, Subject};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+
+pub(crate) const FAMILY: Family = Family {
+    name: "growth",
+    rules: &[GROWING, NOT_COMPACTED],
+    check,
+};
+
+const FILE: &str = "etcd_mvcc_db_total_size_in_bytes";
+const USED: &str = "etcd_mvcc_db_total_size_in_use_in_bytes";
+const KEYS: &str = "etcd_debugging_mvcc_keys_total";
+const PUTS: &str = "etcd_mvcc_put_total";
+const PUT_BYTES: &str = "etcd_debugging_mvcc_total_put_size_in_bytes";
+const REVISION: &str = "etcd_debugging_mvcc_current_revision";
+const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
+const COMPACTED_AT: &str = "etcd_debugging_mvcc_db_compaction_last";
+
+const HOUR: f64 = 3600.0;
+const FORECAST_SECONDS: f64 = 4.0 * HOUR;
+/// An API server removes a revision after five to ten minutes. The rest is a margin.
+const HISTORY_SECONDS: f64 = 900.0;
+const MIB: f64 = 1024.0 * 1024.0;
+const TOP: &str = "kubectl etcd-health top";
+
+const GROWING: Rule = Rule {
+    id: "db-growing",
+    title: "the database is growing towards its quota",
+    severity: Severity::Warning,
+    rank: rank::OWN,
+    condition: "growth that no compaction removes would reach the quota within four hours, or any growth would \
+                reach it within 15 minutes",
+    authority: "etcd mixin (four hours), kube-apiserver (up to ten minutes of history)",
+    meaning: "At the quota, etcd raises NOSPACE and rejects writes.",
+    remedy: "Find out what is being written, and stop or correct the writer.",
+    reference: "https://etcd.io/docs/latest/op-guide/maintenance/#space-quota",
+};
+const NOT_COMPACTED: Rule = Rule {
+    id: "compaction-stopped",
+    title: "the history is not being compacted",
+    severity: Severity::Warning,
+    rank: rank::OWN,
+    condition: "10,000 revisions are stored, and nothing was compacted for 30 minutes with Kubernetes, or \
+                otherwise for two hours without --auto-compaction-retention and with a tenth of the quota in use",
+    authority: "kube-apiserver compacts every five minutes, and etcd's periodic mode every hour",
+    meaning: "etcd keeps every revision of every key until a compaction removes it.",
+    remedy: "Check --etcd-compaction-interval and the logs of the API servers. Without Kubernetes, set etcd's \
+             --auto-compaction-retention.",
+    reference: "https://etcd.io/docs/latest/op-guide/maintenance/#auto-compaction",
+};
+
+impl MemberView<'_> {
+    /// The quota, unless it is disabled or could only be guessed.
+    pub fn reported_quota_bytes(&self) -> Option<u64> {
+        let (bytes, _) = quota_bytes(self, self.seen.status.value()?)?;
+        (!is_quota_guessed(self)).then_some(bytes.unsigned_abs())
+    }
+}
+
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    // An alarm stops both the growth and the API server's compactions.
+    if !view.alarms().is_empty() {
+        return;
+    }
+    // A member that is catching up grows faster than the cluster.
+    let members = || {
+        view.voters()
+            .filter(|it| it.health.is_healthy() && it.seen.metrics.value().is_some())
+    };
+    let forecasts = members().filter_map(|it| forecast(view, it));
+    let growing = forecasts.min_by(|a, b| a.0.total_cmp(&b.0)).map(|it| it.1);
+    let found = growing
+        .into_iter()
+        .chain(members().find_map(|it| not_compacted(view, it)));
+    findings.extend(found.map(|it| it.with_command(view.commands().ours(TOP))));
+}
+
+fn value(sample: &MetricSample, name: &str) -> Option<f64> {
+    sample.values.get(name).copied()
+}
+
+fn uptime(member: &MemberView<'_>, sample: &MetricSample) -> Option<f64> {
+    let now = sample.taken_at?.as_second() as f64 + member.seen.clock_offset_seconds.unwrap_or(0.0);
+    (sample.process_start_seconds > 0.0).then_some(now - sample.process_start_seconds)
+}
+
+/// The seconds until the quota is reached, if that deserves a finding.
+fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Finding)> {
+    let metrics = member.seen.metrics.value()?;
+    let (before, now) = (metrics.before.as_ref()?, &metrics.now);
+    let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
+    let change = |name| Some(value(now, name)? - value(before, name)?);
+    let (quota, used) = (member.reported_quota_bytes()? as f64, value(now, USED)?);
+    // A compaction hides the writes. A long read, such as a snapshot, keeps old pages in use without them.
+    let grown = match (change(USED)?, change(PUT_BYTES)) {
+        (..0.0, Some(written)) if seconds < HISTORY_SECONDS => written,
+        (grown, Some(written)) => grown.min(written * 3.0),
+        (grown, None) => grown,
+    };
+    let puts = change(PUTS)?;
+    if seconds <= 0.0 || puts < 3.0 || grown < MIB / 2.0 {
+        return None;
+    }
+    let (room, rate) = ((quota - used).max(0.0), grown / seconds);
+    let was_never_compacted = value(now, COMPACTED).is_some_and(|it| it <= 0.0)
+        && uptime(member, now) > Some(HISTORY_SECONDS);
+    let lasting = if room <= rate * HISTORY_SECONDS
+        || was_never_compacted
+        || not_compacted(view, member).is_some()
+    {
+        rate
+    } else {
+        rate * (change(KEYS).filter(|keys| *keys >= 10.0)? / puts).min(1.0)
+    };
+    let left = Some(room / lasting).filter(|left| *left < FORECAST_SECONDS)?;
+    let bytes = |bytes: f64| human_bytes(bytes as i64);
+    let cause = format!(
+        "at {} a second, it reaches its quota in about {}",
+        bytes(lasting),
+        duration(left)
+    );
+    let evidence = format!(
+        "{} added in {seconds:.0} s, {} of {} in use",
+        bytes(grown),
+        bytes(used),
+        bytes(quota)
+    );
+    Some((
+        left,
+        GROWING
+            .finding(Subject::Cluster, cause)
+            .shown_by(format!("metrics of {}", member.label()), evidence),
+    ))
+}
+
+fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let now = &member.seen.metrics.value()?.now;
+    let compacted = value(now, COMPACTED)?.max(0.0);
+    let stored = value(now, REVISION)? - compacted;
+    let since_start = match value(now, COMPACTED_AT) {
+        Some(at) => (at - now.process_start_seconds).max(0.0),
+        // etcd 3.4 does not report the time, so only a history that is older than the process shows it.
+        None if compacted == 0.0 || stored >= value(now, PUTS)? * 2.0 => 0.0,
+        None => return None,
+    };
+    let age = uptime(member, now)? - since_start;
+    let config = member.seen.process.as_ref().map(|process| &process.config);
+    let has_retention = config
+        .and_then(|it| it.get("auto-compaction-retention"))
+        .is_some_and(|it| it != "0");
+    let is_overdue = match view.observation.distribution() {
+        _ if has_retention => false,
+        Some(_) => age > HOUR / 2.0,
+        None => {
+            age > 2.0 * HOUR && value(now, USED)? * 10.0 >= member.reported_quota_bytes()? as f64
+        }
+    };
+    (is_overdue && stored >= 10_000.0).then(|| {
+        let cause = format!("nothing was compacted for at least {}", duration(age));
+        let evidence = format!("{stored} revisions are stored after revision {compacted}");
+        NOT_COMPACTED
+            .finding(Subject::Cluster, cause)
+            .shown_by(format!("metrics of {}", member.label()), evidence)
+    })
+}
+
+/// Whether a first look suggests growth, so that the check should measure it.
+pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
+    let suggests = |member: &MemberView<'_>| {
+        let now = &member.seen.metrics.value()?.now;
+        let (quota, used) = (member.reported_quota_bytes()? as f64, value(now, USED)?);
+        // A file grows only when it has no free pages, and regular compactions leave some.
+        let is_packed = value(now, FILE)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
+        let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
+        let is_busy = mean_rate * HISTORY_SECONDS > quota - used;
+        Some(used >= (quota / 8.0).min(16.0 * MIB) && (is_packed || is_busy || used > quota / 2.0))
+    };
+    view.alarms().is_empty()
+        && view
+            .voters()
+            .any(|it| suggests(it) == Some(true) || forecast(view, it).is_some())
+}
+
+fn duration(seconds: f64) -> String {
+    match seconds.ceil() as u64 {
+        seconds @ ..120 => counted(seconds, "second"),
+        seconds @ ..7200 => counted(seconds / 60, "minute"),
+        seconds => counted(seconds / 3600, "hour"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Metrics, Observation};
+    use crate::testing::{answered, cluster, findings, now};
+
+    /// A cluster with these rates, whose last compaction was `age` seconds ago.
+    fn observed(bytes: f64, new_keys: f64, age: f64) -> Observation {
+        let end = now().as_second() as f64;
+        let sample = |second: f64| {
+            let values = [
+                ("etcd_server_quota_backend_bytes", 2048.0 * MIB),
+                (FILE, 400.0 * MIB),
+                (USED, 300.0 * MIB + bytes * second),
+                (KEYS, 1000.0 + new_keys * second),
+                (PUTS, 90_000.0 + 50.0 * second),
+                (REVISION, 90_000.0),
+                (COMPACTED, 50_000.0),
+                (COMPACTED_AT, end - age),
+            ];
+            MetricSample {
+                taken_at: jiff::Timestamp::from_second((end + second) as i64).ok(),
+                process_start_seconds: end - 100.0 * HOUR,
+                values: values.map(|(name, value)| (name.to_owned(), value)).into(),
+            }
+        };
+        let mut observation = cluster(3);
+        for member in &mut observation.members {
+            member.metrics = answered(Metrics {
+                before: Some(sample(-4.0)),
+                now: sample(0.0),
+                ..Metrics::default()
+            });
+        }
+        observation
+    }
+
+    #[test]
+    fn only_growth_that_outlasts_the_compactions_is_a_warning() {
+        for (bytes, new_keys, age, expected) in [
+            (0.0, 0.0, 200.0, &[][..]),
+            (MIB / 2.0, 0.0, 200.0, &[]),
+            (MIB / 2.0, 3.0, 200.0, &[]),
+            (MIB / 2.0, 50.0, 200.0, &["about 58 minutes"]),
+            (3.0 * MIB, 0.0, 200.0, &["about 9 minutes"]),
+            (0.0, 0.0, 3.5 * HOUR, &["at least 3 hours"]),
+            (
+                MIB / 2.0,
+                0.0,
+                3.5 * HOUR,
+                &["about 58 minutes", "at least 3 hours"],
+            ),
+        ] {
+            let mut found = findings(observed(bytes, new_keys, age));
+            found.retain(|it| {
+                it.remedy
+                    .commands
+                    .iter()
+                    .any(|command| command.starts_with(TOP))
+            });
+            assert_eq!(found.len(), expected.len(), "{found:?}");
+            assert!(
+                expected
+                    .iter()
+                    .all(|text| found.iter().any(|it| it.cause.ends_with(text))),
+                "{found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_steady_database_is_not_sampled() {
+        assert!(!may_be_growing(&ClusterView::new(&observed(
+            0.0, 0.0, 200.0
+        ))));
+        assert!(may_be_growing(&ClusterView::new(&observed(
+            3.0 * MIB,
+            0.0,
+            200.0
+        ))));
+    }
+}
