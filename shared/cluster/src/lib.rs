@@ -6,3 +6,4 @@ pub mod access;
 pub mod completion;
 pub mod observe;
 pub mod postmortem;
+pub mod top;

@@ -5,6 +5,8 @@ use std::time::Duration;
 use diagnosis::model::{
     Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
 };
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::uri::PathAndQuery;
 use tokio::time::timeout;
 use tonic::Request;
@@ -23,6 +25,7 @@ const PROBE_KEY: &[u8] = b"health";
 pub struct EtcdClient {
     connection: Connection,
     call_timeout: Duration,
+    max_response_bytes: usize,
     token: Option<MetadataValue<Ascii>>,
 }
 
@@ -37,6 +40,7 @@ impl EtcdClient {
         Ok(Self {
             connection,
             call_timeout,
+            max_response_bytes: usize::MAX,
             token: None,
         })
     }
@@ -50,6 +54,15 @@ impl EtcdClient {
     pub fn with_timeout(&self, call_timeout: Duration) -> Self {
         Self {
             call_timeout,
+            ..self.clone()
+        }
+    }
+
+    /// Returns a client on the same connection that rejects larger responses without buffering them.
+    #[must_use]
+    pub fn with_response_limit(&self, max_response_bytes: usize) -> Self {
+        Self {
+            max_response_bytes,
             ..self.clone()
         }
     }
@@ -339,6 +352,38 @@ impl EtcdClient {
         Ok(())
     }
 
+    /// Watches every key until the stream is dropped.
+    pub async fn watch_all(
+        &self,
+        start_revision: i64,
+    ) -> Result<BoxStream<'static, Result<wire::WatchResponse, EtcdError>>, EtcdError> {
+        let call = "a watch";
+        let create = Some(wire::WatchCreateRequest {
+            key: vec![0],
+            range_end: vec![0],
+            start_revision,
+            fragment: true,
+        });
+        // etcd keeps sending after the last request.
+        let request = self.request(stream::iter([wire::WatchRequest { create }]));
+        let codec: ProstCodec<wire::WatchRequest, wire::WatchResponse> = ProstCodec::default();
+        let (mut grpc, client) = (self.grpc(), self.clone());
+        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
+        let work = async {
+            grpc.ready().await.map_err(|_| self.broken(call))?;
+            grpc.streaming(request, path, codec)
+                .await
+                .map_err(|status| self.failed(call, &status))
+        };
+        let response = timeout(self.call_timeout, work)
+            .await
+            .map_err(|_| self.timed_out(call))??;
+        Ok(response
+            .into_inner()
+            .map_err(move |status| client.failed(call, &status))
+            .boxed())
+    }
+
     /// Starts streaming a snapshot. The call timeout applies to each message.
     pub async fn snapshot(&self) -> Result<SnapshotStream, EtcdError> {
         let call = "snapshot";
@@ -387,8 +432,8 @@ impl EtcdClient {
     }
 
     fn grpc(&self) -> Grpc<tonic::transport::Channel> {
-        // etcd allows answers of any size; a member list or range is bounded by the server itself.
-        Grpc::new(self.connection.channel.clone()).max_decoding_message_size(usize::MAX)
+        Grpc::new(self.connection.channel.clone())
+            .max_decoding_message_size(self.max_response_bytes)
     }
 
     fn request<T>(&self, message: T) -> Request<T> {

@@ -12,6 +12,7 @@ mod rbac;
 pub use client::error::KubeError;
 pub use client::kubeconfig::{CurrentContext, Fleet, context_names, current_context};
 pub use client::login::{KubeLogin, KubeOptions, KubeTarget};
+pub use client::metrics::metrics_page;
 pub use client::readiness::{is_ready, is_up_without_etcd};
 pub use discovery::{ApiDiscovery, etcd_node_names, observe};
 pub use model::{EtcdPod, etcd_pod, pod_from_yaml};

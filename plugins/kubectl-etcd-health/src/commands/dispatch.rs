@@ -5,11 +5,13 @@ use clap::Subcommand;
 use cli::completion::CompletionCommand;
 use cli::output::Printer;
 
-use super::{CheckArgs, check, db, explain, logs};
+use super::{CheckArgs, check, db, explain, logs, top};
 use crate::exit;
 
 #[derive(Subcommand)]
 pub enum Command {
+    /// Show what fills etcd and who writes to it
+    Top(Box<top::TopArgs>),
     /// Diagnose saved etcd logs or a support bundle offline
     Logs(logs::LogsArgs),
     /// Check a database, snapshot or data directory offline
@@ -30,6 +32,7 @@ pub fn run(
 ) -> Result<u8, ShownError> {
     match command {
         None => check::cmd_check(check, printer),
+        Some(Command::Top(args)) => top::cmd_top(&args, printer),
         Some(Command::Logs(args)) => logs::cmd_logs(&args, printer),
         Some(Command::Db(args)) => db::cmd_db(&args, printer),
         Some(Command::Explain(args)) => explain::cmd_explain(&args, printer),

@@ -10,6 +10,7 @@ mod dispatch;
 mod explain;
 mod fleet;
 mod logs;
+mod top;
 mod upgrade;
 mod watch;
 

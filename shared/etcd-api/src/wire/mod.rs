@@ -9,9 +9,11 @@ mod header;
 mod kv;
 mod lease;
 mod maintenance;
+mod watch;
 
 pub use cluster::*;
 pub use header::*;
 pub use kv::*;
 pub use lease::*;
 pub use maintenance::*;
+pub use watch::*;

@@ -7,6 +7,7 @@ pub mod error;
 pub mod kubeconfig;
 mod kuberc;
 pub mod login;
+pub mod metrics;
 mod oidc;
 mod proxy;
 pub mod readiness;

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
 use machine::{Machine, over_agent};
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncReadExt as _, DuplexStream};
 use tokio::time::timeout;
 
 use crate::{KubeError, KubeTarget};
@@ -104,6 +104,31 @@ async fn start(
         .map_err(|error| KubeError::from_request(&target.server, &container.what(), &error))
 }
 
+fn pipe(mut process: AttachedProcess) -> DuplexStream {
+    let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+    // Dropping the process closes the exec, so this task owns it until either side is done.
+    tokio::spawn(async move {
+        let (mut stdin, mut stdout) = (process.stdin()?, process.stdout()?);
+        let (mut input, mut output) = tokio::io::split(far);
+        tokio::select! {
+            copied = tokio::io::copy(&mut input, &mut stdin) => copied.ok(),
+            copied = tokio::io::copy(&mut stdout, &mut output) => copied.ok(),
+        }
+    });
+    near
+}
+
+/// Starts a command, and returns its input and output. Dropping them closes the exec.
+pub async fn exec_pipe(
+    target: &KubeTarget,
+    container: &ContainerRef<'_>,
+    command: &[&str],
+    deadline: Duration,
+) -> Result<DuplexStream, KubeError> {
+    let started = start(target, container, command, true);
+    container.within(target, deadline, started).await.map(pipe)
+}
+
 /// Starts the node helper with `command`, which must run it as an agent, and connects to it.
 pub async fn exec_agent(
     target: &KubeTarget,
@@ -114,17 +139,7 @@ pub async fn exec_agent(
     let connect = async {
         let mut process = start(target, container, command, true).await?;
         let status = process.take_status();
-        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
-        // Dropping the process closes the exec, so this task owns it until either side is done.
-        tokio::spawn(async move {
-            let (mut stdin, mut stdout) = (process.stdin()?, process.stdout()?);
-            let (mut input, mut output) = tokio::io::split(far);
-            tokio::select! {
-                copied = tokio::io::copy(&mut input, &mut stdin) => copied.ok(),
-                copied = tokio::io::copy(&mut stdout, &mut output) => copied.ok(),
-            }
-        });
-        let (stdout, stdin) = tokio::io::split(near);
+        let (stdout, stdin) = tokio::io::split(pipe(process));
         let name = format!("pod {}/{}", container.namespace, container.pod);
         match over_agent(name, stdout, stdin).await {
             Ok(machine) => Ok(machine),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+mod protobuf;
+
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

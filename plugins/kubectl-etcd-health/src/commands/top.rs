@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::cell::{Cell, LazyCell};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use base::error::{Kind, ShownError};
+use base::shell::quote;
+use clap::ValueHint;
+use cli::invocation::with_invoked_names;
+use cli::output::Printer;
+use cli::system::shutdown_signal;
+use cluster::access::args::AccessArgs;
+use cluster::access::{Settings, parse_duration, settings, with_password};
+use cluster::top::read_cluster;
+use usage::{Cause, Report};
+
+use super::assess::{remove_helper_pods, runtime};
+use super::db::DbFormat;
+use crate::exit;
+
+const EXAMPLES: &str = "\
+Examples:
+  # Show what fills the cluster of the current context
+  kubectl etcd-health top
+  # Measure the writes for longer
+  kubectl etcd-health top --sample 30s
+  # Analyse a snapshot offline
+  kubectl etcd-health top snapshot.db
+
+Exit codes:
+  0 nothing unusual, 1 unreadable, 2 usage error, 3 any other conclusion";
+
+/// A watch pauses for at least this multiple of the time that it spent reading keys.
+const PAUSE_FACTOR: u32 = 4;
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct TopArgs {
+    /// A snapshot (also in a zip or gzip file), a db file or a data directory to read instead of the cluster
+    #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath, conflicts_with_all = ["watch", "sample"])]
+    file: Option<PathBuf>,
+    /// Output format
+    #[arg(
+        short,
+        long,
+        value_enum,
+        default_value_t,
+        value_name = "FORMAT",
+        help_heading = "Output"
+    )]
+    output: DbFormat,
+    /// Repeat after a pause of SECONDS, or longer if the database is large
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true, default_missing_value = "5",
+        value_parser = clap::value_parser!(u64).range(1..), help_heading = "Output")]
+    watch: Option<u64>,
+    /// Measure the writes for this long; 0 skips that
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, help_heading = "Output")]
+    sample: Duration,
+    #[command(flatten)]
+    access: AccessArgs,
+}
+
+pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
+    if let Some(path) = &args.file {
+        let spinner = printer.progress("reading the file", None);
+        let report = read_file(path);
+        spinner.finish_and_clear();
+        return Ok(print(report?, &args.access.to_flags(), args, printer));
+    }
+    net::install_crypto();
+    let mut settings = settings(&with_password(&args.access)?)?;
+    settings.progress = Some(printer);
+    runtime()?.block_on(async {
+        let last = Cell::new(None);
+        let result = tokio::select! {
+            result = rounds(args, &settings, printer, &last) => result,
+            () = shutdown_signal() => last.get().ok_or_else(|| ShownError::new(Kind::Interrupted, "interrupted")),
+        };
+        remove_helper_pods(printer).await;
+        result
+    })
+}
+
+fn read_file(path: &Path) -> Result<Report, ShownError> {
+    let source_name = path.display().to_string();
+    let mut report = match archive::Temporary::unpack(path)? {
+        None => usage::read_file(path, None)?,
+        // The error must not name the temporary file.
+        Some(file) => usage::read_file(file.path(), None).map_err(|error| {
+            ShownError::unknown(format!("cannot read the etcd database in {source_name:?}"))
+                .caused_by(error.causes().join(": "))
+                .hinted(format!(
+                    "check it with `kubectl etcd-health db {}`",
+                    quote(&source_name)
+                ))
+        })?,
+    };
+    if report.conclusion.kind != Cause::NothingUnusual {
+        report.notes.push(
+            "Run these commands only against the cluster that the file came from.".to_owned(),
+        );
+    }
+    Ok(Report {
+        source_name,
+        ..report
+    })
+}
+
+/// Runs once, or until it is cancelled. `last` receives the exit code of each round.
+async fn rounds(
+    args: &TopArgs,
+    settings: &Settings,
+    printer: Printer,
+    last: &Cell<Option<u8>>,
+) -> Result<u8, ShownError> {
+    loop {
+        let spinner = LazyCell::new(|| printer.progress("finding the members", None));
+        // Before the login, a spinner would erase the password prompts of ssh and sudo.
+        if settings.ssh.is_empty() {
+            spinner.tick();
+        }
+        let (began, reading) = (Instant::now(), Cell::new(Duration::ZERO));
+        let progress = |keys: u64| {
+            spinner.set_message(format!("reading keys ({keys}) and sampling writes"));
+            reading.set(began.elapsed());
+        };
+        let result = read_cluster(settings.clone(), args.sample, &progress).await;
+        spinner.finish_and_clear();
+        let result = result.map(|report| print(report, &settings.flags, args, printer));
+        let is_usage = result
+            .as_ref()
+            .is_err_and(|error| error.kind() == Kind::Usage);
+        let Some(seconds) = args.watch.filter(|_| !is_usage) else {
+            return result;
+        };
+        last.set(Some(
+            result
+                .inspect_err(|error| printer.error(error))
+                .unwrap_or(exit::UNKNOWN),
+        ));
+        tokio::time::sleep(Duration::from_secs(seconds).max(reading.get() * PAUSE_FACTOR)).await;
+    }
+}
+
+fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer) -> u8 {
+    report.add_flags(flags);
+    if args.output == DbFormat::Json {
+        printer.data(&report.to_json());
+    } else {
+        let text = usage::render(&report, printer.stdout_columns(), printer.is_plain());
+        let start = match args.watch {
+            Some(_) if printer.stdout_is_terminal() && !printer.is_plain() => "\x1b[H\x1b[2J",
+            Some(_) => "\n",
+            None => "",
+        };
+        printer.data(&format!("{start}{}", with_invoked_names(&text)));
+    }
+    match report.conclusion.kind {
+        Cause::NothingUnusual => exit::HEALTHY,
+        _ => exit::WARNING,
+    }
+}

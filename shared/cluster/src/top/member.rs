@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Ranges and watches on one member, over gRPC or with the etcdctl in its pod.
+
+use std::time::Duration;
+
+use base::error::ShownError;
+use etcd_api::wire::{RangeRequest, RangeResponse, WatchResponse};
+use etcd_api::{Endpoint, EtcdClient};
+use futures_util::stream::{LocalBoxStream, try_unfold};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use prost::Message as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use usage::{Page, PageLimits};
+
+use crate::access::api::etcdctl::PodEtcdctl;
+
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
+const COMPACTED_WATCH_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(super) enum Member {
+    Grpc(Box<EtcdClient>),
+    Etcdctl(PodEtcdctl, Endpoint),
+}
+
+impl Member {
+    pub fn limits(&self) -> PageLimits {
+        match self {
+            Self::Grpc(_) => PageLimits {
+                keys: 500,
+                bytes: 1 << 20,
+            },
+            // Each page starts a process.
+            Self::Etcdctl(..) => PageLimits {
+                keys: 1000,
+                bytes: 8 << 20,
+            },
+        }
+    }
+
+    /// Reads the current keys and values, or only the keys at an earlier revision.
+    pub async fn range(
+        &self,
+        page: &Page,
+        revision: Option<i64>,
+    ) -> Result<RangeResponse, ShownError> {
+        match self {
+            Self::Grpc(client) => {
+                let request = RangeRequest {
+                    key: page.start.clone(),
+                    range_end: page.end.clone().unwrap_or_else(|| vec![0]),
+                    limit: page.limit.cast_signed(),
+                    revision: revision.unwrap_or(0),
+                    serializable: true,
+                    keys_only: revision.is_some(),
+                    count_only: false,
+                };
+                Ok(client
+                    .with_response_limit(MAX_RESPONSE_BYTES)
+                    .range(request)
+                    .await?)
+            }
+            Self::Etcdctl(etcdctl, endpoint) => {
+                let (limit, at) = (
+                    format!("--limit={}", page.limit),
+                    format!("--rev={}", revision.unwrap_or(0)),
+                );
+                let (start, end) = (
+                    argument(&page.start)?,
+                    page.end.as_deref().map(argument).transpose()?,
+                );
+                let mut command = vec!["get", "--consistency=s", &limit, &at];
+                command.extend(revision.map(|_| "--keys-only"));
+                command.extend(end.is_none().then_some("--from-key"));
+                command.extend(["--", &start]);
+                command.extend(end.as_deref());
+                let output = etcdctl.protobuf(endpoint, &command).await?;
+                RangeResponse::decode(&output[..]).map_err(unreadable)
+            }
+        }
+    }
+
+    /// Watches all keys. etcd loads every record from `revision` on, so it must be recent or compacted.
+    pub async fn watch(
+        &self,
+        revision: i64,
+    ) -> Result<LocalBoxStream<'static, Result<WatchResponse, ShownError>>, ShownError> {
+        let mut pipe = match self {
+            Self::Grpc(client) => {
+                return Ok(client.watch_all(revision).await?.err_into().boxed_local());
+            }
+            // Only an interactive watch exits when its input closes. Any other would stay in the pod.
+            Self::Etcdctl(etcdctl, endpoint) => {
+                etcdctl
+                    .protobuf_pipe(endpoint, &["watch", "--interactive"])
+                    .await?
+            }
+        };
+        let request = format!("watch --prefix --rev={revision} \"\"\n");
+        pipe.write_all(request.as_bytes())
+            .await
+            .map_err(unreadable)?;
+        let responses = try_unfold((pipe, Vec::new()), |(mut pipe, mut buffer)| async move {
+            let count = pipe.read_buf(&mut buffer).await.map_err(unreadable)?;
+            let response = WatchResponse::take_from(&mut buffer).map_err(unreadable)?;
+            Ok((count > 0).then_some((response, (pipe, buffer))))
+        });
+        Ok(responses.boxed_local())
+    }
+
+    /// Returns the current revision. It fails if `at` has been compacted.
+    pub async fn revision(&self, at: Option<i64>) -> Result<i64, ShownError> {
+        let page = Page {
+            start: b"health".to_vec(),
+            end: Some(b"health\0".to_vec()),
+            limit: 1,
+        };
+        Ok(self
+            .range(&page, at)
+            .await?
+            .header
+            .unwrap_or_default()
+            .revision)
+    }
+
+    /// Returns 0 if the history is complete. Only the refusal of a watch names this revision.
+    pub async fn compact_revision(&self) -> Result<i64, ShownError> {
+        match self.revision(Some(1)).await {
+            Err(error) if is_compacted(&error) => {}
+            other => return other.map(|_| 0),
+        }
+        let mut watch = self.watch(1).await?;
+        while let Ok(Some(response)) =
+            tokio::time::timeout(COMPACTED_WATCH_TIMEOUT, watch.next()).await
+        {
+            if let revision @ 1.. = response?.compact_revision {
+                return Ok(revision);
+            }
+        }
+        Err(ShownError::unknown(
+            "etcd did not report its compact revision",
+        ))
+    }
+}
+
+pub(super) fn is_compacted(error: &ShownError) -> bool {
+    error.message().contains("has been compacted")
+}
+
+/// An argument cannot contain NUL, so the key after `a` is written as `a\x01`.
+fn argument(key: &[u8]) -> Result<String, ShownError> {
+    let key = key
+        .strip_suffix(&[0])
+        .map_or_else(|| key.to_vec(), |key| [key, &[1]].concat());
+    String::from_utf8(key)
+        .ok()
+        .filter(|key| !key.contains('\0'))
+        .ok_or_else(|| {
+            ShownError::unknown("etcd has a binary key, which cannot be passed to etcdctl")
+                .hinted("use `--ssh` or `--via api-helper`")
+        })
+}
+
+fn unreadable(cause: impl std::fmt::Display) -> ShownError {
+    ShownError::unknown("cannot read the output of etcdctl").caused_by(cause)
+}

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Counts a member's keys, one page at a time, and its writes.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use base::error::ShownError;
+use etcd_api::wire::KeyValue;
+use futures_util::StreamExt as _;
+use tokio::time::{Instant, timeout_at};
+use usage::{Change, Page, Pager, Report, Stored, Tally};
+
+use super::member::{Member, is_compacted};
+
+/// Adds every key, and sets the revisions in `report`. Each page shows the latest revision, so that a
+/// compaction cannot interrupt the scan.
+pub(super) async fn keys(
+    member: &Member,
+    tally: &RefCell<Tally>,
+    report: &mut Report,
+    progress: &dyn Fn(u64),
+) -> Result<(), ShownError> {
+    let mut compacted = member.compact_revision().await?;
+    let used = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
+    let mut pager = Pager::new(member.limits(), used);
+    let (mut keys, mut revisions, mut has_failed) = (0, 0, false);
+    while let Some(page) = pager.page().cloned() {
+        let response = match member.range(&page, None).await {
+            Err(_) if !has_failed && pager.reduce() => {
+                has_failed = true;
+                continue;
+            }
+            response => response?,
+        };
+        has_failed = false;
+        let earlier = match at_compaction(member, &response.kvs, compacted).await {
+            Err(error) if is_compacted(&error) => {
+                compacted = member.compact_revision().await?;
+                at_compaction(member, &response.kvs, compacted)
+                    .await
+                    .unwrap_or_default()
+            }
+            earlier => earlier?,
+        };
+        let mut tally = tally.borrow_mut();
+        let mut sizes = Vec::new();
+        for pair in &response.kvs {
+            let current_bytes = (pair.key.len() + pair.value.len()) as u64;
+            let old_revisions = old_revisions(pair, &earlier, compacted);
+            let history_bytes = current_bytes.saturating_mul(old_revisions).min(used);
+            tally.add(
+                &pair.key,
+                &pair.value,
+                Stored {
+                    current_bytes,
+                    history_bytes,
+                    old_revisions,
+                },
+            );
+            revisions += old_revisions + u64::from(pair.create_revision > compacted);
+            sizes.push((&pair.key[..], current_bytes));
+        }
+        let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |it| it.0));
+        // Some releases stop counting at the limit.
+        let in_range = response
+            .count
+            .unsigned_abs()
+            .max(sizes.len() as u64 + u64::from(response.more));
+        pager.advance(&sizes, in_range, resource);
+        keys += sizes.len() as u64;
+        progress(keys);
+    }
+    report.compact_revision = Some(compacted);
+    let retained = u64::try_from(report.revision.unwrap_or(0) - compacted.max(1));
+    report.uncounted_revisions = retained.unwrap_or(0).saturating_sub(revisions);
+    Ok(())
+}
+
+/// Reads the versions that the keys which changed since the compaction had at that time.
+async fn at_compaction(
+    member: &Member,
+    pairs: &[KeyValue],
+    compacted: i64,
+) -> Result<Vec<KeyValue>, ShownError> {
+    let is_needed = |it: &KeyValue| {
+        it.version > 2 && (it.create_revision..it.mod_revision).contains(&compacted)
+    };
+    let (Some(first), Some(last)) = (
+        pairs.iter().position(is_needed),
+        pairs.iter().rposition(is_needed),
+    ) else {
+        return Ok(Vec::new());
+    };
+    let page = Page {
+        start: pairs[first].key.clone(),
+        end: Some([&pairs[last].key[..], &[0]].concat()),
+        // The range also has the keys that were deleted since.
+        limit: 2 * pairs.len() as u64,
+    };
+    Ok(member.range(&page, Some(compacted)).await?.kvs)
+}
+
+/// A key's version counts its writes, so the difference since the compaction is what etcd still stores.
+fn old_revisions(pair: &KeyValue, earlier: &[KeyValue], compacted: i64) -> u64 {
+    match earlier.binary_search_by(|it| it.key.cmp(&pair.key)) {
+        _ if pair.create_revision > compacted => pair.version.abs_diff(1),
+        Ok(index) => pair.version.abs_diff(earlier[index].version),
+        Err(_) => u64::from(pair.mod_revision > compacted),
+    }
+}
+
+/// Adds the writes of the next `duration`, and returns the seconds that they cover.
+pub(super) async fn writes(
+    member: &Member,
+    tally: &RefCell<Tally>,
+    duration: Duration,
+) -> Result<Option<f64>, ShownError> {
+    if duration.is_zero() {
+        return Ok(None);
+    }
+    let first = member.revision(None).await?;
+    let (began, mut seen) = (Instant::now(), first);
+    let mut watch = member.watch(first + 1).await?;
+    let deadline = Instant::now() + duration;
+    while Instant::now() < deadline
+        && let Ok(response) = timeout_at(deadline, watch.next()).await
+    {
+        let response = response.ok_or_else(|| ShownError::unknown("the watch ended early"))??;
+        for pair in response.events.into_iter().filter_map(|event| event.kv) {
+            let change = match pair.version {
+                0 => Change::Deleted,
+                1 => Change::Created,
+                _ => Change::Updated,
+            };
+            tally.borrow_mut().add_write(&pair.key, &pair.value, change);
+            seen = pair.mod_revision;
+        }
+    }
+    drop(watch);
+    let last = member.revision(None).await?;
+    if seen == first && last > first {
+        return Err(ShownError::unknown(
+            "the watch delivered none of the writes in time",
+        ));
+    }
+    // On a slow connection the watch falls behind, so its events cover only a part of the time.
+    let share = if last > seen {
+        (seen - first) as f64 / (last - first) as f64
+    } else {
+        1.0
+    };
+    Ok(Some(began.elapsed().as_secs_f64() * share))
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Chooses the member to read, or else the API server's metrics.
+
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+use base::error::{Kind, ShownError};
+use diagnosis::model::Observation;
+use diagnosis::view::ClusterView;
+use etcd_api::{Endpoint, EtcdClient};
+use futures_util::future::{LocalBoxFuture, try_join};
+use kubernetes::{KubeLogin, metrics_page};
+use usage::{Report, Source, Tally};
+
+use super::member::Member;
+use super::scan;
+use crate::access::{Origin, Settings, kube_options, open};
+use crate::observe::{ObserveOptions, observe};
+
+/// Analyses a running cluster. A `sample` of zero measures no rates. `progress` receives the number of keys
+/// read so far. The commands in the report have no access flags yet.
+pub fn read_cluster(
+    settings: Settings,
+    sample: Duration,
+    progress: &dyn Fn(u64),
+) -> LocalBoxFuture<'_, Result<Report, ShownError>> {
+    Box::pin(async move {
+        // Otherwise the kubeconfig may describe another cluster than the one that failed.
+        let origins = [
+            settings.endpoints_origin,
+            settings.docker_origin,
+            settings.ssh_origin,
+        ];
+        let mut is_by_kubeconfig = settings.via.is_none() && origins == [Origin::Unset; 3];
+        let error = match from_member(&settings, sample, progress, &mut is_by_kubeconfig).await {
+            Err(error) if is_by_kubeconfig && error.kind() != Kind::Usage => error,
+            result => return result,
+        };
+        match from_api_server(&settings, sample).await {
+            Ok(mut report) => {
+                let cause = error
+                    .causes()
+                    .first()
+                    .map_or(error.message(), String::as_str);
+                report
+                    .notes
+                    .push(format!("etcd itself was not read: {cause}."));
+                Ok(report)
+            }
+            Err(second) => Err(error.caused_by(format!(
+                "the API server's metrics are not available either: {}",
+                second.message()
+            ))),
+        }
+    })
+}
+
+async fn from_member(
+    settings: &Settings,
+    sample: Duration,
+    progress: &dyn Fn(u64),
+    is_by_kubeconfig: &mut bool,
+) -> Result<Report, ShownError> {
+    let access = open(settings.clone()).await?;
+    *is_by_kubeconfig &= access.report.via != diagnosis::model::Via::Local;
+    let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
+    let observation = observe(
+        access,
+        &ObserveOptions {
+            without_hash: true,
+            ..ObserveOptions::default()
+        },
+    )
+    .await?;
+    let (endpoint, mut report) = choose(&observation)?;
+    let member = match etcdctl {
+        Some(etcdctl) => Member::Etcdctl(etcdctl, endpoint),
+        None => {
+            let mut client =
+                EtcdClient::connect(&dialer, &endpoint, settings.command_timeout).await?;
+            if let Some(login) = &settings.login {
+                client.authenticate(&login.name, &login.password).await?;
+            }
+            Member::Grpc(Box::new(client))
+        }
+    };
+    let tally = RefCell::new(Tally::default());
+    let writes = async { Ok(scan::writes(&member, &tally, sample).await) };
+    let result = try_join(scan::keys(&member, &tally, &mut report, progress), writes).await;
+    let hint = "this command must be allowed to read every key. For a slow member, raise `--command-timeout`";
+    match result.map_err(|error| error.hinted(hint))?.1 {
+        Ok(seconds) => report.sample_seconds = seconds,
+        Err(error) => report
+            .notes
+            .push(format!("Rates are unknown: {}.", error.message())),
+    }
+    Ok(tally.into_inner().finish(report))
+}
+
+/// Prefers a follower that is up to date. A learner serves no watch.
+fn choose(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
+    let view = ClusterView::new(observation);
+    let voters = view.own().filter(|it| !it.seen.is_learner());
+    let best = voters
+        .filter_map(|it| Some((it, it.seen.status.value()?)))
+        .min_by_key(|(it, status)| {
+            (
+                it.seen.linearizable_read.value().is_none(),
+                status.leader == status.header.member_id,
+            )
+        });
+    let Some((member, status)) = best else {
+        let causes = observation
+            .members
+            .iter()
+            .filter_map(|it| it.status.error());
+        let error = causes.fold(
+            ShownError::unknown("no etcd member could be read"),
+            |error, it| error.caused_by(&it.message),
+        );
+        return Err(error.hinted(format!(
+            "run `{}`, or name a snapshot file",
+            view.commands().health_command()
+        )));
+    };
+    let (file, used) = (
+        status.db_size_bytes.unsigned_abs(),
+        status.db_size_in_use_bytes.unsigned_abs(),
+    );
+    let quota_bytes = member.reported_quota_bytes();
+    let is_leader = status.leader == status.header.member_id;
+    let notes = [
+        (
+            is_leader && view.voters().count() > 1,
+            "This is the leader, because no follower was available.",
+        ),
+        (
+            member.seen.linearizable_read.value().is_none(),
+            "No quorum confirmed that this member's data is current.",
+        ),
+        (
+            quota_bytes.is_none(),
+            "The quota is disabled or unknown, so the conclusion assumes 2 GiB.",
+        ),
+    ];
+    let report = Report {
+        source: Source::Member,
+        source_name: member.label().to_owned(),
+        quota_bytes,
+        file_bytes: Some(file),
+        free_bytes: (used > 0).then(|| file.saturating_sub(used)),
+        revision: Some(status.header.revision),
+        notes: notes
+            .iter()
+            .filter(|it| it.0)
+            .map(|it| it.1.to_owned())
+            .collect(),
+        ..Report::default()
+    };
+    Ok((Endpoint::parse(member.endpoint(), true)?, report))
+}
+
+async fn from_api_server(settings: &Settings, sample: Duration) -> Result<Report, ShownError> {
+    let target = KubeLogin::load(&kube_options(settings))?.log_in().await?;
+    // The page has several megabytes.
+    let limit = settings.command_timeout * 4;
+    let (mut before, mut now) = (String::new(), metrics_page(&target, limit).await?);
+    let began = Instant::now();
+    if !sample.is_zero() {
+        tokio::time::sleep(sample).await;
+        (before, now) = (now, metrics_page(&target, limit).await?);
+    }
+    usage::from_api_metrics(&target.server, &before, &now, began.elapsed().as_secs_f64())
+        .ok_or_else(|| ShownError::unknown("they count no stored objects"))
+}

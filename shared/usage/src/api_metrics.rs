@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Builds a report from an API server's `/metrics`, for clusters that give no access to etcd.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::report::{Object, Rates, Report, Resource, Source, Space};
+use crate::tally::LISTED_OBJECTS;
+
+#[derive(Default)]
+struct Scrape {
+    started: Option<f64>,
+    file_bytes: Option<u64>,
+    objects: BTreeMap<String, u64>,
+    bytes: BTreeMap<String, u64>,
+    writes: BTreeMap<String, f64>,
+}
+
+impl Scrape {
+    fn parse(page: &str) -> Self {
+        let mut scrape = Self::default();
+        for (series, value) in page.lines().filter_map(|line| line.rsplit_once(' ')) {
+            // The API server reports -1 if it could not count.
+            let Some(value) = value
+                .parse::<f64>()
+                .ok()
+                .filter(|it| (0.0..1e15).contains(it))
+            else {
+                continue;
+            };
+            let (name, labels) = series.split_once('{').unwrap_or((series, ""));
+            let label = |name: &str| {
+                let mut pairs = labels.split(',').filter_map(|it| it.split_once('='));
+                let value = pairs
+                    .find(|pair| pair.0 == name)?
+                    .1
+                    .trim_matches(['"', '}']);
+                (!value.is_empty()).then_some(value)
+            };
+            let resource = || {
+                let parts = [label("resource").or_else(|| label("type")), label("group")];
+                Vec::from_iter(parts.into_iter().flatten()).join(".")
+            };
+            match name {
+                "process_start_time_seconds" => scrape.started = Some(value),
+                "apiserver_storage_size_bytes"
+                | "apiserver_storage_db_total_size_in_bytes"
+                | "etcd_db_total_size_in_bytes" => {
+                    scrape.file_bytes = scrape.file_bytes.max(Some(value as u64));
+                }
+                "apiserver_storage_objects" | "apiserver_resource_objects" => {
+                    scrape.objects.insert(resource(), value as u64);
+                }
+                "apiserver_resource_size_estimate_bytes" => {
+                    scrape.bytes.insert(resource(), value as u64);
+                }
+                "etcd_requests_total"
+                    if matches!(label("operation"), Some("create" | "update" | "delete")) =>
+                {
+                    *scrape.writes.entry(resource()).or_default() += value;
+                }
+                _ => {}
+            }
+        }
+        scrape
+    }
+}
+
+/// Compares two pages that were read `seconds` apart. Returns `None` if they count no objects.
+pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> Option<Report> {
+    let (before, now) = (Scrape::parse(before), Scrape::parse(now));
+    let has_rates =
+        now.started.is_some() && now.started == before.started && !now.writes.is_empty();
+    let mut report = Report {
+        source: Source::ApiServer,
+        source_name: server.to_owned(),
+        file_bytes: now.file_bytes,
+        current_bytes: now.bytes.values().copied().reduce(u64::saturating_add),
+        sample_seconds: has_rates.then_some(seconds),
+        ..Report::default()
+    };
+    for (name, objects) in now.objects.iter().filter(|it| *it.1 > 0) {
+        let current_bytes = now.bytes.get(name).copied();
+        let total = Space {
+            name: name.clone(),
+            objects: *objects,
+            current_bytes,
+            ..Space::default()
+        };
+        report.resources.push(Resource {
+            total,
+            is_kubernetes: true,
+            ..Resource::default()
+        });
+    }
+    report
+        .resources
+        .sort_by_key(|it| Reverse((it.total.bytes(), it.total.objects)));
+    let writes = now.writes.iter().map(|(name, count)| {
+        (
+            (count - before.writes.get(name).unwrap_or(&0.0)) as u64,
+            name,
+        )
+    });
+    let writes = std::collections::BTreeSet::from_iter(writes.filter(|it| has_rates && it.0 > 0));
+    for (count, name) in writes.into_iter().rev().take(LISTED_OBJECTS) {
+        report.most_written.push(Object {
+            resource: Some(name.clone()),
+            name: "*".to_owned(),
+            rates: Some(Rates {
+                writes_per_second: count as f64 / seconds,
+                ..Rates::default()
+            }),
+            ..Object::default()
+        });
+    }
+    let sizes = match report.current_bytes {
+        Some(_) => "Sizes are estimates.",
+        None => "Sizes need Kubernetes 1.34.",
+    };
+    let rates = match has_rates {
+        true => "Rates cover one API server.",
+        false => "Rates need two samples of the same API server's counters.",
+    };
+    report.notes.push(format!("The metrics show no namespaces, objects, writers, history, free pages or quota. {sizes} {rates}"));
+    report.conclude(&[], true);
+    (!report.resources.is_empty()).then_some(report)
+}

@@ -1,0 +1,355 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides what is unusual. The thresholds are our own, and `docs/reference/top.md` lists them.
+
+use std::cmp::Reverse;
+
+use base::human::counted;
+use base::terminal::printable;
+
+use crate::kubectl;
+use crate::report::{Cause, Conclusion, Object, Rates, Report, Resource, Source, Space, size};
+
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+/// An API server keeps up to ten minutes of history.
+const HISTORY_SECONDS: f64 = 600.0;
+const FORECAST_SECONDS: f64 = 4.0 * 3600.0;
+const STALE_HISTORY_SECONDS: u64 = 1800;
+const MANY_OBJECTS: u64 = 10_000;
+/// Fewer writes in a sample do not show a rate.
+const MIN_WRITES: f64 = 2.5;
+const MIN_NEW_OBJECTS: f64 = 9.5;
+const DEFRAG: &str = "kubectl etcd-replace defrag";
+
+/// A conclusion, and the bytes that it accounts for.
+type Weighted = (u64, Conclusion);
+
+impl Report {
+    pub(crate) fn conclude(&mut self, most_history: &[Object], with_kubectl: bool) {
+        let rewrites = self
+            .rewritten_object(most_history)
+            .or_else(|| self.rewritten_resource());
+        let found = [
+            self.accumulation(),
+            self.no_compaction(most_history),
+            rewrites,
+            self.free_pages(),
+            self.deleted_history(),
+        ];
+        let mut found = Vec::from_iter(found.into_iter().flatten());
+        found.sort_by_key(|(bytes, _)| Reverse(*bytes));
+        let mut found = found.into_iter().map(|(_, mut conclusion)| {
+            if !with_kubectl {
+                conclusion.commands.retain(|it| it == DEFRAG);
+                conclusion.delete.clear();
+            }
+            conclusion
+        });
+        self.conclusion = found.next().unwrap_or_else(|| self.nothing_unusual());
+        self.other_conclusions = found.collect();
+    }
+
+    fn quota(&self) -> u64 {
+        self.quota_bytes.unwrap_or(DEFAULT_QUOTA_BYTES)
+    }
+
+    fn used_bytes(&self) -> u64 {
+        self.file_bytes
+            .unwrap_or(0)
+            .saturating_sub(self.free_bytes.unwrap_or(0))
+    }
+
+    fn is_nearly_full(&self) -> bool {
+        self.quota_bytes.is_some() && self.file_bytes >= Some(self.quota() / 5 * 4)
+    }
+
+    /// Less than this is not worth a conclusion, whatever its share.
+    fn notable_bytes(&self) -> u64 {
+        (self.quota() / 10).clamp(1, 32 << 20)
+    }
+
+    /// The bytes per second that stay after a compaction.
+    fn growth(&self, space: &Space) -> f64 {
+        let rates = space.rates.unwrap_or_default();
+        let objects =
+            rates.new_objects_per_second.unwrap_or(0.0) * self.sample_seconds.unwrap_or(0.0);
+        rates
+            .new_bytes_per_second
+            .filter(|_| objects >= MIN_NEW_OBJECTS)
+            .unwrap_or(0.0)
+    }
+
+    /// The history that these writes would keep in the database.
+    fn expected_history(&self, rates: Option<Rates>) -> u64 {
+        let rates = rates
+            .filter(|it| it.writes_per_second * self.sample_seconds.unwrap_or(0.0) >= MIN_WRITES);
+        let rewritten = rates.and_then(|it| Some(it.bytes_per_second? - it.new_bytes_per_second?));
+        (rewritten.unwrap_or(0.0) * HISTORY_SECONDS) as u64
+    }
+
+    fn accumulation(&self) -> Option<Weighted> {
+        let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
+        let weight = |it: &Space| {
+            it.current_bytes
+                .unwrap_or(0)
+                .saturating_add((self.growth(it) * HISTORY_SECONDS) as u64)
+        };
+        let is_culprit = |it: &Space| {
+            let Some(bytes) = it.current_bytes else {
+                return it.objects >= 10 * MANY_OBJECTS;
+            };
+            let is_large =
+                bytes >= quota / 10 || it.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
+            is_large && bytes >= current / 2
+                || bytes >= quota / 4
+                || self.growth(it) * FORECAST_SECONDS
+                    > quota.saturating_sub(self.used_bytes()) as f64
+        };
+        let culprits = self.resources.iter().filter(|it| is_culprit(&it.total));
+        let Some(resource) = culprits.max_by_key(|it| (weight(&it.total), it.total.objects)) else {
+            let text = format!(
+                "Current values take {}, but no single resource stands out. The cluster may need a larger quota.",
+                size(current)
+            );
+            let is_full = self.is_nearly_full() && current >= quota / 4;
+            return is_full.then(|| (current, conclusion(Cause::Accumulation, &text, None)));
+        };
+        let (space, namespace) = narrow(resource, &weight);
+        let mut text = format!(
+            "etcd holds {} of {}",
+            counted(space.objects, "object"),
+            describe(resource, namespace)
+        );
+        text.extend(
+            space
+                .current_bytes
+                .map(|bytes| format!(" ({})", size(bytes))),
+        );
+        if self.growth(space) > 0.0 {
+            text += &format!(
+                ", and new ones add {} a second",
+                size(self.growth(space) as u64)
+            );
+        }
+        text += &format!(".{}", writer(space.writer.as_deref()));
+        text.extend(
+            space
+                .owner
+                .as_ref()
+                .map(|it| format!(" Most belong to {it}.")),
+        );
+        let mut found = conclusion(Cause::Accumulation, &text, list(resource, namespace));
+        let name = &resource.total.name;
+        // The metrics do not show whether a resource has namespaces.
+        if resource.is_kubernetes && self.source != Source::ApiServer {
+            let parts = resource.namespaces.iter().filter(|it| match namespace {
+                Some(namespace) => it.name == namespace,
+                None => weight(it) >= weight(space) / 100,
+            });
+            found.delete.extend(
+                parts
+                    .take(3)
+                    .filter_map(|it| kubectl::delete(name, Some(&it.name), it)),
+            );
+            if resource.namespaces.is_empty() {
+                found.delete.extend(kubectl::delete(name, None, space));
+            }
+        }
+        Some((weight(&resource.total), found))
+    }
+
+    fn rewritten_object(&self, most_history: &[Object]) -> Option<Weighted> {
+        let limit = (self.quota() / 10).clamp(1, 100 << 20);
+        let now = self
+            .most_written
+            .iter()
+            .find(|it| !it.name.ends_with('*') && self.expected_history(it.rates) >= limit);
+        let limit = self.notable_bytes().max(self.used_bytes() / 4);
+        let earlier = most_history
+            .first()
+            .filter(|it| it.history_bytes >= Some(limit));
+        let object = now.or(earlier)?;
+        let history = object.history_bytes.unwrap_or(0);
+        let what = match object.rates {
+            Some(rates) => format!("is rewritten {}", frequency(rates)),
+            None => format!(
+                "has {} of history in {}",
+                size(history),
+                counted(object.old_revisions.unwrap_or(0), "old revision")
+            ),
+        };
+        let text = format!(
+            "The object {} {what}.{}",
+            object.label(),
+            writer(object.writer.as_deref())
+        );
+        Some((
+            history.max(self.expected_history(object.rates)),
+            conclusion(Cause::Rewrites, &text, kubectl::managers(object)),
+        ))
+    }
+
+    fn rewritten_resource(&self) -> Option<Weighted> {
+        let weight = |it: &Space| {
+            it.history_bytes
+                .unwrap_or(0)
+                .max(self.expected_history(it.rates))
+        };
+        let resource = self.resources.iter().max_by_key(|it| weight(&it.total))?;
+        let bytes = weight(&resource.total);
+        let is_most =
+            bytes >= self.notable_bytes() && resource.total.history_bytes? >= self.used_bytes() / 2;
+        if !is_most && bytes < (self.quota() / 10).max(resource.total.current_bytes?) {
+            return None;
+        }
+        let (space, namespace) = narrow(resource, &weight);
+        let what = match space
+            .rates
+            .filter(|_| self.expected_history(space.rates) > bytes / 10)
+        {
+            Some(rates) => format!("are written {}", frequency(rates)),
+            None => format!("have {} of history", size(space.history_bytes?)),
+        };
+        let text = format!(
+            "The objects of {} {what}.{}",
+            describe(resource, namespace),
+            writer(space.writer.as_deref())
+        );
+        Some((
+            bytes,
+            conclusion(Cause::Rewrites, &text, list(resource, namespace)),
+        ))
+    }
+
+    fn no_compaction(&self, most_history: &[Object]) -> Option<Weighted> {
+        let history = self.history_bytes?;
+        let is_large = history >= self.notable_bytes().max(self.current_bytes?);
+        let (text, command) = match self.history_seconds {
+            Some(seconds) if seconds >= STALE_HISTORY_SECONDS => (
+                format!(
+                    "The history takes {} and reaches back about {} minutes, but an API server normally keeps ten. \
+                     Check its --etcd-compaction-interval. It cannot compact during a NOSPACE alarm.",
+                    size(history),
+                    seconds / 60
+                ),
+                "kubectl etcd-health",
+            ),
+            None if is_large && self.compact_revision == Some(0) => (
+                format!(
+                    "The history takes {} and has never been compacted. Unless a client compacts it, set etcd's --auto-compaction-retention.",
+                    size(history)
+                ),
+                "kubectl etcd-health",
+            ),
+            _ => return None,
+        };
+        // If one object has most of the history, its writer is the first thing to correct.
+        let largest = most_history
+            .first()
+            .and_then(|it| it.history_bytes)
+            .filter(|it| *it > history / 2);
+        Some((
+            history - largest.unwrap_or(0),
+            conclusion(Cause::NoCompaction, &text, Some(command.to_owned())),
+        ))
+    }
+
+    fn free_pages(&self) -> Option<Weighted> {
+        let (file, free) = self.file_bytes.zip(self.free_bytes)?;
+        // These are the conditions under which health advises a defragmentation.
+        let applies = file >= 100_000_000 && free > file / 100 * 45
+            || self.is_nearly_full() && free > file / 10;
+        let text = format!(
+            "Free pages take {} of {}. They count towards the quota until the database is defragmented.",
+            size(free),
+            size(file)
+        );
+        applies.then(|| {
+            (
+                free,
+                conclusion(Cause::FreePages, &text, Some(DEFRAG.to_owned())),
+            )
+        })
+    }
+
+    /// A member does not list deleted keys, so their history shows only as space that nothing explains.
+    fn deleted_history(&self) -> Option<Weighted> {
+        let other = self
+            .other_bytes
+            .filter(|it| *it >= self.notable_bytes().max(self.used_bytes() / 4 * 3))?;
+        let text = format!(
+            "Existing objects do not explain {}, which is probably the history of deleted ones. A compaction \
+             frees it. To see those objects, save a snapshot and pass it to this command.",
+            size(other)
+        );
+        let command = "kubectl etcd-replace snapshot".to_owned();
+        (self.uncounted_revisions > 0)
+            .then(|| (other, conclusion(Cause::Rewrites, &text, Some(command))))
+    }
+
+    fn nothing_unusual(&self) -> Conclusion {
+        let text = match self.source {
+            Source::ApiServer => {
+                "No resource stands out in the figures that the API server offers."
+            }
+            _ if self.is_nearly_full() => {
+                "No resource or writer stands out, but the database is close to its quota."
+            }
+            _ => "No resource or writer takes an unusual amount of space.",
+        };
+        conclusion(
+            Cause::NothingUnusual,
+            text,
+            self.is_nearly_full()
+                .then(|| "kubectl etcd-health".to_owned()),
+        )
+    }
+}
+
+fn conclusion(kind: Cause, text: &str, command: Option<String>) -> Conclusion {
+    Conclusion {
+        kind,
+        text: printable(text),
+        commands: Vec::from_iter(command),
+        delete: Vec::new(),
+    }
+}
+
+/// The namespace with three quarters of the weight, or else the whole resource.
+fn narrow<'a>(
+    resource: &'a Resource,
+    weight: &dyn Fn(&Space) -> u64,
+) -> (&'a Space, Option<&'a str>) {
+    let most = weight(&resource.total) / 4 * 3;
+    let namespace = resource.namespaces.iter().find(|it| weight(it) > most);
+    namespace.map_or((&resource.total, None), |it| (it, Some(it.name.as_str())))
+}
+
+fn list(resource: &Resource, namespace: Option<&str>) -> Option<String> {
+    kubectl::list(&resource.total.name, namespace).filter(|_| resource.is_kubernetes)
+}
+
+fn describe(resource: &Resource, namespace: Option<&str>) -> String {
+    let name = &resource.total.name;
+    match (resource.is_kubernetes, namespace, resource.namespaces.len()) {
+        (true, Some(namespace), _) => format!("{name} in namespace {namespace}"),
+        (true, None, count @ 2..) => format!("{name} in {count} namespaces"),
+        (false, Some(segment), _) => format!("{name}{segment}/"),
+        _ => name.clone(),
+    }
+}
+
+fn frequency(rates: Rates) -> String {
+    format!(
+        "{:.1} times a second ({}/s)",
+        rates.writes_per_second,
+        size(rates.bytes_per_second.unwrap_or(0.0) as u64)
+    )
+}
+
+fn writer(name: Option<&str>) -> String {
+    name.map_or_else(
+        || " The writer is unknown.".to_owned(),
+        |name| format!(" The probable writer is {name}."),
+    )
+}

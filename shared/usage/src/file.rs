@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Counts the revisions in a database file or snapshot.
+
+use std::collections::HashMap;
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use base::error::ShownError;
+use base::shell::quote;
+use etcd_files::format::{
+    BranchElement, BucketHeader, KeyValue, LeafElement, PageHeader, PageKind, Revision, Window,
+    find_files, misplaced_element, read_metas, value_digest,
+};
+use etcd_files::{FileSource, Source as _};
+
+use crate::keys::shortened;
+use crate::metadata::Metadata;
+use crate::report::Report;
+use crate::tally::{Stored, Tally};
+
+/// No real tree is this deep, but a damaged one can contain a cycle.
+const MAX_DEPTH: usize = 32;
+const MAX_NODE_BYTES: u64 = 128 << 20;
+
+/// Analyses a database, a snapshot or the database of a data directory. It does not verify checksums.
+pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownError> {
+    let name = path.display().to_string();
+    let failed = || ShownError::unknown(format!("cannot read an etcd database from {name:?}"));
+    let database = find_files(path, None)?.database;
+    let database =
+        database.ok_or_else(|| failed().hinted("name a snapshot, or the file member/snap/db"))?;
+    let report = Report {
+        source_name: name.clone(),
+        quota_bytes,
+        ..Report::default()
+    };
+    count(&database, report).map_err(|error| {
+        failed().caused_by(error).hinted(format!(
+            "check it with `kubectl etcd-health db {}`. If etcd is running, omit the file",
+            quote(&name)
+        ))
+    })
+}
+
+struct Key {
+    /// Its position in the buffer of all names.
+    name: Range<usize>,
+    /// The position in the file of the newest record that has a value.
+    record: Range<u64>,
+    stored: Stored,
+}
+
+#[derive(Default)]
+struct Keys {
+    by_digest: HashMap<u64, usize>,
+    names: Vec<u8>,
+    list: Vec<Key>,
+}
+
+impl Keys {
+    /// Revisions must be added in ascending order.
+    fn add(&mut self, pair: &KeyValue<'_>, is_deletion: bool, record: Range<u64>) {
+        let index = *self
+            .by_digest
+            .entry(value_digest(pair.key))
+            .or_insert_with(|| {
+                let start = self.names.len();
+                self.names.extend_from_slice(shortened(pair.key));
+                self.list.push(Key {
+                    name: start..self.names.len(),
+                    record: 0..0,
+                    stored: Stored::default(),
+                });
+                self.list.len() - 1
+            });
+        let (key, bytes) = (
+            &mut self.list[index],
+            pair.key.len() as u64 + pair.value_bytes,
+        );
+        key.stored.old_revisions +=
+            u64::from(key.stored.current_bytes > 0) + u64::from(is_deletion);
+        key.stored.history_bytes += std::mem::take(&mut key.stored.current_bytes);
+        if is_deletion {
+            key.stored.history_bytes += bytes;
+        } else {
+            (key.stored.current_bytes, key.record) = (bytes, record);
+        }
+    }
+}
+
+fn count(path: &Path, mut report: Report) -> io::Result<Report> {
+    let file = FileSource::open(path)?;
+    let meta = read_metas(&file)
+        .into_iter()
+        .flatten()
+        .max_by_key(|meta| meta.txid);
+    let meta = meta.ok_or_else(|| io::Error::other("it has no valid meta page"))?;
+    let page_bytes = u64::from(meta.page_size);
+    // bbolt extends the file in advance, but only the pages below this mark count towards the quota.
+    let file_bytes = meta.high_water.saturating_mul(page_bytes).min(file.len());
+    let mut walk = Walk {
+        window: Window::new(&file),
+        page_bytes,
+        unread_bytes: file_bytes.saturating_sub(2 * page_bytes),
+    };
+    let mut buckets = Vec::new();
+    walk.page(meta.root.root, 0, &mut |name, value, at| {
+        buckets.push((name.to_vec(), value.to_vec(), at));
+        Some(())
+    })?;
+    if !buckets.iter().any(|(name, ..)| name == b"key") {
+        return Err(io::Error::other("it has no bucket named key"));
+    }
+    let (mut tally, mut keys) = (Tally::default(), Keys::default());
+    let (mut newest, mut compacted) = (Revision::first_of(0), 0);
+    for (name, bucket, at) in &buckets {
+        walk.bucket(bucket, *at, &mut |key, value, at| {
+            if name == b"key" {
+                newest = Revision::parse(key).filter(|revision| *revision > newest)?;
+                let pair = KeyValue::parse(value, value.len() as u64)?;
+                // `etcdutl snapshot restore --bump-revision` writes a record without a key.
+                if !pair.key.is_empty() {
+                    tally.roots.learn(pair.key, pair.value);
+                    keys.add(&pair, newest.is_tombstone, at..at + value.len() as u64);
+                }
+            } else if name == b"meta" && key == b"finishedCompactRev" {
+                compacted = Revision::parse_main(value)?;
+            }
+            Some(())
+        })?;
+    }
+    for key in &keys.list {
+        let decode = || metadata_at(&file, &key.record).unwrap_or_default();
+        tally.add_lazily(&keys.names[key.name.clone()], key.stored, &decode);
+    }
+    if file.has_changed()? {
+        report
+            .notes
+            .push("The file changed while it was read, so the figures may be wrong.".to_owned());
+    }
+    Ok(tally.finish(Report {
+        file_bytes: Some(file_bytes),
+        free_bytes: Some(walk.unread_bytes),
+        revision: Some(newest.main.max(compacted)),
+        compact_revision: Some(compacted),
+        ..report
+    }))
+}
+
+fn metadata_at(file: &FileSource, record: &Range<u64>) -> Option<Metadata> {
+    let length = record.end - record.start;
+    let mut bytes = vec![0; length as usize];
+    file.read_exact_at(record.start, &mut bytes).ok()?;
+    Some(Metadata::of(KeyValue::parse(&bytes, length)?.value))
+}
+
+/// Receives a key, its value and the value's offset in the file. Returns `None` if they are invalid.
+type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> Option<()>;
+
+struct Walk<'a> {
+    window: Window<'a>,
+    page_bytes: u64,
+    /// Pages do not overlap, so this limits the work. What remains at the end is free.
+    unread_bytes: u64,
+}
+
+impl Walk<'_> {
+    fn bucket(&mut self, bucket: &[u8], at: u64, visit: Visit<'_>) -> io::Result<()> {
+        let page = at / self.page_bytes;
+        match BucketHeader::parse(bucket)
+            .ok_or_else(|| damaged(page))?
+            .root
+        {
+            0 => leaf(
+                &bucket[BucketHeader::BYTES..],
+                at + BucketHeader::BYTES as u64,
+                visit,
+            )
+            .ok_or_else(|| damaged(page)),
+            root => self.page(root, 0, visit),
+        }
+    }
+
+    fn page(&mut self, page: u64, depth: usize, visit: Visit<'_>) -> io::Result<()> {
+        let at = page.saturating_mul(self.page_bytes);
+        let header = PageHeader::parse(self.window.read(at, self.page_bytes as usize)?);
+        let header = header
+            .filter(|it| it.id == page && depth < MAX_DEPTH)
+            .ok_or_else(|| damaged(page))?;
+        let bytes = (u64::from(header.overflow) + 1) * self.page_bytes;
+        if bytes > self.unread_bytes.min(MAX_NODE_BYTES) {
+            return Err(damaged(page));
+        }
+        self.unread_bytes -= bytes;
+        let node = self.window.read(at, bytes as usize)?;
+        if header.kind() != PageKind::Branch {
+            return leaf(node, at, visit).ok_or_else(|| damaged(page));
+        }
+        let children: Option<Vec<_>> = (0..header.count)
+            .map(|index| BranchElement::parse(node, index))
+            .collect();
+        for element in children.ok_or_else(|| damaged(page))? {
+            self.page(element.child, depth + 1, visit)?;
+        }
+        Ok(())
+    }
+}
+
+fn leaf(node: &[u8], at: u64, visit: Visit<'_>) -> Option<()> {
+    let header = PageHeader::parse(node)
+        .filter(|it| it.kind() == PageKind::Leaf && misplaced_element(node, it.count).is_none())?;
+    (0..header.count).try_for_each(|index| {
+        let element = LeafElement::parse(node, index)?;
+        let (key, value) = element.record(node)?.split_at(element.key_bytes as usize);
+        visit(key, value, at + element.value_at())
+    })
+}
+
+fn damaged(page: u64) -> io::Error {
+    io::Error::other(format!("page {page} is damaged"))
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Splits keys into resource, namespace and name.
+
+use etcd_files::format::resource_of;
+
+use crate::metadata::is_object;
+use crate::report::Object;
+
+const KNOWN_ROOTS: [&[u8]; 3] = [b"/registry/", b"/kubernetes.io/", b"/openshift.io/"];
+const MAX_CUSTOM_ROOTS: usize = 256;
+/// Resources without a group in their keys, which show where a custom `--etcd-prefix` ends.
+const BUILT_IN: [&[u8]; 10] = [
+    b"clusterroles/",
+    b"configmaps/",
+    b"deployments/",
+    b"events/",
+    b"leases/",
+    b"minions/",
+    b"namespaces/",
+    b"pods/",
+    b"secrets/",
+    b"services/",
+];
+/// Longer than any key of Kubernetes. Only this much of a key is kept.
+const MAX_KEY_BYTES: usize = 1024;
+
+/// The values of `--etcd-prefix` that were found.
+#[derive(Default)]
+pub(crate) struct Roots(Vec<Vec<u8>>);
+
+/// The parts of a key. All but the name include their final slash.
+pub(crate) struct Place<'a> {
+    /// The length of the API server's prefix, if the key belongs to Kubernetes.
+    pub root_bytes: Option<usize>,
+    /// The key up to the end of the resource.
+    pub prefix: &'a [u8],
+    pub namespace: &'a [u8],
+    pub name: &'a [u8],
+}
+
+impl Roots {
+    /// Remembers the prefix of a key whose value is a Kubernetes object.
+    pub fn learn(&mut self, key: &[u8], value: &[u8]) {
+        if self.root_bytes(key).is_some() || !is_object(value) || self.0.len() >= MAX_CUSTOM_ROOTS {
+            return;
+        }
+        let key = shortened(key);
+        let (mut at, mut root) = (first_segment(key).len(), None);
+        while let next @ [_, ..] = segment(&key[at..]) {
+            if next == b"registry/" {
+                root = Some(at + next.len());
+                break;
+            }
+            if BUILT_IN.contains(&next) {
+                root = root.or(Some(at));
+                break;
+            }
+            root = root.or(next.contains(&b'.').then_some(at));
+            at += next.len();
+        }
+        self.0.extend(root.map(|end| key[..end].to_vec()));
+    }
+
+    fn root_bytes(&self, key: &[u8]) -> Option<usize> {
+        let known = KNOWN_ROOTS.iter().find(|root| key.starts_with(root));
+        let custom = || {
+            self.0
+                .iter()
+                .find(|root| key.starts_with(root))
+                .map(Vec::len)
+        };
+        known.map(|root| root.len()).or_else(custom)
+    }
+
+    pub fn place<'a>(&self, key: &'a [u8]) -> Place<'a> {
+        let key = shortened(key);
+        let root_bytes = self.root_bytes(key).filter(|at| key[*at..].contains(&b'/'));
+        let end = root_bytes.map_or_else(
+            || first_segment(key).len(),
+            |at| {
+                let first = segment(&key[at..]);
+                let second = segment(&key[at + first.len()..]);
+                let is_service =
+                    first == b"services/" && matches!(second, b"specs/" | b"endpoints/");
+                at + first.len()
+                    + if is_service || first.contains(&b'.') {
+                        second.len()
+                    } else {
+                        0
+                    }
+            },
+        );
+        let (prefix, rest) = key.split_at(end);
+        let (namespace, name) = rest.split_at(segment(rest).len());
+        Place {
+            root_bytes,
+            prefix,
+            namespace,
+            name,
+        }
+    }
+}
+
+impl Place<'_> {
+    /// The name that kubectl accepts.
+    pub fn resource(&self) -> Option<String> {
+        let key = [b"/registry/", &self.prefix[self.root_bytes?..], b"name"].concat();
+        Some(resource_of(&key)?.resource)
+    }
+
+    pub fn object(&self) -> Object {
+        let Some(resource) = self.resource() else {
+            let name = text(&[self.prefix, self.namespace, self.name].concat());
+            return Object {
+                name,
+                ..Object::default()
+            };
+        };
+        Object {
+            resource: Some(resource),
+            namespace: self.namespace.strip_suffix(b"/").map(text),
+            name: text(self.name),
+            ..Object::default()
+        }
+    }
+}
+
+pub(crate) fn shortened(key: &[u8]) -> &[u8] {
+    key.get(..MAX_KEY_BYTES).unwrap_or(key)
+}
+
+pub(crate) fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// The bytes up to and including the first slash, or none if there is no slash.
+fn segment(path: &[u8]) -> &[u8] {
+    &path[..path
+        .iter()
+        .position(|byte| *byte == b'/')
+        .map_or(0, |at| at + 1)]
+}
+
+fn first_segment(key: &[u8]) -> &[u8] {
+    let start = usize::from(key.starts_with(b"/"));
+    &key[..start + segment(&key[start..]).len()]
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The commands that a conclusion prints.
+
+use diagnosis::rules::kubectl_with;
+
+use crate::report::{Conclusion, Object, Report, Space};
+
+/// Built-in resources that pile up beside objects that are needed, so they are selected by name.
+const DELETED_BY_NAME: [&str; 4] = [
+    "certificatesigningrequests",
+    "configmaps",
+    "jobs",
+    "secrets",
+];
+const XARGS: &str = " | xargs -r ";
+
+/// Any etcd client can choose a key, so only valid Kubernetes names become arguments.
+fn is_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-.:".contains(c))
+}
+
+fn scope(resource: &str, namespace: Option<&str>) -> Option<String> {
+    let flag = namespace.map(|it| format!(" -n {it}")).unwrap_or_default();
+    (is_name(resource) && namespace.is_none_or(is_name)).then_some(flag)
+}
+
+pub(crate) fn list(resource: &str, namespace: Option<&str>) -> Option<String> {
+    let flag = scope(resource, namespace)?;
+    Some(format!(
+        "kubectl get {resource}{} | head",
+        if flag.is_empty() { " -A" } else { &flag }
+    ))
+}
+
+/// Shows which fields each manager writes, without their values.
+pub(crate) fn managers(object: &Object) -> Option<String> {
+    let (resource, name) = (object.resource.as_deref()?, &object.name);
+    let flag = scope(resource, object.namespace.as_deref()).filter(|_| is_name(name))?;
+    Some(format!(
+        "kubectl get {resource} {name}{flag} -o jsonpath='{{.metadata.managedFields}}'"
+    ))
+}
+
+pub(crate) fn delete(resource: &str, namespace: Option<&str>, space: &Space) -> Option<String> {
+    let flag = scope(resource, namespace)?;
+    // Deleting a definition, a machine or a volume snapshot destroys much more than the object.
+    let is_custom = resource.contains('.')
+        && !resource.ends_with(".k8s.io")
+        && !resource.ends_with(".x-k8s.io");
+    // Helm's releases are the only record of what is installed.
+    let prefix = space
+        .name_prefix
+        .as_ref()
+        .filter(|it| is_name(it) && !it.starts_with("sh.helm."));
+    if is_custom || resource == "events" {
+        return Some(format!(
+            "kubectl delete {resource}{flag} --all --wait=false"
+        ));
+    }
+    let prefix = prefix.filter(|_| DELETED_BY_NAME.contains(&resource))?;
+    Some(format!(
+        "kubectl get {resource}{flag} -o name | grep -F /{prefix}{XARGS}kubectl delete{flag} --wait=false"
+    ))
+}
+
+fn with_flags(commands: &[String], flags: &[String]) -> Vec<String> {
+    let part = |part: &str| match part.trim_start_matches("kubectl ") {
+        words if words.starts_with("etcd-") => [&[part.to_owned()], flags].concat().join(" "),
+        words => kubectl_with(flags, words),
+    };
+    commands
+        .iter()
+        .map(|command| Vec::from_iter(command.split(XARGS).map(part)).join(XARGS))
+        .collect()
+}
+
+impl Conclusion {
+    /// [`Self::delete`] with those of the access flags that kubectl has.
+    pub fn delete_commands(&self, flags: &[String]) -> Vec<String> {
+        with_flags(&self.delete, flags)
+    }
+}
+
+impl Report {
+    /// Adds the user's access flags to all commands.
+    pub fn add_flags(&mut self, flags: &[String]) {
+        for conclusion in self
+            .other_conclusions
+            .iter_mut()
+            .chain([&mut self.conclusion])
+        {
+            conclusion.commands = with_flags(&conclusion.commands, flags);
+            conclusion.delete = conclusion.delete_commands(flags);
+        }
+    }
+}

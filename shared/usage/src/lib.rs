@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds out what fills an etcd database and who writes to it. `docs/reference/top.md` has the method.
+//!
+//! A file, a member's keys or an API server's metrics become a [`Report`], which holds no stored value.
+
+mod api_metrics;
+mod conclusion;
+mod file;
+mod keys;
+mod kubectl;
+mod metadata;
+mod pager;
+mod report;
+mod table;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod text;
+mod votes;
+
+pub use api_metrics::from_api_metrics;
+pub use file::read_file;
+pub use pager::{Page, PageLimits, Pager};
+pub use report::{Cause, Conclusion, Object, Rates, Report, Resource, Source, Space};
+pub use tally::{Change, Stored, Tally};
+pub use text::render;

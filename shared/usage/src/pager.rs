@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Plans the range requests that read every key once.
+//!
+//! etcd limits a response by keys and not by bytes, so the limit follows the sizes seen so far. etcd also
+//! visits every key of a range in its index, whatever the limit. Open ranges would therefore take quadratic
+//! time and delay writes, so each range ends about as far ahead as the previous pages reach back.
+
+/// The limit where nothing is known about the sizes. etcd's largest values make this 48 MiB.
+const CAUTIOUS_KEYS: u64 = 32;
+/// A database of this size cannot produce a harmful response.
+const SMALL_DATABASE_BYTES: u64 = 32 << 20;
+/// Visiting this many keys in the index takes about a millisecond.
+const FEW_KEYS: u64 = 10_000;
+
+#[derive(Clone, Copy, Debug)]
+pub struct PageLimits {
+    pub keys: u64,
+    pub bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Page {
+    pub start: Vec<u8>,
+    /// Exclusive. `None` is the end of all keys.
+    pub end: Option<Vec<u8>>,
+    pub limit: u64,
+}
+
+pub struct Pager {
+    limits: PageLimits,
+    is_small: bool,
+    next: Option<Page>,
+    /// The first key of each page so far.
+    landmarks: Vec<Vec<u8>>,
+    pages_back: usize,
+    keys_left: u64,
+}
+
+impl Pager {
+    pub fn new(limits: PageLimits, database_bytes: u64) -> Self {
+        let is_small = database_bytes <= SMALL_DATABASE_BYTES;
+        let limit = if is_small { limits.keys } else { CAUTIOUS_KEYS };
+        let next = Some(Page {
+            start: vec![0],
+            end: None,
+            limit,
+        });
+        Self {
+            limits,
+            is_small,
+            next,
+            landmarks: Vec::new(),
+            pages_back: 2,
+            keys_left: 0,
+        }
+    }
+
+    /// The next request, or `None` when all keys are read.
+    pub fn page(&self) -> Option<&Page> {
+        self.next.as_ref()
+    }
+
+    /// Asks for less after a failure. Returns whether that was possible.
+    pub fn reduce(&mut self) -> bool {
+        let page = self.next.as_mut().filter(|page| page.limit > 1);
+        page.map(|page| page.limit = page.limit.div_ceil(CAUTIOUS_KEYS))
+            .is_some()
+    }
+
+    /// Takes the keys of a response with their sizes, the number of keys in the whole range, and the
+    /// prefix of the last key's resource.
+    pub fn advance(&mut self, keys: &[(&[u8], u64)], in_range: u64, resource: &[u8]) {
+        let Some(page) = self.next.take() else { return };
+        let count = keys.len() as u64;
+        let before = if page.end.is_none() {
+            in_range
+        } else {
+            self.keys_left
+        };
+        self.keys_left = before.saturating_sub(count);
+        self.landmarks.extend(
+            keys.first()
+                .map(|(key, _)| crate::keys::shortened(key).to_vec()),
+        );
+        let start = match (keys.last().filter(|_| in_range > count), page.end) {
+            (Some((last, _)), _) => {
+                self.pages_back = 2;
+                [last, &[0][..]].concat()
+            }
+            (None, Some(end)) => {
+                self.pages_back = self.pages_back.saturating_mul(4);
+                end
+            }
+            (None, None) => return,
+        };
+        let mut end = self
+            .extrapolate(&start)
+            .filter(|_| self.keys_left > FEW_KEYS);
+        let mut limit = self.limits.keys;
+        if !self.is_small {
+            let mean = keys.iter().map(|it| it.1).sum::<u64>() / count.max(1);
+            let expected = keys.last().map_or(0, |it| it.1).max(mean).max(1);
+            limit = (self.limits.bytes / expected).clamp(1, limit.min(page.limit * 4));
+            // The sizes in one resource say nothing about the next.
+            let is_uniform = keys.first().is_some_and(|it| it.0.starts_with(resource));
+            if !is_uniform || !start.starts_with(resource) {
+                limit = limit.min(CAUTIOUS_KEYS);
+            } else if let Some(path) = resource.strip_suffix(b"/") {
+                end = end.into_iter().chain([[path, b"0"].concat()]).min();
+            }
+        }
+        self.next = Some(Page { start, end, limit });
+    }
+
+    fn extrapolate(&self, start: &[u8]) -> Option<Vec<u8>> {
+        let earlier = &self.landmarks[self.landmarks.len().checked_sub(self.pages_back)?];
+        let shared = earlier
+            .iter()
+            .zip(start)
+            .take_while(|(a, b)| a == b)
+            .count();
+        // Text stays text, because the key may become an argument of etcdctl.
+        let highest = if str::from_utf8(start).is_ok() {
+            0x7f
+        } else {
+            0xff
+        };
+        let at = start
+            .iter()
+            .take(shared + 1)
+            .rposition(|byte| *byte < highest)?;
+        let step = start[at].saturating_sub(earlier.get(at).copied().unwrap_or(0));
+        let byte = (start[at] + 1).saturating_add(step).min(highest);
+        Some([&start[..at], &[byte]].concat())
+    }
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tables that shorten their names to fit the terminal, and bars.
+
+use base::terminal::printable;
+use cli::output::Style;
+
+const GAP: &str = "  ";
+const MIN_NAME_COLUMNS: usize = 10;
+/// The symbols differ, so that a bar can be read without colour.
+pub(crate) const PARTS: [(&str, Style); 4] = [
+    ("█", Style::Good),
+    ("▒", Style::Warning),
+    ("░", Style::Dim),
+    ("·", Style::Dim),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Column {
+    /// Text from the cluster, which is escaped.
+    Name,
+    Number,
+    /// A result of [`bar`] with this width.
+    Bar(usize),
+}
+
+/// Draws the parts in proportion to `whole`, and pads them to `width`.
+pub(crate) fn bar(parts: &[u64], whole: u64, width: usize) -> String {
+    let (mut text, mut sum, mut drawn) = (String::new(), 0.0, 0);
+    for (bytes, (symbol, style)) in parts.iter().zip(PARTS) {
+        sum += *bytes as f64;
+        let end = ((sum / whole.max(1) as f64 * width as f64).round() as usize).min(width);
+        if end > drawn {
+            text += &style.paint(symbol.repeat(end - drawn));
+        }
+        drawn = end;
+    }
+    text + &" ".repeat(width - drawn)
+}
+
+/// Omits empty columns. In plain mode, each row becomes a list of labelled values.
+pub(crate) fn table(
+    columns: &[(&str, Column)],
+    rows: &[Vec<String>],
+    width: Option<usize>,
+    plain: bool,
+) -> Vec<String> {
+    if plain {
+        return rows.iter().map(|row| labelled(columns, row)).collect();
+    }
+    let mut widths = Vec::from_iter(columns.iter().enumerate().map(|(at, (title, kind))| {
+        match (
+            kind,
+            rows.iter()
+                .map(|row| printable(&row[at]).chars().count())
+                .max(),
+        ) {
+            (_, None | Some(0)) => 0,
+            (Column::Bar(width), _) => *width,
+            (_, Some(widest)) => widest.max(title.len()),
+        }
+    }));
+    let total = |widths: &[usize]| {
+        widths
+            .iter()
+            .filter(|it| **it > 0)
+            .map(|it| it + GAP.len())
+            .sum::<usize>()
+    };
+    while width.is_some_and(|width| total(&widths) > width + GAP.len()) {
+        let names = (0..columns.len())
+            .filter(|at| columns[*at].1 == Column::Name && widths[*at] > MIN_NAME_COLUMNS);
+        let Some(widest) = names.max_by_key(|at| widths[*at]) else {
+            break;
+        };
+        widths[widest] -= 1;
+    }
+    let line = |row: &[String]| {
+        let cells = row
+            .iter()
+            .zip(columns)
+            .zip(&widths)
+            .filter(|(_, width)| **width > 0);
+        let cells = cells.map(|((cell, (_, kind)), &width)| match kind {
+            Column::Name => format!("{:width$}", shorten(&printable(cell), width)),
+            Column::Number | Column::Bar(_) => format!("{cell:>width$}"),
+        });
+        Vec::from_iter(cells).join(GAP).trim_end().to_owned()
+    };
+    let titles = Vec::from_iter(columns.iter().map(|it| it.0.to_uppercase()));
+    let heading = (!rows.is_empty()).then(|| Style::Heading.paint(line(&titles)));
+    heading
+        .into_iter()
+        .chain(rows.iter().map(|row| line(row)))
+        .collect()
+}
+
+fn labelled(columns: &[(&str, Column)], row: &[String]) -> String {
+    let cells = columns
+        .iter()
+        .zip(row)
+        .filter(|((title, _), cell)| !title.is_empty() && !cell.is_empty());
+    let cells = cells.map(|((title, _), cell)| {
+        format!(
+            "{}: {}",
+            title.replace("/s", " per second"),
+            printable(cell)
+        )
+    });
+    Vec::from_iter(cells).join(", ") + "."
+}
+
+/// Removes the middle, because names often differ only at one end.
+fn shorten(name: &str, width: usize) -> String {
+    let length = name.chars().count();
+    if length <= width {
+        return name.to_owned();
+    }
+    let tail = width / 3;
+    name.chars()
+        .take(width - tail - 1)
+        .chain(['…'])
+        .chain(name.chars().skip(length - tail))
+        .collect()
+}

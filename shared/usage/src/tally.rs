@@ -1,0 +1,336 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Adds up keys and writes in bounded memory.
+
+use std::cell::LazyCell;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::keys::{Place, Roots, shortened, text};
+use crate::metadata::Metadata;
+use crate::report::{Object, Rates, Report, Resource, Space};
+use crate::votes::Votes;
+
+pub(crate) const LISTED_OBJECTS: usize = 10;
+/// Beyond these limits, keys are only counted in the next larger total.
+const MAX_RESOURCES: usize = 10_000;
+const MAX_NAMESPACES: usize = 50_000;
+const MAX_WRITTEN_KEYS: usize = 50_000;
+/// How often an API server rewrites its key in `masterleases`.
+const MASTER_LEASE_SECONDS: u64 = 10;
+
+/// The space that one key takes. Sizes include the key.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Stored {
+    /// 0 if the key is deleted.
+    pub current_bytes: u64,
+    pub history_bytes: u64,
+    pub old_revisions: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Change {
+    Created,
+    Updated,
+    Deleted,
+}
+
+#[derive(Default)]
+pub struct Tally {
+    pub(crate) roots: Roots,
+    index: BTreeMap<Vec<u8>, usize>,
+    resources: Vec<ResourceSums>,
+    namespace_count: usize,
+    largest: Ranking,
+    most_history: Ranking,
+    written: BTreeMap<Vec<u8>, Writes>,
+    history_seconds: Option<u64>,
+    has_encrypted: bool,
+}
+
+#[derive(Default)]
+struct ResourceSums {
+    prefix: String,
+    kubernetes_name: Option<String>,
+    total: Sums,
+    namespaces: BTreeMap<Vec<u8>, Sums>,
+}
+
+#[derive(Default)]
+struct Sums {
+    objects: u64,
+    current_bytes: u64,
+    history_bytes: u64,
+    /// The bytes since the last value that was decoded.
+    undecoded_bytes: u64,
+    writers: Votes,
+    owners: Votes,
+    name_prefixes: Votes,
+    writes: Writes,
+}
+
+#[derive(Default)]
+struct Writes {
+    count: u64,
+    bytes: u64,
+    created: u64,
+    created_bytes: u64,
+    deleted: u64,
+    writers: Votes,
+}
+
+/// The objects with the highest scores, the highest first.
+#[derive(Default)]
+struct Ranking(Vec<(u64, Object)>);
+
+impl Tally {
+    /// Counts a key once.
+    pub fn add(&mut self, key: &[u8], value: &[u8], stored: Stored) {
+        self.roots.learn(key, value);
+        self.add_lazily(key, stored, &|| Metadata::of(value));
+    }
+
+    /// Calls `decode` only for a sample of the keys, and for those that may be listed.
+    pub(crate) fn add_lazily(&mut self, key: &[u8], stored: Stored, decode: &dyn Fn() -> Metadata) {
+        let place = self.roots.place(key);
+        let metadata = LazyCell::new(decode);
+        let mut is_encrypted = false;
+        self.update(&place, &mut |sums| {
+            if let Some(weight) = sums.add(stored) {
+                let end = place.name.iter().rposition(|byte| *byte == b'-');
+                sums.name_prefixes
+                    .add(end.map(|end| text(&place.name[..=end])).as_deref(), weight);
+                sums.writers.add(metadata.writer.as_deref(), weight);
+                sums.owners.add(metadata.owner.as_deref(), weight);
+                is_encrypted = metadata.is_encrypted;
+            }
+        });
+        self.has_encrypted |= is_encrypted;
+        let object = || Object {
+            current_bytes: Some(stored.current_bytes),
+            history_bytes: Some(stored.history_bytes),
+            old_revisions: Some(stored.old_revisions),
+            writer: metadata.writer.clone(),
+            ..place.object()
+        };
+        self.largest.offer(stored.current_bytes, &object);
+        self.most_history.offer(stored.history_bytes, &object);
+        if place.prefix.ends_with(b"/masterleases/") {
+            self.history_seconds = self
+                .history_seconds
+                .max(Some(stored.old_revisions * MASTER_LEASE_SECONDS));
+        }
+    }
+
+    /// Counts a write that was seen while sampling.
+    pub fn add_write(&mut self, key: &[u8], value: &[u8], change: Change) {
+        self.roots.learn(key, value);
+        let place = self.roots.place(key);
+        let (bytes, writer) = ((key.len() + value.len()) as u64, Metadata::of(value).writer);
+        self.update(&place, &mut |sums| {
+            sums.writes.add(change, bytes, writer.as_deref())
+        });
+        // An object is created only once, so creations matter only together.
+        let row = match change {
+            Change::Updated => shortened(key).to_vec(),
+            _ => [place.prefix, place.namespace, b"*"].concat(),
+        };
+        if self.written.len() < MAX_WRITTEN_KEYS || self.written.contains_key(&row) {
+            self.written
+                .entry(row)
+                .or_default()
+                .add(change, bytes, writer.as_deref());
+        }
+    }
+
+    /// The part of `key` that all keys of its resource share.
+    pub fn resource_prefix<'a>(&self, key: &'a [u8]) -> &'a [u8] {
+        let place = self.roots.place(key);
+        match place.root_bytes {
+            Some(_) => place.prefix,
+            None => &key[..place.prefix.len() + place.namespace.len()],
+        }
+    }
+
+    fn update(&mut self, place: &Place<'_>, change: &mut dyn FnMut(&mut Sums)) {
+        let known = self.index.get(place.prefix).copied();
+        let is_other = known.is_none() && self.resources.len() >= MAX_RESOURCES;
+        let index = known.unwrap_or_else(|| {
+            let prefix = if is_other { &[][..] } else { place.prefix };
+            *self.index.entry(prefix.to_vec()).or_insert_with(|| {
+                self.resources.push(ResourceSums {
+                    prefix: text(prefix),
+                    kubernetes_name: place.resource().filter(|_| !is_other),
+                    ..ResourceSums::default()
+                });
+                self.resources.len() - 1
+            })
+        });
+        let resource = &mut self.resources[index];
+        change(&mut resource.total);
+        let Some(namespace) = place.namespace.strip_suffix(b"/").filter(|_| !is_other) else {
+            return;
+        };
+        if let Some(sums) = resource.namespaces.get_mut(namespace) {
+            change(sums);
+        } else if self.namespace_count < MAX_NAMESPACES {
+            self.namespace_count += 1;
+            change(resource.namespaces.entry(namespace.to_vec()).or_default());
+        }
+    }
+
+    /// Completes a report that has the figures of the whole database, and draws the conclusion.
+    pub fn finish(self, mut report: Report) -> Report {
+        let seconds = report.sample_seconds;
+        report.resources = self
+            .resources
+            .iter()
+            .map(|it| it.resource(seconds))
+            .collect();
+        report.resources.sort_by_key(|it| Reverse(it.total.bytes()));
+        let totals = || self.resources.iter().map(|it| &it.total);
+        let current: u64 = totals().map(|it| it.current_bytes).sum();
+        let history: u64 = totals().map(|it| it.history_bytes).sum();
+        (report.current_bytes, report.history_bytes) = (Some(current), Some(history));
+        let sizes = report.file_bytes.zip(report.free_bytes);
+        report.other_bytes =
+            sizes.map(|(file, free)| file.saturating_sub(free + current + history));
+        report.history_seconds = self.history_seconds;
+        report.largest = self.largest.objects();
+        let most_history = self.most_history.objects();
+        report.most_written =
+            seconds.map_or_else(|| most_history.clone(), |it| self.most_written(it));
+        let mut names = BTreeSet::new();
+        let mut resources = self
+            .resources
+            .iter()
+            .filter_map(|it| it.kubernetes_name.as_ref());
+        let is_shared = resources.any(|name| !names.insert(name));
+        let notes = [
+            (
+                self.has_encrypted,
+                "Some values are encrypted, so their writers are unknown.",
+            ),
+            (
+                self.namespace_count >= MAX_NAMESPACES,
+                "There are too many namespaces to count each one separately.",
+            ),
+            (
+                is_shared,
+                "Several clusters share this etcd, so no kubectl command is given. `-o json` shows their key prefixes.",
+            ),
+        ];
+        report
+            .notes
+            .extend(notes.iter().filter(|it| it.0).map(|it| it.1.to_owned()));
+        report.conclude(&most_history, !is_shared);
+        report
+    }
+
+    fn most_written(&self, seconds: f64) -> Vec<Object> {
+        let mut ranking = Ranking::default();
+        for (key, writes) in &self.written {
+            ranking.offer(writes.bytes, &|| Object {
+                rates: Some(writes.rates(seconds)),
+                writer: writes.writers.majority(),
+                ..self.roots.place(key).object()
+            });
+        }
+        ranking.objects()
+    }
+}
+
+impl ResourceSums {
+    fn resource(&self, seconds: Option<f64>) -> Resource {
+        let mut namespaces = Vec::from_iter(
+            self.namespaces
+                .iter()
+                .map(|(name, sums)| sums.space(text(name), seconds)),
+        );
+        namespaces.sort_by_key(|it| Reverse(it.bytes()));
+        let path = if self.prefix.is_empty() {
+            "(other keys)"
+        } else {
+            &self.prefix
+        };
+        Resource {
+            total: self.total.space(
+                self.kubernetes_name.as_deref().unwrap_or(path).to_owned(),
+                seconds,
+            ),
+            prefix: Some(self.prefix.clone()),
+            is_kubernetes: self.kubernetes_name.is_some(),
+            namespaces,
+        }
+    }
+}
+
+impl Sums {
+    /// Returns the bytes that this key represents if it joins the sample. That happens whenever the sum has
+    /// grown by a sixteenth, so large objects are always included.
+    fn add(&mut self, stored: Stored) -> Option<u64> {
+        self.objects += u64::from(stored.current_bytes > 0);
+        self.current_bytes += stored.current_bytes;
+        self.history_bytes += stored.history_bytes;
+        self.undecoded_bytes += stored.current_bytes + stored.history_bytes;
+        let is_due = self.undecoded_bytes >= (self.current_bytes + self.history_bytes) / 16;
+        is_due.then(|| std::mem::take(&mut self.undecoded_bytes))
+    }
+
+    fn space(&self, name: String, seconds: Option<f64>) -> Space {
+        Space {
+            name,
+            objects: self.objects,
+            current_bytes: Some(self.current_bytes),
+            history_bytes: Some(self.history_bytes),
+            rates: seconds.map(|seconds| self.writes.rates(seconds)),
+            writer: if self.objects == 0 && self.writes.count > 0 {
+                &self.writes.writers
+            } else {
+                &self.writers
+            }
+            .majority(),
+            owner: self.owners.majority(),
+            name_prefix: self.name_prefixes.majority(),
+        }
+    }
+}
+
+impl Writes {
+    fn add(&mut self, change: Change, bytes: u64, writer: Option<&str>) {
+        self.count += 1;
+        self.bytes += bytes;
+        self.writers.add(writer, bytes);
+        self.deleted += u64::from(change == Change::Deleted);
+        if change == Change::Created {
+            self.created += 1;
+            self.created_bytes += bytes;
+        }
+    }
+
+    fn rates(&self, seconds: f64) -> Rates {
+        let new_objects = (self.created as f64 - self.deleted as f64) / seconds;
+        Rates {
+            writes_per_second: self.count as f64 / seconds,
+            bytes_per_second: Some(self.bytes as f64 / seconds),
+            new_objects_per_second: Some(new_objects),
+            new_bytes_per_second: Some(
+                new_objects.max(0.0) * (self.created_bytes / self.created.max(1)) as f64,
+            ),
+        }
+    }
+}
+
+impl Ranking {
+    fn offer(&mut self, score: u64, object: &dyn Fn() -> Object) {
+        if score > self.0.get(LISTED_OBJECTS - 1).map_or(0, |last| last.0) {
+            let at = self.0.partition_point(|(other, _)| *other >= score);
+            self.0.insert(at, (score, object()));
+            self.0.truncate(LISTED_OBJECTS);
+        }
+    }
+
+    fn objects(&self) -> Vec<Object> {
+        self.0.iter().map(|(_, object)| object.clone()).collect()
+    }
+}

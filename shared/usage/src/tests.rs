@@ -1,0 +1,333 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use fastrand::Rng;
+use serde_json::json;
+
+use crate::keys::Roots;
+use crate::metadata::Metadata;
+use crate::{Cause, Change, PageLimits, Pager, Report, Stored, Tally, from_api_metrics, render};
+
+const MIB: u64 = 1 << 20;
+
+fn field(number: u32, content: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    prost::encoding::bytes::encode(number, &content.to_vec(), &mut bytes);
+    bytes
+}
+
+/// An object in both encodings. Each manager has a name and a time below one minute.
+fn encoded(managers: &[(&str, u8)]) -> [Vec<u8>; 2] {
+    let mut meta = field(13, &[field(1, b"Job"), field(3, b"scan")].concat());
+    let mut entries = Vec::new();
+    for (name, second) in managers {
+        meta.extend(field(
+            17,
+            &[field(1, name.as_bytes()), field(4, &[8, *second])].concat(),
+        ));
+        entries.push(json!({"manager": name, "time": format!("2026-01-01T00:00:{second:02}Z")}));
+    }
+    let object = [field(1, &meta), field(2, b"hunter2")].concat();
+    let owners = json!([{"kind": "Job", "name": "scan"}]);
+    let json = json!({"apiVersion": "v1", "data": "hunter2", "metadata": {"managedFields": entries, "ownerReferences": owners}});
+    [
+        [b"k8s\0".to_vec(), field(2, &object)].concat(),
+        json.to_string().into_bytes(),
+    ]
+}
+
+#[test]
+fn the_newest_managers_are_found_and_damage_is_tolerated() {
+    let mut rng = Rng::with_seed(1);
+    for _ in 0..1000 {
+        let managers = ["a", "b", "c"].map(|name| (name, rng.u8(..5)));
+        let newest = managers
+            .iter()
+            .filter(|it| managers.iter().all(|other| other.1 <= it.1));
+        let expected = Vec::from_iter(newest.map(|it| it.0)).join(" or ");
+        for mut value in encoded(&managers) {
+            let found = Metadata::of(&value);
+            assert_eq!(found.writer.as_ref(), Some(&expected));
+            assert_eq!(found.owner.as_deref(), Some("Job/scan"));
+            let at = rng.usize(..value.len());
+            value[at] = rng.u8(..);
+            for damaged in [&value[..], &value[..at]] {
+                assert!(!format!("{:?}", Metadata::of(damaged)).contains("hunter2"));
+            }
+        }
+    }
+}
+
+#[test]
+fn deep_and_encrypted_values_have_no_writer() {
+    for (start, open) in [
+        ("{\"spec\":", "["),
+        ("{\"metadata\":", "{\"a\":"),
+        ("k8s\0", "\x1b"),
+        ("k8s:enc:", "x"),
+    ] {
+        assert_eq!(
+            Metadata::of((start.to_owned() + &open.repeat(200_000)).as_bytes()).writer,
+            None
+        );
+    }
+}
+
+#[test]
+fn keys_are_named_below_any_prefix() {
+    for (key, value, label) in [
+        ("/registry/minions/a", "", "nodes a"),
+        ("/kubernetes.io/services/specs/n/a", "", "services n/a"),
+        ("/openshift.io/routes/n/a", "", "routes n/a"),
+        ("/tenants/one/pods/registry/a", "k8s\0", "pods registry/a"),
+        ("/c/a.example/registry/jobs/n/a", "k8s\0", "jobs n/a"),
+        (
+            "/own/a.io/widgets/n/a",
+            "{\"apiVersion\"",
+            "widgets.a.io n/a",
+        ),
+        ("/app/secrets/n/a", "text", "/app/secrets/n/a"),
+        ("compact_rev_key", "1", "compact_rev_key"),
+    ] {
+        let mut roots = Roots::default();
+        roots.learn(key.as_bytes(), value.as_bytes());
+        assert_eq!(roots.place(key.as_bytes()).object().label(), label);
+    }
+}
+
+fn random_key(rng: &mut Rng) -> Vec<u8> {
+    let parts: [&[u8]; 10] = [
+        b"/registry/",
+        b"/",
+        b"pods/",
+        b"a.io/",
+        b"\x1b[9m",
+        b"\xff",
+        b"\0",
+        b"\x7f",
+        "é".as_bytes(),
+        b"a-",
+    ];
+    (0..rng.usize(1..9))
+        .flat_map(|_| parts[rng.usize(..parts.len())])
+        .copied()
+        .collect()
+}
+
+#[test]
+fn any_key_is_counted_and_escaped() {
+    let mut rng = Rng::with_seed(2);
+    let [value, _] = encoded(&[("\x1b[9m", 1)]);
+    for _ in 0..200 {
+        let mut tally = Tally::default();
+        for _ in 0..8 {
+            tally.add(
+                &random_key(&mut rng),
+                &value,
+                Stored {
+                    current_bytes: 300 * MIB,
+                    ..Stored::default()
+                },
+            );
+        }
+        let report = tally.finish(Report::default());
+        assert_eq!(report.current_bytes, Some(2400 * MIB));
+        let text = render(&report, Some(rng.usize(..200)), rng.bool()) + &report.to_json();
+        assert!(!text.contains("\x1b[9m") && !text.contains('\0') && !text.contains("hunter2"));
+    }
+}
+
+/// Reads from a model of etcd. Returns the keys visited in the index, and the largest response in bytes.
+fn scan(mut keys: Vec<(Vec<u8>, u64)>) -> (usize, u64) {
+    keys.sort();
+    keys.dedup();
+    let mut pager = Pager::new(
+        PageLimits {
+            keys: 500,
+            bytes: MIB,
+        },
+        u64::MAX,
+    );
+    let (mut read, mut visited, mut largest) = (0, 0, 0);
+    while let Some(page) = pager.page() {
+        let position = |key: &Vec<u8>| keys.partition_point(|it| it.0 < *key);
+        assert_eq!(position(&page.start), read);
+        let range = &keys[read..page.end.as_ref().map_or(keys.len(), position)];
+        let found = Vec::from_iter(
+            range
+                .iter()
+                .take(page.limit as usize)
+                .map(|it| (&it.0[..], it.1)),
+        );
+        (read, visited) = (read + found.len(), visited + range.len());
+        largest = largest.max(found.iter().map(|it| it.1).sum());
+        let resource = Tally::default().resource_prefix(found.last().map_or(&[][..], |it| it.0));
+        pager.advance(&found, range.len() as u64, resource);
+    }
+    assert_eq!(read, keys.len());
+    (visited, largest)
+}
+
+#[test]
+fn pages_cover_every_key_once_with_bounded_work() {
+    let mut rng = Rng::with_seed(3);
+    scan(Vec::new());
+    scan((0..30_000).map(|_| (random_key(&mut rng), 10)).collect());
+    for namespaces in [1, 50, 5000] {
+        let small = (0..200_000).map(|n| {
+            (
+                format!("/registry/pods/ns-{}/pod-{n}", n % namespaces),
+                1000,
+            )
+        });
+        let large = (0..600).map(|n| (format!("/registry/secrets/a/{n}"), MIB));
+        let (visited, largest) = scan(
+            small
+                .chain(large)
+                .map(|(key, bytes)| (key.into_bytes(), bytes))
+                .collect(),
+        );
+        // Open ranges would visit each key 200 times.
+        assert!(
+            visited < 40 * 200_000 && largest <= 32 * MIB,
+            "{visited} {largest}"
+        );
+    }
+}
+
+fn report_of(
+    prefix: &str,
+    objects: u64,
+    bytes: u64,
+    old_revisions: u64,
+    free: u64,
+    writes: &[Change],
+) -> Report {
+    let (mut tally, [value, _]) = (Tally::default(), encoded(&[("scanner", 1)]));
+    for n in 0..objects {
+        let stored = Stored {
+            current_bytes: bytes,
+            history_bytes: bytes * old_revisions,
+            old_revisions,
+        };
+        tally.add(format!("/registry/{prefix}{n}").as_bytes(), &value, stored);
+    }
+    for change in writes {
+        tally.add_write(
+            format!("/registry/{prefix}0").as_bytes(),
+            &vec![0; bytes as usize],
+            *change,
+        );
+    }
+    tally.finish(Report {
+        file_bytes: Some(objects * bytes * (old_revisions + 1) + free),
+        free_bytes: Some(free),
+        sample_seconds: Some(5.0),
+        ..Report::default()
+    })
+}
+
+#[test]
+fn each_cause_is_told_apart() {
+    use Change::{Created, Deleted, Updated};
+    for (report, cause) in [
+        (
+            report_of("pods/a/", 3000, 20_000, 0, 20 * MIB, &[Updated; 20]),
+            Cause::NothingUnusual,
+        ),
+        (
+            report_of("secrets/a/", 1, MIB, 1, 0, &[Created, Updated]),
+            Cause::NothingUnusual,
+        ),
+        (
+            report_of("masterleases/", 3, 200, 60, 0, &[]),
+            Cause::NothingUnusual,
+        ),
+        (
+            report_of("masterleases/", 3, 200, 600, 0, &[]),
+            Cause::NoCompaction,
+        ),
+        (
+            report_of("secrets/a/", 300, MIB, 0, 0, &[]),
+            Cause::Accumulation,
+        ),
+        (
+            report_of("secrets/a/", 1, MIB, 0, 0, &[Created; 10]),
+            Cause::Accumulation,
+        ),
+        (
+            report_of("secrets/a/", 1, MIB, 0, 0, &[Created, Deleted].repeat(10)),
+            Cause::Rewrites,
+        ),
+        (
+            report_of("secrets/a/", 1, MIB, 0, 0, &[Updated; 5]),
+            Cause::Rewrites,
+        ),
+        (
+            report_of("secrets/a/", 1, MIB, 100, 0, &[]),
+            Cause::Rewrites,
+        ),
+        (
+            report_of("secrets/a/", 1, MIB, 0, 200 * MIB, &[]),
+            Cause::FreePages,
+        ),
+    ] {
+        assert_eq!(
+            report.conclusion.kind,
+            cause,
+            "{}",
+            render(&report, None, true)
+        );
+        assert_eq!(report.other_conclusions, []);
+    }
+}
+
+#[test]
+fn a_deletion_is_printed_only_for_objects_that_can_be_selected() {
+    let flags = ["--context c".to_owned(), "--ssh host".to_owned()];
+    let delete = |prefix| {
+        report_of(prefix, 300, MIB, 0, 0, &[])
+            .conclusion
+            .delete_commands(&flags)
+            .concat()
+    };
+    assert_eq!(
+        delete("a.io/scans/n/"),
+        "kubectl --context c delete scans.a.io -n n --all --wait=false"
+    );
+    assert_eq!(
+        delete("secrets/n/token-"),
+        "kubectl --context c get secrets -n n -o name | grep -F /token- | xargs -r kubectl --context c delete -n n --wait=false"
+    );
+    for prefix in [
+        "secrets/n/",
+        "secrets/n/sh.helm.release.v1.a-",
+        "minions/a-",
+        "a.io/scans/$(id)/",
+        "a.io/scans/-A/",
+        "apiextensions.k8s.io/customresourcedefinitions/a-",
+    ] {
+        assert_eq!(delete(prefix), "");
+    }
+}
+
+#[test]
+fn metrics_give_rates_only_for_one_process() {
+    let page = |start: u32, writes: u32| {
+        format!(
+            "process_start_time_seconds {start}\napiserver_storage_objects{{resource=\"scans.a.io\"}} 1.6e+06\n\
+             apiserver_resource_objects{{group=\"\",resource=\"pods\"}} -1\n\
+             etcd_requests_total{{group=\"a.io\",operation=\"create\",resource=\"scans\"}} {writes}\n"
+        )
+    };
+    let report = from_api_metrics("", &page(1, 10), &page(1, 60), 5.0).unwrap();
+    assert_eq!((report.resources.len(), report.current_bytes), (1, None));
+    assert_eq!(report.conclusion.kind, Cause::Accumulation);
+    assert!(render(&report, None, true).contains("scans.a.io *, writes per second: 10.0."));
+    assert!(
+        from_api_metrics("", &page(1, 10), &page(2, 60), 5.0)
+            .unwrap()
+            .most_written
+            .is_empty()
+    );
+    assert!(from_api_metrics("", "", "{}", 5.0).is_none());
+}

@@ -1,0 +1,306 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The report as one screen of text.
+
+use std::cmp::Reverse;
+
+use base::human::counted;
+use base::terminal::printable;
+use base::wrap::Room;
+use cli::output::Style;
+
+use crate::report::{Cause, Conclusion, Object, Report, Resource, Source, Space, size};
+use crate::table::Column::{Bar, Name, Number};
+use crate::table::{PARTS, bar, table};
+
+const SPACE_ROWS: usize = 6;
+const OBJECT_ROWS: usize = 3;
+
+/// `width` is that of the terminal. Without one, nothing is shortened.
+pub fn render(report: &Report, width: Option<usize>, plain: bool) -> String {
+    let screen = Screen {
+        report,
+        width,
+        plain,
+    };
+    let mut blocks = vec![
+        screen.summary(),
+        screen.space(),
+        screen.largest(),
+        screen.most_written(),
+    ];
+    let conclusions = [&report.conclusion]
+        .into_iter()
+        .chain(&report.other_conclusions);
+    blocks.extend(conclusions.map(|it| screen.conclusion(it)));
+    blocks.push(screen.notes());
+    Vec::from_iter(
+        blocks
+            .iter()
+            .filter(|it| !it.is_empty())
+            .map(|it| it.join("\n")),
+    )
+    .join("\n\n")
+}
+
+struct Screen<'a> {
+    report: &'a Report,
+    width: Option<usize>,
+    plain: bool,
+}
+
+impl Screen<'_> {
+    fn wrap(&self, text: &str, indentation: usize) -> Vec<String> {
+        Room::of(self.width.filter(|_| !self.plain)).lines(text, indentation)
+    }
+
+    fn summary(&self) -> Vec<String> {
+        let report = self.report;
+        let objects = report
+            .resources
+            .iter()
+            .map(|it| it.total.objects)
+            .fold(0, u64::saturating_add);
+        let mut title = format!("etcd holds {}", counted(objects, "object"));
+        if let Some(file) = report.file_bytes {
+            title += &format!(" in {}", size(file));
+            title.extend(
+                report.quota_bytes.map(|quota| {
+                    format!(", {} of its {} quota", percent(file, quota), size(quota))
+                }),
+            );
+        }
+        let mut lines = vec![Style::Heading.paint(title + ".")];
+        let (Some(current), Some(history), Some(other), Some(free)) = (
+            report.current_bytes,
+            report.history_bytes,
+            report.other_bytes,
+            report.free_bytes,
+        ) else {
+            return lines;
+        };
+        let parts = [current, history, other, free];
+        let labels = ["current", "history", "other", "free"]
+            .into_iter()
+            .zip(parts)
+            .map(|(name, bytes)| format!("{name} {}", size(bytes)));
+        if self.plain {
+            lines.push(format!("Space: {}.", Vec::from_iter(labels).join(", ")));
+        } else {
+            lines.push(bar(
+                &parts,
+                parts.iter().sum(),
+                self.width.unwrap_or(78).min(78),
+            ));
+            let legend = labels
+                .zip(PARTS)
+                .map(|(label, (symbol, style))| format!("{} {label}", style.paint(symbol)));
+            lines.push(Vec::from_iter(legend).join("  "));
+        }
+        lines
+    }
+
+    fn space(&self) -> Vec<String> {
+        let mut spaces = Vec::from_iter(self.report.resources.iter().flat_map(rows_of));
+        spaces.sort_by_key(|(_, space)| Reverse(space.bytes()));
+        if spaces.len() > SPACE_ROWS + 1 {
+            let rest = spaces.split_off(SPACE_ROWS);
+            let sum = |part: fn(&Space) -> Option<u64>| {
+                rest.iter()
+                    .filter_map(|it| part(&it.1))
+                    .reduce(u64::saturating_add)
+            };
+            let space = Space {
+                objects: sum(|it| Some(it.objects)).unwrap_or(0),
+                current_bytes: sum(|it| it.current_bytes),
+                history_bytes: sum(|it| it.history_bytes),
+                ..Space::default()
+            };
+            spaces.push((format!("({} more)", rest.len()), space));
+        }
+        let whole = spaces.iter().map(|it| it.1.bytes()).max().unwrap_or(0);
+        let bar_width = if self.width.is_some_and(|it| it < 100) {
+            6
+        } else {
+            12
+        };
+        let rows = Vec::from_iter(spaces.into_iter().map(|(resource, space)| {
+            let parts = [space.current_bytes, space.history_bytes];
+            let [current, history] = parts.map(|it| it.map(size).unwrap_or_default());
+            let writer = space.writer.or(space.owner.map(|it| format!("owner {it}")));
+            let bar = bar(&parts.map(|it| it.unwrap_or(0)), whole, bar_width);
+            vec![
+                resource,
+                space.name,
+                space.objects.to_string(),
+                current,
+                history,
+                bar,
+                writer.unwrap_or_default(),
+            ]
+        }));
+        let columns = [
+            ("Resource", Name),
+            ("namespace", Name),
+            ("objects", Number),
+            ("current", Number),
+            ("history", Number),
+            ("", Bar(bar_width)),
+            ("writer", Name),
+        ];
+        table(&columns, &rows, self.width, self.plain)
+    }
+
+    fn largest(&self) -> Vec<String> {
+        self.objects(
+            ["Largest", "current", "history"],
+            &self.report.largest,
+            &|it| [it.current_bytes.map(size), it.history_bytes.map(size)],
+        )
+    }
+
+    fn most_written(&self) -> Vec<String> {
+        let objects = &self.report.most_written;
+        if self.report.sample_seconds.is_none() {
+            let whole = self.report.history_bytes.unwrap_or(0);
+            return self.objects(
+                ["Most written", "old revisions", "share of history"],
+                objects,
+                &|it| {
+                    [
+                        it.old_revisions.map(|it| it.to_string()),
+                        it.history_bytes.map(|it| percent(it, whole)),
+                    ]
+                },
+            );
+        }
+        if objects.is_empty() {
+            return vec!["Nothing was written during the sample.".to_owned()];
+        }
+        self.objects(["Most written", "writes/s", "bytes/s"], objects, &|it| {
+            let rates = it.rates.unwrap_or_default();
+            [
+                Some(format!("{:.1}", rates.writes_per_second)),
+                rates.bytes_per_second.map(|it| size(it as u64)),
+            ]
+        })
+    }
+
+    fn objects(
+        &self,
+        titles: [&str; 3],
+        objects: &[Object],
+        figures: &dyn Fn(&Object) -> [Option<String>; 2],
+    ) -> Vec<String> {
+        let rows = Vec::from_iter(objects.iter().take(OBJECT_ROWS).map(|it| {
+            let [first, second] = figures(it).map(Option::unwrap_or_default);
+            vec![
+                it.label(),
+                first,
+                second,
+                it.writer.clone().unwrap_or_default(),
+            ]
+        }));
+        let columns = [
+            (titles[0], Name),
+            (titles[1], Number),
+            (titles[2], Number),
+            ("writer", Name),
+        ];
+        table(&columns, &rows, self.width, self.plain)
+    }
+
+    fn conclusion(&self, conclusion: &Conclusion) -> Vec<String> {
+        let (title, style) = match conclusion.kind {
+            Cause::Accumulation => ("ACCUMULATION", Style::Bad),
+            Cause::Rewrites => ("REWRITES", Style::Bad),
+            Cause::NoCompaction => ("NO COMPACTION", Style::Bad),
+            Cause::FreePages => ("FREE PAGES", Style::Warning),
+            Cause::NothingUnusual => ("NOTHING UNUSUAL", Style::Good),
+        };
+        let text = self
+            .wrap(&format!("{title}: {}", conclusion.text), 2)
+            .join("\n  ");
+        let mut lines = vec![text.replacen(title, &style.paint(title), 1)];
+        let prompt = if self.plain { "Run:" } else { "  $" };
+        let command = |it: &String| format!("{prompt} {}", Style::Heading.paint(it));
+        lines.extend(conclusion.commands.iter().map(command));
+        if !conclusion.delete.is_empty() {
+            lines.push(
+                "  If none of them is needed, save a snapshot, stop the writer and delete them:"
+                    .to_owned(),
+            );
+            lines.extend(conclusion.delete.iter().map(command));
+        }
+        lines
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let (report, name) = (self.report, &self.report.source_name);
+        let mut text = match report.source {
+            Source::File => format!("Read from {name}. A file shows neither rates nor the quota."),
+            Source::Member => format!("Read from {name}. History is estimated."),
+            Source::ApiServer => format!("Read from the metrics of {name}."),
+        };
+        text.extend(
+            report
+                .sample_seconds
+                .map(|it| format!(" Writes were sampled for {it:.1} s.")),
+        );
+        let lines = [&text]
+            .into_iter()
+            .chain(&report.notes)
+            .flat_map(|it| self.wrap(&printable(it), 0));
+        lines.map(|line| Style::Dim.paint(line)).collect()
+    }
+}
+
+/// One row for each namespace with a fifth of the resource, and one for the rest.
+fn rows_of(resource: &Resource) -> Vec<(String, Space)> {
+    let (total, all) = (&resource.total, &resource.namespaces);
+    let large = all
+        .iter()
+        .take_while(|it| it.bytes() > total.bytes() / 5)
+        .count();
+    let shown = if all.len() == large + 1 {
+        all.len()
+    } else {
+        large
+    };
+    let (mut rows, mut rest) = (Vec::new(), total.clone());
+    for space in &all[..shown] {
+        let minus = |all: Option<u64>, part: Option<u64>| Some(all? - part?);
+        rest = Space {
+            objects: rest.objects - space.objects,
+            current_bytes: minus(rest.current_bytes, space.current_bytes),
+            history_bytes: minus(rest.history_bytes, space.history_bytes),
+            ..Space::default()
+        };
+        rows.push(match resource.is_kubernetes {
+            true => (total.name.clone(), space.clone()),
+            false => (
+                format!("{}{}/", total.name, space.name),
+                Space {
+                    name: String::new(),
+                    ..space.clone()
+                },
+            ),
+        });
+    }
+    rest.name = match all.len() - shown {
+        count if count == 0 || !resource.is_kubernetes => String::new(),
+        count if shown == 0 => format!("(all {count})"),
+        count => format!("({count} more)"),
+    };
+    if rest.objects > 0 || rest.bytes() > 0 {
+        rows.push((total.name.clone(), rest));
+    }
+    rows
+}
+
+fn percent(part: u64, whole: u64) -> String {
+    match part as f64 * 100.0 / whole.max(1) as f64 {
+        share if share < 1.0 => "under 1%".to_owned(),
+        share => format!("{share:.0}%"),
+    }
+}
