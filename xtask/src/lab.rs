@@ -51,6 +51,9 @@ pub struct Up {
     /// Create kubeadm control plane nodes with kubelets, static pods and stacked etcd
     #[arg(long, conflicts_with_all = ["nodes", "no_api", "engine"])]
     kubeadm: bool,
+    /// Run etcd as systemd services, until this command is interrupted
+    #[arg(long, conflicts_with_all = ["kubeadm", "etcd", "root", "nodes", "api", "bare_image", "engine", "network"])]
+    systemd: bool,
     /// Number of etcd members
     #[arg(long, default_value_t = 3)]
     members: usize,
@@ -129,7 +132,31 @@ impl Which {
 }
 
 impl Up {
+    fn run_systemd(&self, printer: Printer) -> Result<(), ShownError> {
+        let styles = vec![lab::Style::Etcdadm; self.members.max(1)];
+        let lab = lab::ServiceLab::up(&self.which.name, &styles)?;
+        printer.data(&format!(
+            "directory    {0}\nssh          {0}/bin/ssh\n",
+            lab.directory().display()
+        ));
+        for node in lab.nodes() {
+            printer.data(&format!(
+                "{:12} ubuntu@{}  init {}\n",
+                node.name,
+                node.address,
+                node.init_pid()?
+            ));
+        }
+        printer.note("ready; the lab is removed when this process ends");
+        loop {
+            std::thread::park();
+        }
+    }
+
     fn run(self, printer: Printer) -> Result<(), ShownError> {
+        if self.systemd {
+            return self.run_systemd(printer);
+        }
         let start = Instant::now();
         let spec = if self.kubeadm {
             LabSpec::kubeadm(self.which.name)

@@ -35,7 +35,10 @@ impl ServiceLab {
     /// Starts a healthy cluster with data, with one node for each style.
     pub fn up(name: &str, styles: &[Style]) -> Result<Self> {
         ensure_tools()?;
-        let binaries = EtcdBinaries::of(&EtcdRelease::Sid)?;
+        let binaries = EtcdBinaries::of(&match EtcdRelease::default() {
+            given @ EtcdRelease::Directory(_) => given,
+            _ => EtcdRelease::Sid,
+        })?;
         let run = TestRun::current();
         let spec = LabSpec::named(format!("{name}--{}", run.pid()));
         spec.check()?;
