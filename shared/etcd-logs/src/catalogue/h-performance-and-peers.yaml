@@ -15,6 +15,7 @@ signatures:
       Check disk latency (the wal_fsync and backend_commit metrics), CPU throttling and large
       LIST requests.
     at_least: 5
+    explained_by: [expensive-read]
     references:
       - "etcd docs: faq"
       - "etcd etcdserver/util.go"
@@ -27,6 +28,56 @@ signatures:
         in: "etcd 3.4.13 .. etcd 3.7.1"
       - text: "apply entries took too long [{took:duration} for "
         kind: capnslog
+
+  - id: expensive-read
+    severity: warning
+    rank: 63
+    origin: other
+    title: "a client makes expensive reads"
+    cause: "reading ranges takes too long, most recently {keys} keys from {key}"
+    meaning: >-
+      The trace of a slow request shows that it spent most of its time reading a range of keys,
+      and not waiting for other members. A lack of CPU makes such reads slower.
+    remedy: >-
+      Make the client use a watch, or read less at a time. On Kubernetes, the API server's audit
+      log shows who makes these LIST requests. If the range is small, check the member's CPU.
+    at_least: 5
+    references:
+      - "etcd pkg/traceutil/trace.go"
+    texts:
+      - text: "range_begin:{key:any}; range_end:{end:any}; response_count:{keys:int};"
+        kind: any
+        in: "etcd 3.5.0 .. etcd 3.7.1"
+        except: ["range_end:;"]
+        steps:
+          - "range keys from bolt db"
+          - "range keys from in-memory index tree"
+          - "count revisions from in-memory index tree"
+          - "filter and sort the key-value pairs"
+          - "assemble the response"
+
+  - id: request-waited
+    severity: info
+    rank: 65
+    origin: other
+    title: "requests waited for raft"
+    meaning: >-
+      The trace of a slow request shows that it spent most of its time waiting for the leader, a
+      disk or earlier entries. Its key says nothing about the cause.
+    remedy: >-
+      Do not look for the cause in these requests. Check the cluster with `--ssh` while it is
+      slow, which compares the members' disks, CPUs and links.
+    references:
+      - "etcd etcdserver/v3_server.go"
+    texts:
+      - text: "'agreement among raft nodes before linearized reading'"
+        kind: any
+        in: "etcd 3.5.0 .. etcd 3.7.1"
+        steps: ["agreement among raft nodes before linearized reading"]
+      - text: "'process raft request'"
+        kind: any
+        in: "etcd 3.5.0 .. etcd 3.7.1"
+        steps: ["process raft request"]
 
   - id: slow-fsync
     severity: warning

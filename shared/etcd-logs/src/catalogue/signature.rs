@@ -127,6 +127,9 @@ pub struct Text {
     /// Lines that contain one of these do not count.
     #[serde(default)]
     pub except: Vec<String>,
+    /// Unless this list is empty, the line must be a trace that spent half of its time in these steps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<String>,
 }
 
 /// A known problem, with the messages that identify it and its remedy.

@@ -2,7 +2,7 @@
 
 use jiff::SignedDuration;
 
-use super::finding::{finding, unlisted_fatal};
+use super::finding::{finding, has_mostly_waited, unlisted_fatal};
 use super::notes::notes;
 use super::rank::{CONSEQUENCES, HARMLESS, SLOWNESS, cause, is_symptom_of};
 use super::state;
@@ -207,6 +207,7 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
 fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     signature.severity == Severity::Info
         || hit.count < u64::from(signature.at_least)
+        || signature.id == "expensive-read" && has_mostly_waited(scan)
         || is_stale(signature, hit, scan)
 }
 

@@ -29,11 +29,22 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         .cause
         .as_deref()
         .and_then(|cause| fill(cause, &known));
-    let (remedy, command) = remedy(signature, scan.stats.platform);
+    let mut cause = cause.unwrap_or_else(|| signature.title.clone());
+    let (mut remedy, command) = remedy(signature, scan.stats.platform);
+    let [waited, expensive] = ["request-waited", "expensive-read"].map(|id| traced(scan, id));
+    if signature.id == "slow-apply" && waited > 0 {
+        cause += &format!(
+            "; of {} traced, {waited} only waited for raft",
+            waited + expensive
+        );
+        if has_mostly_waited(scan) {
+            "The keys in these lines are not the cause. Check the disks and CPUs of this member and the leader, and the network between them.".clone_into(&mut remedy);
+        }
+    }
     Finding {
         id: signature.id.clone(),
         severity: signature.severity,
-        cause: cause.unwrap_or_else(|| signature.title.clone()),
+        cause,
         remedy,
         command: command.map(|command| for_member(command, identity, hit)),
         references: signature.references.clone(),
@@ -43,6 +54,19 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         captured: hit.captured.clone(),
         peers: hit.peers.clone(),
     }
+}
+
+fn traced(scan: &Scan, id: &str) -> u64 {
+    scan.hits
+        .iter()
+        .filter(|hit| hit.id == id && !hit.over)
+        .map(|hit| hit.count)
+        .sum()
+}
+
+/// Whether the expensive reads are too few to explain the requests that waited.
+pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
+    traced(scan, "request-waited") > 10 * traced(scan, "expensive-read")
 }
 
 /// Returns the finding for an exit that no signature explains.

@@ -7,6 +7,7 @@ mod go_crash;
 mod header;
 pub(crate) mod json;
 mod record;
+mod steps;
 mod time;
 
 pub(crate) use go_crash::is_source_location;

@@ -66,6 +66,7 @@ fn is_excluded(text: &Text, record: &Record<'_>) -> bool {
         })
         || !text.except.is_empty() && has_one_of(&text.except)
         || !text.needs.is_empty() && !has_one_of(&text.needs)
+        || !text.steps.is_empty() && !record.is_mostly_in(&text.steps)
 }
 
 /// Whether a zap record that lost its start or its tabs has `text` as its message. This is not used

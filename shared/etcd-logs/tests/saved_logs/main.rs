@@ -14,6 +14,7 @@ mod order;
 mod properties;
 mod shapes;
 mod states;
+mod traces;
 
 use etcd_logs::{
     LogDiagnosis, LogError, LogFile, MemberLog, MemberState, SavedLogs, Verdict, catalogue,

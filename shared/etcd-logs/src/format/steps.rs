@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of a trace, which etcd logs for a request that took over 100 ms.
+
+use jiff::SignedDuration;
+
+use super::Record;
+
+impl Record<'_> {
+    /// Whether the steps with these names took at least half of the traced request's time.
+    pub(crate) fn is_mostly_in(&self, names: &[String]) -> bool {
+        let seconds = |text: &str| Some(text.parse::<SignedDuration>().ok()?.as_secs_f64());
+        let steps = self.field("steps").unwrap_or_default();
+        // Each is written as `trace[ID] 'NAME' DETAIL (duration: TIME)`.
+        let times = steps.split("] '").filter_map(|step| {
+            let (name, rest) = step.split_once('\'')?;
+            names.iter().find(|it| *it == name)?;
+            seconds(rest.rsplit_once("(duration: ")?.1.split_once(')')?.0)
+        });
+        let spent: f64 = times.sum();
+        spent > 0.0
+            && self
+                .field("duration")
+                .and_then(|it| seconds(&it))
+                .is_some_and(|all| spent >= all / 2.0)
+    }
+}
