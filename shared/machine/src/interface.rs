@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -69,6 +70,20 @@ impl dyn Machine + '_ {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
+    /// The helper has no resolver, so the node's own is asked.
+    pub async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>> {
+        if let Ok(address) = host.parse() {
+            return Ok(vec![address]);
+        }
+        let output = self.run(&["getent", "ahosts", host]).await?;
+        let mut addresses: Vec<IpAddr> = String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .filter_map(|line| line.split_whitespace().next()?.parse().ok())
+            .collect();
+        addresses.dedup();
+        Ok(addresses)
     }
 
     /// Whether the path is known to exist.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::io::{self, ErrorKind};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -103,20 +102,6 @@ impl RemoteMachine {
             _ => Err(failure(&line)),
         }
     }
-
-    /// The helper has no resolver, so the node's own is asked.
-    async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>> {
-        if let Ok(address) = host.parse() {
-            return Ok(vec![address]);
-        }
-        let output = self.run(&["getent", "ahosts", host]).await?;
-        let mut addresses: Vec<IpAddr> = String::from_utf8_lossy(&output.stdout)
-            .lines()
-            .filter_map(|line| line.split_whitespace().next()?.parse().ok())
-            .collect();
-        addresses.dedup();
-        Ok(addresses)
-    }
 }
 
 #[async_trait]
@@ -176,7 +161,7 @@ impl Machine for RemoteMachine {
         };
         // The standard library's wording, by which callers recognize a DNS failure.
         let mut last = io::Error::other(format!("failed to lookup address on {}", self.name));
-        for address in self.resolve(host).await? {
+        for address in <dyn Machine>::resolve(self, host).await? {
             match self.dial(&["connect", &address.to_string(), &port]).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => last = error,

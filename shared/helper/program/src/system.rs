@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The system calls that rustix does not expose: exit, fork and execve.
+//! The system calls that rustix does not expose: exit, fork, execve and TCP_INFO.
 
 use core::ffi::CStr;
 
+use rustix::fd::{AsRawFd as _, OwnedFd};
 use rustix::io::Errno;
 use rustix::process::Pid;
 
@@ -100,4 +101,45 @@ pub unsafe fn execve(
         );
     }
     Errno::from_raw_os_error(i32::try_from(-result).unwrap_or(0))
+}
+
+/// Returns `struct tcp_info` as 32-bit words, and how many of them this kernel provides.
+pub fn tcp_info(socket: &OwnedFd) -> Result<([u32; 56], usize), Errno> {
+    const IPPROTO_TCP: usize = 6;
+    const TCP_INFO: usize = 11;
+    let mut info = [0_u32; 56];
+    let mut length = size_of_val(&info) as u32;
+    let result: isize;
+    // SAFETY: getsockopt writes at most `length` bytes to `info`, and then updates `length`.
+    unsafe {
+        #[cfg(target_arch = "x86_64")]
+        core::arch::asm!(
+            "syscall",
+            inlateout("rax") 55_isize => result,
+            in("rdi") socket.as_raw_fd() as isize,
+            in("rsi") IPPROTO_TCP,
+            in("rdx") TCP_INFO,
+            in("r10") info.as_mut_ptr(),
+            in("r8") &raw mut length,
+            lateout("rcx") _,
+            lateout("r11") _,
+            options(nostack)
+        );
+        #[cfg(target_arch = "aarch64")]
+        core::arch::asm!(
+            "svc 0",
+            in("x8") 209,
+            inlateout("x0") socket.as_raw_fd() as isize => result,
+            in("x1") IPPROTO_TCP,
+            in("x2") TCP_INFO,
+            in("x3") info.as_mut_ptr(),
+            in("x4") &raw mut length,
+            options(nostack)
+        );
+    }
+    // An emulator may return only the first word.
+    match (result, length as usize / 4) {
+        (0, words @ 26..) => Ok((info, words)),
+        _ => Err(Errno::NOPROTOOPT),
+    }
 }

@@ -5,10 +5,12 @@
 mod agent;
 mod connect;
 mod copy_part;
+mod counters;
 mod exec;
 mod head;
 mod holders;
 mod like;
+mod link;
 mod lock;
 mod machine;
 mod mkdir;
@@ -67,6 +69,8 @@ pub fn run(words: Command) -> i32 {
         b"data-end" => machine::run(words, transfer::data_end),
         b"buffer" => machine::run(words, machine::buffer),
         b"cat" => machine::run(words, machine::cat),
+        b"counters" => machine::run(words, counters::run),
+        b"link" => machine::run(words, link::run),
         b"detach" => machine::run(words, machine::detach),
         b"list" => machine::run(words, machine::list),
         b"metadata" => machine::run(words, machine::metadata),
