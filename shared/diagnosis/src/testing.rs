@@ -197,12 +197,14 @@ pub fn member(index: usize, list: &[ListedMember]) -> MemberObservation {
             url: format!("https://10.0.0.{index}:2379/metrics"),
             now: sample(60),
             before: Some(sample(0)),
+            earlier: None,
         }),
         client_tls: answered(tls(index)),
         peer_tls: answered(tls(index)),
         process: Some(process(index)),
         clock_offset_seconds: Some(0.3),
         is_heard_by_peers: None,
+        measurement: None,
         node: None,
     }
 }

@@ -5,6 +5,10 @@
 pub const OF_THE_MACHINE: &[&str] = &[
     "disk-slow",
     "disk-commit-slow",
+    "disk-contended",
+    "cpu-starved",
+    "memory-paging",
+    "member-slow",
     "peer-slow",
     // All nodes share one clock, but etcd logs a slow probe as clock drift.
     "clock-differs",

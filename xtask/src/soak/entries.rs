@@ -57,6 +57,21 @@ pub const ENTRIES: &[Entry] = &[
         env: &[],
     },
     Entry {
+        name: "slow-members",
+        what: "each cause of slowness is the first finding of one check, the printed command cures a slow leader, and a busy or recovered cluster raises no warning",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_slow",
+            "--",
+            "--nocapture",
+            "--test-threads=1",
+        ],
+        env: &[],
+    },
+    Entry {
         name: "simulation",
         what: "every operation on a simulated cluster: killed or stopped at every point, then resumed or rolled back",
         cargo: &["test", "--package=operations", "--lib", "simulation"],

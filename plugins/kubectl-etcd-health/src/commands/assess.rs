@@ -2,6 +2,8 @@
 
 //! What the single check, `--watch`, `--upgrade-to` and `--all-contexts` share.
 
+use std::sync::Arc;
+
 use base::error::ShownError;
 use cli::output::Printer;
 use cluster::access::{Settings, TopologyCache, open};
@@ -11,6 +13,7 @@ use diagnosis::model::{Assessment, Verdict};
 use diagnosis::rules::assess;
 use health_report::ReportOptions;
 use kubernetes::helper_pod::remove_all;
+use tokio::sync::Notify;
 
 use super::check_args::{CheckArgs, FailOn};
 use crate::exit;
@@ -21,6 +24,15 @@ pub async fn once(
     settings: Settings,
     hash: bool,
 ) -> Result<Assessment, ShownError> {
+    let printer = settings.progress;
+    let spin = |message: &str| printer.map(|it| it.progress(message, None));
+    // A spinner would erase the password prompts of ssh and sudo. It is cleared when it is dropped.
+    let mut spinner = settings
+        .ssh
+        .is_empty()
+        .then(|| spin("checking the members"))
+        .flatten();
+    let measuring = Arc::new(Notify::new());
     let access = open(settings).await?;
     let nodes = access.settings.nodes.clone();
     let keys = access.cache_keys.clone();
@@ -29,8 +41,18 @@ pub async fn once(
         sample: args.sample,
         samples: SampleCache::in_home(),
         only_known: false,
+        investigate: args.upgrade_to.is_none().then(|| Arc::clone(&measuring)),
     };
-    let observation = observe(access, &options).await?;
+    let mut observing = std::pin::pin!(observe(access, &options));
+    let observation = loop {
+        tokio::select! {
+            observation = &mut observing => break observation?,
+            () = measuring.notified() => {
+                drop(spinner.take());
+                spinner = spin("measuring the members");
+            }
+        }
+    };
     // Cache only a member list that a quorum confirmed, and never overwrite that of a larger cluster.
     if observation.has_current_list()
         && observation.access.seen_before().is_none()

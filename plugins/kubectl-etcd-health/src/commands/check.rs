@@ -65,15 +65,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
 async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&args.access)?;
     settings.progress = Some(printer);
-    // A spinner would erase the password prompts of ssh and sudo.
-    let spinner = settings
-        .ssh
-        .is_empty()
-        .then(|| printer.progress("checking the members", None));
     let result = once(args, settings, true).await;
-    if let Some(spinner) = spinner {
-        spinner.finish_and_clear();
-    }
     let options = report_options(args, printer);
     if args.output == OutputFormat::Prometheus {
         // Also after an error: monitoring has to learn that the verdict is unknown.

@@ -45,7 +45,7 @@ pub struct CheckArgs {
         help_heading = "Output"
     )]
     pub fail_on: FailOn,
-    /// Sample etcd's metrics twice, this far apart, to measure current rates
+    /// Measure the members for this long, even if nothing looks slow
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = "Output")]
     pub sample: Option<Duration>,
     /// Report what would break in an upgrade to etcd 3.6 or 3.7

@@ -35,7 +35,10 @@ const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
 pub struct ObserveOptions {
     /// Whether to skip HashKV, which reads the whole database. `--watch` skips it.
     pub without_hash: bool,
-    /// Take two samples of the metrics this far apart.
+    /// If set, a sign of slowness leads to a measurement that includes the nodes. It is notified when
+    /// one begins.
+    pub investigate: Option<Arc<tokio::sync::Notify>>,
+    /// Measure for this long, even without such a sign.
     pub sample: Option<Duration>,
     /// The cache of the previous run's metrics.
     pub samples: Option<SampleCache>,
@@ -176,6 +179,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         kubernetes: collector.kubernetes,
         manifest_folders,
     };
+    super::window::add(&mut observation, &listeners, &collector.reached, options).await;
     if !options.without_hash {
         super::history_hashes::add(&mut observation, &collector.prober, &collector.reached).await;
     }

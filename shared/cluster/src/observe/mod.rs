@@ -11,13 +11,16 @@ mod http_listener;
 mod login;
 mod named;
 mod neighbours;
+mod node_load;
 mod owners;
+mod peer_links;
 mod peer_traffic;
 mod pod_probe;
 mod probe;
 mod recheck;
 mod reference_list;
 mod sample_cache;
+mod window;
 
 pub use gather::{ObserveOptions, observe};
 pub use probe::{EndpointProbes, FirstResponse, Prober};

@@ -397,6 +397,7 @@ impl Prober {
                 url,
                 now: first,
                 before: None,
+                earlier: None,
             };
             return Probe::answered(metrics, Duration::ZERO);
         };
@@ -407,6 +408,7 @@ impl Prober {
                     url,
                     now,
                     before: Some(first),
+                    earlier: None,
                 },
                 Duration::ZERO,
             ),

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ClusterId, MemberId, NodeObservation, Probe, ProcessObservation, TlsObservation, Version,
+    ClusterId, Measurement, MemberId, NodeObservation, Probe, ProcessObservation, TlsObservation,
+    Version,
 };
 
 /// One entry of a member list.
@@ -93,6 +94,9 @@ pub struct MemberObservation {
     /// answer although a peer reports a connection to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_heard_by_peers: Option<bool>,
+    /// Only taken with `--sample`, or after a sign of slowness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measurement: Option<Measurement>,
     /// The Kubernetes node that it belongs to.
     pub node: Option<NodeObservation>,
 }
@@ -231,6 +235,9 @@ pub struct Metrics {
     pub now: MetricSample,
     /// An earlier sample of the same process to take rates against, where there is one.
     pub before: Option<MetricSample>,
+    /// The cached sample of an earlier check, if `before` is the start of a measurement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<MetricSample>,
 }
 
 /// One scrape.

@@ -10,6 +10,7 @@ mod health;
 mod host;
 mod id;
 mod manifest;
+mod measurement;
 mod member;
 mod node;
 mod observation;
@@ -34,6 +35,9 @@ pub use host::{
 };
 pub use id::{ClusterId, MemberId};
 pub use manifest::{ManifestFile, ManifestFolder};
+pub use measurement::{
+    CpuLimit, DeviceLoad, DiskWriter, LinkResult, Measurement, NodeLoad, PeerLink, ReadTimes,
+};
 pub use member::{
     Alarm, AlarmKind, HashKv, HttpHealth, ListedMember, MemberObservation, MetricSample, Metrics,
     ReadProbe, ResponseHeader, Status,

@@ -28,6 +28,7 @@ const FOLLOWS: &[(&str, &str)] = &[
     (quorum_loss::LOST.id, kubernetes::API_DOWN.id),
     (quorum_loss::LOST.id, consistency::APPLIED_LAG.id),
     (quorum_loss::LOST.id, load::SLOW_APPLIES.id),
+    (quorum_loss::LOST.id, load::HEARTBEATS.id),
     (quorum_loss::LOST.id, load::FAILED.id),
     (quorum_loss::LOST.id, load::PENDING.id),
     (quorum_loss::SLOW.id, reachability::NO_QUORUM_READ.id),

@@ -53,7 +53,7 @@ impl Group<'_> {
         let longest = self.0.iter().map(|f| f.evidence.len()).max().unwrap_or(0);
         for position in 0..longest {
             let evidence = self.0.iter().filter_map(|f| f.evidence.get(position));
-            merged.evidence.extend(evidence.cloned());
+            add_new(&mut merged.evidence, evidence);
         }
         for finding in &self.0[1..] {
             merge_commands(&mut merged.remedy.commands, &finding.remedy.commands);

@@ -51,6 +51,65 @@ pub(super) fn growth(metrics: &Metrics, name: &str) -> Option<f64> {
     }
 }
 
+/// The same metrics without the earlier sample.
+pub(super) fn lifetime(metrics: &Metrics) -> Metrics {
+    Metrics {
+        now: metrics.now.clone(),
+        ..Metrics::default()
+    }
+}
+
+/// The operations that a histogram counted in the window. There is at least one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timing {
+    pub count: f64,
+    pub seconds: f64,
+    /// A lower bound for the time spent in operations that took over 128 ms.
+    pub stalled_seconds: f64,
+}
+
+impl Timing {
+    pub fn mean(self) -> f64 {
+        self.seconds / self.count
+    }
+}
+
+/// `labels` is empty, or a list such as `To="a"`.
+pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timing> {
+    let total = |suffix: &str| match labels {
+        "" => growth(metrics, &format!("{name}_{suffix}")),
+        _ => growth(metrics, &format!("{name}_{suffix}{{{labels}}}")),
+    };
+    let (count, seconds) = (total("count").filter(|it| *it > 0.0)?, total("sum")?);
+    let mut bounds = buckets(metrics, name).remove(labels).unwrap_or_default();
+    bounds.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let slow = bounds
+        .iter()
+        .zip(bounds.iter().skip(1))
+        .filter(|(lower, _)| lower.0 >= 0.128);
+    let stalled_seconds = slow
+        .map(|(lower, upper)| lower.0 * (upper.1 - lower.1))
+        .sum();
+    Some(Timing {
+        count,
+        seconds,
+        stalled_seconds,
+    })
+}
+
+/// The 99th percentile of values that etcd has already smoothed, of which any number is meaningful.
+pub(super) fn smoothed_p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
+    let percentile = |(labels, mut buckets): (String, Vec<(f64, f64)>)| {
+        buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let total = buckets.last().filter(|it| it.1 > 0.0)?.1;
+        Some((labels, value_at(&buckets, total * 0.99)?))
+    };
+    buckets(metrics, name)
+        .into_iter()
+        .filter_map(percentile)
+        .collect()
+}
+
 /// Buckets of a histogram: label part (without `le`) → upper bound → count in the window.
 type Buckets = BTreeMap<String, Vec<(f64, f64)>>;
 

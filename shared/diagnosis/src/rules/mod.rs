@@ -5,6 +5,7 @@
 mod advice;
 mod assess;
 mod complaints;
+mod earlier;
 mod explain;
 mod family;
 mod grouping;
@@ -12,8 +13,10 @@ mod histogram;
 mod histories;
 mod host_faults;
 mod joins;
+mod latency;
 mod outage;
 mod rule;
+pub mod signs;
 mod skipped;
 mod summary;
 #[cfg(test)]
@@ -68,6 +71,7 @@ const FAMILIES: &[Family] = &[
     family::kubelet::FAMILY,
     family::manifests::FAMILY,
     family::health_pages::FAMILY,
+    family::slowness::FAMILY,
 ];
 
 /// Every rule, with the name of its family.

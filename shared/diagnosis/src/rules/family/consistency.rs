@@ -101,7 +101,7 @@ pub(crate) const TERMS: Rule = Rule {
     remedy: "Run the check again. If this persists, check the peer ports (2380).",
     reference: "https://etcd.io/docs/latest/learning/design-client/",
 };
-const RAFT_LAG: Rule = Rule {
+pub(crate) const RAFT_LAG: Rule = Rule {
     id: "raft-lag",
     title: "a member is far behind the leader",
     severity: Severity::Warning,

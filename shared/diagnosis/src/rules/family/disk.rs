@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, Metrics, Severity};
+use crate::rules::earlier::by_period;
 use crate::rules::histogram::{Window, p99, window};
+use crate::rules::latency::{COMMIT, FSYNC};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
@@ -16,10 +18,10 @@ pub(crate) const SLOW: Rule = Rule {
     title: "the disk is too slow for etcd",
     severity: Severity::Warning,
     rank: rank::OWN + 5,
-    condition: "WAL fsync p99 exceeds 10 ms (info), 100 ms (warning) or 1 s (degraded) between \
-                two samples, or 10 ms (info) or 0.5 s (warning) since etcd started, or the log \
-                reports slow fsyncs",
-    authority: "etcd FAQ (10 ms), default heartbeat interval (100 ms), etcd mixin (0.5 s, 1 s)",
+    condition: "measured syncs average 50 ms or stall for a third of the time; or WAL fsync p99 \
+                exceeds 10 ms (info), 100 ms (warning) or 1 s (degraded) between two samples, or \
+                10 ms (info) since etcd started; or the log reports slow fsyncs in the last 45 s",
+    authority: "etcd FAQ (10 ms), default heartbeat interval (100 ms), etcd mixin (1 s)",
     meaning: "Every write waits for fsync. A slow disk delays requests and causes elections.",
     remedy: "Give etcd a dedicated SSD. To measure the disk, run `fio --name=fsync-test \
              --directory=DATA_DIR --unlink=1 --rw=write --ioengine=sync --fdatasync=1 --size=22m \
@@ -63,18 +65,18 @@ struct Steps {
 const STEPS: &[Steps] = &[
     Steps {
         rule: &SLOW,
-        metric: "etcd_disk_wal_fsync_duration_seconds",
+        metric: FSYNC,
         what: "WAL fsync p99",
         sampled: &[
             (1.0, Severity::Degraded),
             (0.1, Severity::Warning),
             (0.01, Severity::Info),
         ],
-        lifetime: &[(0.5, Severity::Warning), (0.01, Severity::Info)],
+        lifetime: &[(0.01, Severity::Info)],
     },
     Steps {
         rule: &COMMIT_SLOW,
-        metric: "etcd_disk_backend_commit_duration_seconds",
+        metric: COMMIT,
         what: "backend commit p99",
         sampled: &[(0.25, Severity::Warning), (0.025, Severity::Info)],
         lifetime: &[(0.025, Severity::Info)],
@@ -86,8 +88,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(metrics) = member.seen.metrics.value() else {
             continue;
         };
-        findings.extend(STEPS.iter().filter_map(|s| slow(member, metrics, s)));
+        findings.extend(by_period(member, metrics, |it| rates(member, it)));
     }
+}
+
+pub(in crate::rules) fn rates(member: &MemberView<'_>, metrics: &Metrics) -> Vec<Finding> {
+    STEPS
+        .iter()
+        .filter_map(|s| slow(member, metrics, s))
+        .collect()
 }
 
 fn slow(member: &MemberView<'_>, metrics: &Metrics, steps: &Steps) -> Option<Finding> {

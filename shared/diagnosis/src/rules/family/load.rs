@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use crate::model::{Finding, Metrics, Severity};
-use crate::rules::histogram::{Window, growth, label_value, p99, window};
+use crate::rules::earlier::by_period;
+use crate::rules::histogram::{Window, growth, label_value, lifetime, smoothed_p99, window};
+use crate::rules::latency::{ELECTIONS, LATE_HEARTBEATS, ROUND_TRIP};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
@@ -19,7 +21,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-const PEER_CUT: Rule = Rule {
+pub(crate) const PEER_CUT: Rule = Rule {
     id: "peer-disconnected",
     title: "two healthy members have no connection to each other",
     severity: Severity::Warning,
@@ -30,13 +32,13 @@ const PEER_CUT: Rule = Rule {
     remedy: "Check port 2380 between these two nodes, both ways, and the peer certificates.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
-const PEER_SLOW: Rule = Rule {
+pub(crate) const PEER_SLOW: Rule = Rule {
     id: "peer-slow",
     title: "the network between two members is slow",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "the p99 round trip to a peer exceeds 150 ms between two samples, or since etcd \
-                started (info)",
+    condition: "the round trip to a peer exceeds 150 ms in a test of the link, between two \
+                samples, or since etcd started (info); or a test shows 50 ms and reads wait",
     authority: "etcd mixin (150 ms)",
     meaning: "Every write waits for the round trip to a majority. The election timeout should be \
               ten times the round trip.",
@@ -62,7 +64,7 @@ pub(crate) const FAILED: Rule = Rule {
     title: "raft proposals are failing",
     severity: Severity::Warning,
     rank: rank::OWN,
-    condition: "proposals failed at a rate of more than 5 in 15 minutes between two samples",
+    condition: "proposals failed at a rate of more than 5 a second between two samples",
     authority: "etcd mixin",
     meaning: "Writes failed during an election or a loss of quorum.",
     remedy: "Check for leader changes and unreachable members.",
@@ -116,6 +118,7 @@ pub(super) const FILES: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/performance/",
 };
 
+pub(in crate::rules) const SLOW_ROUND_TRIP_SECONDS: f64 = 0.15;
 const QUARTER_HOUR_SECONDS: f64 = 900.0;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -123,14 +126,23 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(metrics) = member.seen.metrics.value() else {
             continue;
         };
-        peers(view, member, metrics, findings);
+        findings.extend(by_period(member, metrics, |it| rates(view, member, it)));
         cut_off(view, member, metrics, findings);
-        findings.extend(leader_changes(member, metrics));
-        if let Window::Seconds(seconds) = window(metrics) {
-            sampled(member, metrics, seconds, findings);
-        }
         findings.extend(files(member, metrics));
     }
+}
+
+pub(in crate::rules) fn rates(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    metrics: &Metrics,
+) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(leader_changes(member, metrics));
+    peers(view, member, metrics, &mut findings);
+    if let Window::Seconds(seconds) = window(metrics) {
+        sampled(member, metrics, seconds, &mut findings);
+    }
+    findings
 }
 
 fn peers(
@@ -139,9 +151,16 @@ fn peers(
     metrics: &Metrics,
     findings: &mut Vec<Finding>,
 ) {
-    let window = window(metrics);
-    for (labels, seconds) in p99(metrics, "etcd_network_peer_round_trip_time_seconds") {
-        if seconds <= 0.15 {
+    // etcd records round trips only every 30 seconds, so a short window may have none.
+    let (window, trips) = match smoothed_p99(metrics, ROUND_TRIP) {
+        trips if trips.is_empty() => (
+            Window::Lifetime,
+            smoothed_p99(&lifetime(metrics), ROUND_TRIP),
+        ),
+        trips => (window(metrics), trips),
+    };
+    for (labels, seconds) in trips {
+        if seconds <= SLOW_ROUND_TRIP_SECONDS {
             continue;
         }
         let to = label_value(&labels, "To").unwrap_or(&labels);
@@ -215,7 +234,7 @@ fn cut_off(
 }
 
 fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding> {
-    let changes = growth(metrics, "etcd_server_leader_changes_seen_total")?;
+    let changes = growth(metrics, ELECTIONS)?;
     let window = window(metrics);
     let (seconds, severity) = match window {
         Window::Seconds(seconds) => (seconds, Severity::Warning),
@@ -248,9 +267,8 @@ fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &
     let grown = |name| growth(metrics, name).filter(|g| *g > 0.0);
     let over = format!("over the last {seconds:.0} s");
     let source = format!("metrics of {}", member.label());
-    let windows = (seconds / QUARTER_HOUR_SECONDS).max(1.0);
     let failed = grown("etcd_server_proposals_failed_total");
-    if let Some(failed) = failed.filter(|f| f / windows > 5.0) {
+    if let Some(failed) = failed.filter(|f| f / seconds > 5.0) {
         findings.push(
             FAILED
                 .finding(member.subject(), "writes failed before they were committed")
@@ -279,7 +297,7 @@ fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &
                 ),
         );
     }
-    if let Some(missed) = grown("etcd_server_heartbeat_send_failures_total") {
+    if let Some(missed) = grown(LATE_HEARTBEATS) {
         findings.push(
             HEARTBEATS
                 .finding(member.subject(), "it was delayed while it was the leader")

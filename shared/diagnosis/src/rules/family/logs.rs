@@ -4,7 +4,7 @@ use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity};
-use crate::rules::{ClusterView, Family, MemberView, Rule, host_faults, rank};
+use crate::rules::{ClusterView, Family, MemberView, Rule, earlier, host_faults, rank};
 use crate::view::log_reading::{LogReading, is_complaint, signature};
 
 /// Findings from the end of a member's log. They use the signature's id
@@ -25,8 +25,9 @@ const SAME_AS: &[(&str, &Rule)] = &[
     ("cluster-id-mismatch", &identity::MISMATCH),
     ("hash-divergence", &consistency::HASH),
     ("slow-fsync", &disk::SLOW),
-    ("slow-heartbeat", &disk::SLOW),
+    ("slow-heartbeat", &load::HEARTBEATS),
     ("slow-apply", &load::SLOW_APPLIES),
+    ("expensive-read", &load::SLOW_APPLIES),
     ("fd-limit", &load::FILES),
     ("clock", &clock::DIFFERS),
 ];
@@ -82,6 +83,8 @@ fn sick(
             ..finding
         };
     } else if stopped
+        // The member was working when it logged these, so they do not explain why it no longer does.
+        || ["slow-heartbeat", "expensive-read"].contains(&id(found)) && !log.ended_in(found)
         || (view.waits_for_quorum(member) && id(found).starts_with("slow-"))
         || (member.process_state() == ProcessState::Exited && id(found).starts_with("slow-"))
         || is_slow_and_out_of_reach(member, found)
@@ -158,6 +161,9 @@ fn healthy(
     let over = over || (id(found) == "hash-divergence" && has_live_answer);
     if over || is_complaint(found, true) || TOLD_BY_ALARMS.contains(&id(found)) {
         return None;
+    }
+    if let Some(earlier) = earlier::from_log(view, member, found) {
+        return Some(earlier);
     }
     let severity = match found.severity {
         _ if is_housekeeping(found) => Severity::Info,

@@ -231,8 +231,8 @@ fn a_slow_disk_in_steps() {
         ("0.128", true, Some(Severity::Warning)),
         ("2.048", true, Some(Severity::Degraded)),
         ("0.128", false, Some(Severity::Info)),
-        // Over a lifetime never worse than a warning.
-        ("2.048", false, Some(Severity::Warning)),
+        // Over a lifetime it may have ended long ago.
+        ("2.048", false, Some(Severity::Info)),
     ] {
         let found = findings(with_fsync(bound, sampled));
         let finding = found.iter().find(|f| f.id == "disk-slow");
@@ -289,11 +289,11 @@ fn figures_and_their_near_misses() {
             5.0,
             Some("leader-changes"),
         ),
-        ("etcd_server_proposals_failed_total", 0.0, 5.0, None),
+        ("etcd_server_proposals_failed_total", 0.0, 300.0, None),
         (
             "etcd_server_proposals_failed_total",
             0.0,
-            6.0,
+            301.0,
             Some("proposals-failed"),
         ),
         ("etcd_server_proposals_pending", 9.0, 9.0, None),
@@ -339,7 +339,7 @@ fn figures_and_their_near_misses() {
 fn a_slow_way_names_the_peer() {
     let mut observation = cluster(3);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).metrics {
-        for (le, count) in [("0.1024", 0.0), ("0.2048", 100.0), ("+Inf", 100.0)] {
+        for (le, count) in [("0.1024", 0.0), ("0.2048", 2.0), ("+Inf", 2.0)] {
             value.now.values.insert(
                 format!(
                     "etcd_network_peer_round_trip_time_seconds_bucket{{To=\"a100000000000002\",le=\"{le}\"}}"

@@ -241,7 +241,7 @@ fn slow_fsyncs_in_the_log_of_a_healthy_member_are_a_warning() {
     let mut observation = cluster(3);
     set_log(
         at(&mut observation, 2),
-        &[r#"{"level":"warn","ts":"2026-11-22T07:59:01.500Z","caller":"wal/wal.go:805","msg":"slow fdatasync","took":"2.1s","expected-duration":"1s"}"#;
+        &[r#"{"level":"warn","ts":"2026-11-22T07:59:41.500Z","caller":"wal/wal.go:805","msg":"slow fdatasync","took":"2.1s","expected-duration":"1s"}"#;
             3],
     );
     let found = findings(observation);

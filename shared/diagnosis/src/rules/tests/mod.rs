@@ -18,3 +18,4 @@ mod pods;
 mod procedures;
 mod quorum;
 mod reachability;
+mod slowness;

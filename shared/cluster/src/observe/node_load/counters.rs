@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Turns two readings of the kernel's counters into rates.
+
+use std::collections::BTreeMap;
+
+use diagnosis::model::{CpuLimit, DeviceLoad, DiskWriter, NodeLoad};
+
+use super::places::{Cgroup, Places};
+
+const SECTOR_BYTES: f64 = 512.0;
+
+/// The text of each file that could be read.
+pub(super) struct Counters(BTreeMap<String, String>);
+
+impl Counters {
+    pub fn parse(output: &str) -> Self {
+        let mut parts = output.split('\0').map(str::to_owned);
+        Self(std::iter::from_fn(|| parts.next().zip(parts.next())).collect())
+    }
+
+    fn get(&self, path: &str) -> Option<&str> {
+        self.0.get(path).map(String::as_str)
+    }
+}
+
+fn column(text: &str, index: usize) -> Option<f64> {
+    text.split_whitespace().nth(index)?.parse().ok()
+}
+
+/// The number after the first occurrence of `label`.
+fn after(text: &str, label: &str) -> Option<f64> {
+    column(text.split_once(label)?.1, 0)
+}
+
+fn written(io: &str) -> Option<f64> {
+    after(io, "\nwrite_bytes:")
+}
+
+pub(super) struct Interval {
+    before: Counters,
+    now: Counters,
+    seconds: f64,
+}
+
+impl Interval {
+    /// Uses the node's own clock, so that a slow connection does not distort the rates.
+    pub fn new(before: Counters, now: Counters) -> Option<Self> {
+        let uptime = |it: &Counters| column(it.get("/proc/uptime")?, 0);
+        let seconds = uptime(&now)? - uptime(&before)?;
+        (seconds > 0.0).then_some(Self {
+            before,
+            now,
+            seconds,
+        })
+    }
+
+    /// How much a counter grew in a second.
+    fn rate(&self, path: &str, value: impl Fn(&str) -> Option<f64>) -> Option<f64> {
+        let growth = value(self.now.get(path)?)? - value(self.before.get(path)?)?;
+        (growth >= 0.0).then_some(growth / self.seconds)
+    }
+
+    pub fn load(&self, places: &Places) -> NodeLoad {
+        let own = |file: &str| format!("/proc/{}/{file}", places.pid);
+        let pressure = |path| Some(self.rate(path, |it| after(it, "total="))? / 1e6);
+        let threads = self.now.0.keys().filter(|it| it.ends_with("/schedstat"));
+        let waits = threads.filter_map(|path| Some(self.rate(path, |it| column(it, 1))? / 1e9));
+        let ticks = self.rate("/proc/stat", |it| (1..=8).map(|at| column(it, at)).sum());
+        let stolen = self.rate("/proc/stat", |it| column(it, 8));
+        let groups = &places.cpu_groups;
+        let sees_limits = groups.iter().any(|it| {
+            self.now
+                .get(&format!("{}/cpu.stat", it.directory))
+                .is_some()
+        });
+        NodeLoad {
+            cpu_wait_share: waits.reduce(|a, b| a + b),
+            steal_share: stolen.zip(ticks).map(|(stolen, all)| stolen / all.max(1.0)),
+            io_pressure_share: pressure("/proc/pressure/io"),
+            memory_pressure_share: pressure("/proc/pressure/memory"),
+            major_faults_per_second: self
+                .rate(&own("stat"), |it| column(it.rsplit_once(')')?.1, 9)),
+            cpu_limits: sees_limits
+                .then(|| groups.iter().filter_map(|it| self.limit(it)).collect()),
+            // A partition competes with the rest of its disk.
+            device: places
+                .device
+                .as_ref()
+                .and_then(|it| self.device(&format!("{it}/..")).or_else(|| self.device(it))),
+            written_bytes_per_second: self.rate(&own("io"), written),
+            top_writer: self.top_writer(places.pid),
+        }
+    }
+
+    fn limit(&self, group: &Cgroup) -> Option<CpuLimit> {
+        let path = |file: &str| format!("{}/{file}", group.directory);
+        let number = |file, index| column(self.now.get(&path(file))?, index).filter(|it| *it > 0.0);
+        let (file, period) = match number("cpu.max", 1) {
+            Some(period) => ("cpu.max", period),
+            None => ("cpu.cfs_quota_us", number("cpu.cfs_period_us", 0)?),
+        };
+        Some(CpuLimit {
+            cgroup: group.name.clone(),
+            file: path(file),
+            cores: number(file, 0)? / period,
+            throttled_share: (self.rate(&path("cpu.stat"), |it| after(it, "nr_throttled"))?
+                * period
+                / 1e6)
+                .min(1.0),
+        })
+    }
+
+    /// The columns are described in the kernel's Documentation/block/stat.rst.
+    fn device(&self, directory: &str) -> Option<DeviceLoad> {
+        let rate = |index| self.rate(&format!("{directory}/stat"), |it| column(it, index));
+        let mut facts = self.now.get(&format!("{directory}/uevent"))?.lines();
+        Some(DeviceLoad {
+            name: facts.find_map(|it| it.strip_prefix("DEVNAME="))?.to_owned(),
+            written_bytes_per_second: rate(6)? * SECTOR_BYTES,
+            queued_writes: rate(7)? / 1000.0,
+        })
+    }
+
+    fn top_writer(&self, etcd: u32) -> Option<DiskWriter> {
+        let writers = self.now.0.iter().filter_map(|(path, io)| {
+            let pid: u32 = path
+                .strip_prefix("/proc/")?
+                .strip_suffix("/io")?
+                .parse()
+                .ok()?;
+            // A process that was not there before has written everything in the window.
+            let bytes = written(io)? - self.before.get(path).map_or(Some(0.0), written)?;
+            let program = self.now.get(&format!("/proc/{pid}/comm"))?.trim_end();
+            // Process 1 inherits the counters of every service that ends.
+            (bytes > 0.0 && pid != etcd && pid != 1).then_some((program, pid, bytes))
+        });
+        let mut writers = Vec::from_iter(writers);
+        writers.sort_by(|a, b| b.2.total_cmp(&a.2));
+        let mut programs = BTreeMap::<&str, (u32, f64)>::new();
+        for (program, pid, bytes) in writers {
+            programs.entry(program).or_insert((pid, 0.0)).1 += bytes;
+        }
+        let (program, (pid, bytes)) = programs
+            .into_iter()
+            .max_by(|(_, a), (_, b)| a.1.total_cmp(&b.1))?;
+        Some(DiskWriter {
+            pid,
+            program: program.to_owned(),
+            owner: None,
+            written_bytes_per_second: bytes / self.seconds,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every counter grows in proportion to the time.
+    fn load(files: impl Fn(u64) -> Vec<(&'static str, String)>) -> NodeLoad {
+        let at = |second: u64| {
+            let all = files(second)
+                .into_iter()
+                .chain([("/proc/uptime", format!("{second}.00 1"))]);
+            Counters(all.map(|(path, text)| (path.to_owned(), text)).collect())
+        };
+        let group = |name: &str| Cgroup {
+            name: name.to_owned(),
+            directory: name.to_owned(),
+        };
+        let places = Places {
+            pid: 7,
+            device: Some("/d".to_owned()),
+            cpu_groups: vec![group("/a/b"), group("/a")],
+        };
+        Interval::new(at(10), at(12)).unwrap().load(&places)
+    }
+
+    #[test]
+    fn what_was_not_read_is_unknown() {
+        assert_eq!(load(|_| Vec::new()), NodeLoad::default());
+    }
+
+    #[test]
+    fn counters_become_rates() {
+        let load = load(|t| {
+            let io = |rate: u64| {
+                format!(
+                    "rchar: 1\nwrite_bytes: {}\ncancelled_write_bytes: 0\n",
+                    rate * t
+                )
+            };
+            vec![
+                (
+                    "/proc/stat",
+                    format!("cpu  {} 0 0 0 0 0 0 {} 0 0\n", 75 * t, 25 * t),
+                ),
+                (
+                    "/proc/7/stat",
+                    format!("7 (a) b) S 1 7 7 0 -1 0 9 9 {} 9", 80 * t),
+                ),
+                ("/proc/7/io", io(900)),
+                ("/proc/7/comm", "etcd\n".to_owned()),
+                ("/proc/8/io", io(20)),
+                ("/proc/8/comm", "tar\n".to_owned()),
+                ("/proc/9/io", io(30)),
+                ("/proc/9/comm", "tar\n".to_owned()),
+                ("/a/b/cpu.max", "max 100000\n".to_owned()),
+                ("/a/cpu.max", "25000 100000\n".to_owned()),
+                (
+                    "/a/cpu.stat",
+                    format!("nr_periods 1\nnr_throttled {}\n", 5 * t),
+                ),
+                ("/d/../uevent", "MAJOR=8\nDEVNAME=sda\n".to_owned()),
+                ("/d/../stat", format!("0 0 0 0 0 0 {t} {}", 2000 * t)),
+            ]
+        });
+        assert_eq!(
+            (load.steal_share, load.major_faults_per_second),
+            (Some(0.25), Some(80.0))
+        );
+        let (limits, writer, device) = (
+            load.cpu_limits.unwrap(),
+            load.top_writer.unwrap(),
+            load.device.unwrap(),
+        );
+        assert_eq!(
+            (
+                limits[0].file.as_str(),
+                limits[0].cores,
+                limits[0].throttled_share
+            ),
+            ("/a/cpu.max", 0.25, 0.5)
+        );
+        assert_eq!((writer.pid, writer.written_bytes_per_second), (9, 50.0));
+        assert_eq!((device.name.as_str(), device.queued_writes), ("sda", 2.0));
+    }
+}

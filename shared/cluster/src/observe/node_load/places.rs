@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Where the kernel keeps the figures of one process.
+
+pub(super) struct Places {
+    pub pid: u32,
+    /// The directory of the write-ahead log's device in `/sys`.
+    pub device: Option<String>,
+    /// Its cgroup and those above it. Empty if the CPU controller is not mounted.
+    pub cpu_groups: Vec<Cgroup>,
+}
+
+pub(super) struct Cgroup {
+    pub name: String,
+    pub directory: String,
+}
+
+impl Places {
+    /// The arguments of the node helper's `counters` command.
+    pub fn paths(&self) -> Vec<String> {
+        let mut paths = Vec::new();
+        let mut add = |directory: &str, files: &[&str]| {
+            paths.extend(files.iter().map(|file| format!("{directory}/{file}")));
+        };
+        add(
+            "/proc",
+            &["uptime", "stat", "pressure/io", "pressure/memory"],
+        );
+        add(
+            &format!("/proc/{}", self.pid),
+            &["stat", "task/*/schedstat"],
+        );
+        if let Some(device) = &self.device {
+            add(device, &["stat", "uevent", "../stat", "../uevent"]);
+        }
+        for group in &self.cpu_groups {
+            add(
+                &group.directory,
+                &[
+                    "cpu.stat",
+                    "cpu.max",
+                    "cpu.cfs_quota_us",
+                    "cpu.cfs_period_us",
+                ],
+            );
+        }
+        add("/proc", &["*/io", "*/comm"]);
+        paths
+    }
+}
+
+/// A line of mountinfo (proc_pid_mountinfo(5)).
+struct Mount<'a> {
+    device: &'a str,
+    root: &'a str,
+    point: String,
+    kind: &'a str,
+    options: &'a str,
+}
+
+fn mounts(text: &str) -> impl Iterator<Item = Mount<'_>> {
+    text.lines().filter_map(|line| {
+        let (head, tail) = line.split_once(" - ")?;
+        let (mut head, mut tail) = (head.split(' '), tail.split(' '));
+        Some(Mount {
+            device: head.nth(2)?,
+            root: head.next()?,
+            point: head.next()?.replace("\\040", " "),
+            kind: tail.next()?,
+            options: tail.nth(1)?,
+        })
+    })
+}
+
+/// Returns the rest of `path` if it is in `directory`.
+fn below<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
+    let rest = path.strip_prefix(directory.trim_end_matches('/'))?;
+    (rest.is_empty() || rest.starts_with('/')).then_some(rest)
+}
+
+pub(super) fn device_of(path: &str, mountinfo: &str) -> Option<String> {
+    let above = mounts(mountinfo).filter(|it| below(path, &it.point).is_some());
+    Some(format!(
+        "/sys/dev/block/{}",
+        above.max_by_key(|it| it.point.len())?.device
+    ))
+}
+
+pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
+    let has_cpu = |list: &str| list.split(',').any(|it| it == "cpu");
+    let lines = || {
+        cgroups
+            .lines()
+            .filter_map(|line| line.split_once(':')?.1.split_once(':'))
+    };
+    let version_1 = lines().find(|(controllers, _)| has_cpu(controllers));
+    let own = version_1.or_else(|| lines().find(|(controllers, _)| controllers.is_empty()));
+    let mount = mounts(mountinfo).find(|it| match version_1 {
+        Some(_) => it.kind == "cgroup" && has_cpu(it.options),
+        None => it.kind == "cgroup2",
+    });
+    let own = own.map(|(_, name)| name.trim_end_matches('/'));
+    let names = std::iter::successors(own, |&name| Some(name.rsplit_once('/')?.0));
+    let group = |name: &str| {
+        let mount = mount.as_ref()?;
+        let directory = format!("{}{}", mount.point, below(name, mount.root)?);
+        Some(Cgroup {
+            name: name.to_owned(),
+            directory,
+        })
+    };
+    names.filter_map(group).collect()
+}
+
+/// Names the pod, container or unit of a process. The kubelet calls its log directories
+/// `NAMESPACE_POD_UID`, and puts the UID in the cgroup's name.
+pub(super) fn owner(cgroups: &str, pod_logs: &[String]) -> Option<String> {
+    let with_dashes = cgroups.replace('_', "-");
+    let mut pods = pod_logs.iter().filter_map(|it| it.rsplit_once('_'));
+    if let Some((pod, _)) = pods.find(|(_, uid)| with_dashes.contains(&format!("pod{uid}"))) {
+        return Some(format!("pod {}", pod.replacen('_', "/", 1)));
+    }
+    let mut words = cgroups.split(|c: char| !c.is_ascii_hexdigit());
+    if let Some(id) = words.find(|it| it.len() == 64) {
+        return Some(format!("container {id:.12}"));
+    }
+    let mut names = cgroups.rsplit(['/', '\n']);
+    let unit = names.find(|it| it.ends_with(".service") || it.ends_with(".scope"))?;
+    Some(format!("unit {unit}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MOUNTS: &str = "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n\
+        2 1 8:16 / /var/lib/etcd rw shared:1 - xfs /dev/sdb rw\n\
+        3 1 0:9 / /v2 rw - cgroup2 none rw\n\
+        4 1 0:10 / /set rw - cgroup none rw,cpuset\n\
+        5 1 0:11 /a /v1 rw - cgroup none rw,cpu,cpuacct\n";
+
+    #[test]
+    fn the_device_is_that_of_the_closest_mount() {
+        assert_eq!(
+            device_of("/var/lib/etcd", MOUNTS).unwrap(),
+            "/sys/dev/block/8:16"
+        );
+        assert_eq!(
+            device_of("/var/lib/etcd2", MOUNTS).unwrap(),
+            "/sys/dev/block/8:1"
+        );
+    }
+
+    #[test]
+    fn limits_are_looked_for_in_every_visible_cgroup_above() {
+        let found = |cgroups, mounts| {
+            Vec::from_iter(
+                cpu_groups(cgroups, mounts)
+                    .into_iter()
+                    .map(|it| it.directory),
+            )
+        };
+        assert_eq!(found("0::/a/b\n", MOUNTS), ["/v2/a/b", "/v2/a", "/v2"]);
+        assert_eq!(
+            found("1:cpu,cpuacct:/a/b\n0::/c\n", MOUNTS),
+            ["/v1/b", "/v1"]
+        );
+        assert!(found("1:cpu:/a\n0::/c\n", "3 1 0:9 / /v2 rw - cgroup2 none rw").is_empty());
+    }
+
+    #[test]
+    fn a_process_is_named_by_its_pod_container_or_unit() {
+        let (pods, id) = (["shop_db-0_12-34".to_owned()], "ab".repeat(32));
+        for (cgroup, expected) in [
+            (
+                format!("0::/kubepods-pod12_34.slice/cri-{id}.scope"),
+                Some("pod shop/db-0"),
+            ),
+            (
+                format!("0::/system.slice/docker-{id}.scope"),
+                Some("container abababababab"),
+            ),
+            (
+                "0::/system.slice/backup.service\n".to_owned(),
+                Some("unit backup.service"),
+            ),
+            ("0::/\n".to_owned(), None),
+        ] {
+            assert_eq!(owner(&cgroup, &pods).as_deref(), expected);
+        }
+    }
+}

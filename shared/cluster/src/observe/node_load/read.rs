@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use std::time::Duration;
+
+use diagnosis::model::{MemberObservation, NodeLoad};
+use machine::Machine;
+
+use super::counters::{Counters, Interval};
+use super::places::{Places, cpu_groups, device_of, owner};
+use crate::access::running_servers;
+
+/// Reads the counters at both ends of a window.
+pub async fn measure(
+    machine: &dyn Machine,
+    member: &MemberObservation,
+    length: Duration,
+) -> Option<NodeLoad> {
+    let end = tokio::time::sleep(length);
+    let places = locate(machine, member).await?;
+    let paths = places.paths();
+    let arguments = Vec::from_iter(
+        ["counters"]
+            .into_iter()
+            .chain(paths.iter().map(String::as_str)),
+    );
+    let read = async || {
+        let output = machine.run_helper(&arguments, &[]).await.ok()?;
+        (output.code == Some(0)).then(|| Counters::parse(&String::from_utf8_lossy(&output.stdout)))
+    };
+    let before = read().await?;
+    tokio::join!(end, tokio::time::sleep(length / 2));
+    let mut load = Interval::new(before, read().await?)?.load(&places);
+    if let Some(writer) = &mut load.top_writer {
+        let path = format!("/proc/{}/cgroup", writer.pid);
+        let (cgroups, pods) = tokio::join!(machine.read_text(&path), machine.list("/var/log/pods"));
+        writer.owner = owner(&cgroups.unwrap_or_default(), &pods.unwrap_or_default());
+    }
+    Some(load)
+}
+
+async fn locate(machine: &dyn Machine, member: &MemberObservation) -> Option<Places> {
+    let listed = member.listed.as_ref()?;
+    let servers = running_servers(machine).await.ok()?;
+    let by_url = servers.iter().find(|server| {
+        let urls = server.config.urls("initial-advertise-peer-urls");
+        urls.iter().any(|url| listed.peer_urls.contains(url))
+    });
+    let by_name = || {
+        servers
+            .iter()
+            .find(|it| it.config.get("name") == Some(listed.name.as_str()))
+    };
+    let (pid, config) = match by_url.or_else(by_name) {
+        Some(server) => (server.pid, &server.config),
+        // k3s runs etcd in its own process, and rewrites its command line.
+        None => {
+            let ids = machine
+                .process_ids(&["k3s", "k3s server", "k3s-server"])
+                .await
+                .ok()?;
+            (*ids.first()?, &member.process.as_ref()?.config)
+        }
+    };
+    let mut directories = ["wal-dir", "data-dir"]
+        .into_iter()
+        .filter_map(|flag| config.get(flag));
+    let directory = directories.find(|it| !it.is_empty()).unwrap_or(".");
+    let base = if directory.starts_with('/') {
+        "root"
+    } else {
+        "cwd"
+    };
+    let path = format!("/proc/{pid}/{base}/{directory}");
+    let text = async |path: String| machine.read_text(&path).await.unwrap_or_default();
+    let (real, etcd_mounts, cgroups, mounts) = tokio::join!(
+        machine.real_path(&path),
+        text(format!("/proc/{pid}/mountinfo")),
+        text(format!("/proc/{pid}/cgroup")),
+        text("/proc/self/mountinfo".to_owned()),
+    );
+    Some(Places {
+        pid,
+        device: device_of(real.as_deref().unwrap_or(directory), &etcd_mounts),
+        cpu_groups: cpu_groups(&cgroups, &mounts),
+    })
+}

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tests the links from one member's node to the peer URLs in the member list, and to nothing else.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use diagnosis::model::{ListedMember, MemberObservation, PeerLink};
+use etcd_api::Endpoint;
+use futures_util::future::join_all;
+use machine::Machine;
+use tokio::time::timeout;
+
+/// The helper ends by itself within six seconds.
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// A link that could not be tested is left out.
+pub(super) async fn test(
+    machine: &dyn Machine,
+    from: &MemberObservation,
+    all: &[MemberObservation],
+) -> Vec<PeerLink> {
+    let peers = all.iter().filter_map(|it| it.listed.as_ref());
+    let peers = peers.filter(|peer| Some(peer.id) != from.id());
+    let links = join_all(peers.map(|peer| timeout(LIMIT, test_one(machine, peer)))).await;
+    links.into_iter().flatten().flatten().collect()
+}
+
+async fn test_one(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLink> {
+    // etcd tries every URL and address of a peer, so the failure of one of several proves nothing.
+    let [url] = &peer.peer_urls[..] else {
+        return None;
+    };
+    let endpoint = Endpoint::parse(url, true).ok()?;
+    let address = only_address(machine, &endpoint.host).await?.to_string();
+    let output = machine
+        .run_helper(&["link", &address, &endpoint.port.to_string()], &[])
+        .await
+        .ok()?;
+    Some(PeerLink {
+        to: peer.id,
+        address: endpoint.authority(),
+        result: serde_json::from_slice(&output.stdout).ok()?,
+    })
+}
+
+async fn only_address(machine: &dyn Machine, host: &str) -> Option<IpAddr> {
+    let addresses = machine.resolve(host).await.ok()?;
+    addresses.first().copied().filter(|_| addresses.len() == 1)
+}

@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Measures the members for a few seconds: their metrics, reads, nodes and peer links.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use diagnosis::model::{
+    Measurement, MemberObservation, Observation, Probe, ProbeErrorKind, ReadTimes,
+};
+use diagnosis::rules::signs;
+use diagnosis::view::ClusterView;
+use etcd_api::EtcdClient;
+use futures_util::future::join_all;
+use jiff::Timestamp;
+use machine::Machine;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::http_listener::HttpListeners;
+use super::{FirstResponse, ObserveOptions, node_load, peer_links};
+use crate::access::DiscoveredNodes;
+
+const WINDOW: Duration = Duration::from_secs(3);
+const READ_PAUSE: Duration = Duration::from_millis(100);
+/// How long after the end of the window a read may answer.
+const READ_GRACE: Duration = Duration::from_millis(300);
+/// etcd counts a sync when it ends, so a stalled one is awaited for this many seconds.
+const STALL_SECONDS: usize = 5;
+
+/// Adds a measurement to each member, if the user asked for one or the first look calls for one.
+pub(super) async fn add(
+    observation: &mut Observation,
+    listeners: &HttpListeners<'_>,
+    reached: &[Arc<FirstResponse>],
+    options: &ObserveOptions,
+) {
+    let view = ClusterView::new(observation);
+    let investigates = options.investigate.is_some();
+    let automatic = || (investigates && signs::needs_window(&view)).then_some(WINDOW);
+    let Some(length) = options.sample.or_else(automatic) else {
+        return;
+    };
+    if let Some(progress) = &options.investigate {
+        progress.notify_one();
+    }
+    let tests_links = investigates && signs::needs_link_test(&view);
+    let (all, limit) = (
+        &observation.members,
+        length.saturating_add(listeners.prober.call_timeout),
+    );
+    let results = join_all(all.iter().map(async |member| {
+        let machine = machine_of(listeners.nodes, member).filter(|_| investigates);
+        let response = reached
+            .iter()
+            .find(|it| Some(it.endpoint.to_string()) == member.endpoint);
+        let client = response
+            .and_then(|it| it.client.as_ref())
+            .filter(|_| !member.is_learner());
+        let (sample, reads, node, links) = tokio::join!(
+            async {
+                sleep(length).await;
+                listeners.metrics_again(member).await
+            },
+            async { Some(time_reads(client?, length).await) },
+            async {
+                timeout(
+                    limit,
+                    node_load::measure(machine.as_deref()?, member, length),
+                )
+                .await
+                .ok()?
+            },
+            async {
+                Some(
+                    peer_links::test(machine.as_deref().filter(|_| tests_links)?, member, all)
+                        .await,
+                )
+            },
+        );
+        let measurement = Measurement {
+            seconds: length.as_secs_f64(),
+            has_metrics: sample.is_some(),
+            reads: reads.unwrap_or_default(),
+            node,
+            links: links.unwrap_or_default(),
+        };
+        (sample, measurement)
+    }))
+    .await;
+    for (member, (sample, measurement)) in observation.members.iter_mut().zip(results) {
+        member.measurement = Some(measurement);
+        if let (Probe::Answered { value, .. }, Some(sample)) = (&mut member.metrics, sample) {
+            value.earlier = value
+                .before
+                .replace(std::mem::replace(&mut value.now, sample));
+        }
+    }
+    for _ in 0..STALL_SECONDS {
+        let stalled = signs::stalled_members(&ClusterView::new(observation));
+        let members = observation.members.iter_mut();
+        let members = members.filter(|it| it.id().is_some_and(|id| stalled.contains(&id)));
+        let answers = join_all(members.map(async |member| {
+            sleep(Duration::from_secs(1)).await;
+            let sample = listeners.metrics_again(member).await?;
+            if let Probe::Answered { value, .. } = &mut member.metrics {
+                value.now = sample;
+            }
+            Some(())
+        }));
+        if !answers.await.contains(&Some(())) {
+            break;
+        }
+    }
+    observation.taken_at = Timestamp::now();
+}
+
+fn machine_of(nodes: &DiscoveredNodes, member: &MemberObservation) -> Option<Arc<dyn Machine>> {
+    let name = &member.listed.as_ref()?.name;
+    let seen_on = member
+        .process
+        .as_ref()
+        .and_then(|it| nodes.machine(&it.seen_on));
+    seen_on.or_else(|| {
+        nodes
+            .all()
+            .into_iter()
+            .find(|it| it.is_called(name))?
+            .machine
+            .ok()
+    })
+}
+
+async fn time_reads(client: &EtcdClient, length: Duration) -> Vec<ReadTimes> {
+    let (start, mut reads) = (Instant::now(), Vec::new());
+    while let Some(left) = length.checked_sub(start.elapsed()) {
+        let (began, client) = (Instant::now(), client.with_timeout(left + READ_GRACE));
+        let read = async |is_serializable| {
+            let error = client
+                .read(is_serializable)
+                .await
+                .err()
+                .map(|it| it.class());
+            let has_waited = matches!(
+                error,
+                None | Some(ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader)
+            );
+            has_waited.then(|| began.elapsed().as_secs_f64())
+        };
+        if let (Some(linearizable_seconds), Some(serializable_seconds)) =
+            tokio::join!(read(false), read(true))
+        {
+            reads.push(ReadTimes {
+                linearizable_seconds,
+                serializable_seconds,
+            });
+        }
+        sleep_until(began + READ_PAUSE).await;
+    }
+    reads
+}

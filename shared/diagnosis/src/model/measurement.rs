@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a check measures for a few seconds after a sign of slowness. `None` means unknown.
+
+use serde::{Deserialize, Serialize};
+
+use super::MemberId;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Measurement {
+    /// The length of the window.
+    pub seconds: f64,
+    /// Whether the member's metrics were read again at its end.
+    pub has_metrics: bool,
+    /// Empty if the access method cannot time reads.
+    pub reads: Vec<ReadTimes>,
+    pub node: Option<NodeLoad>,
+    /// The links from this member's node that were tested.
+    pub links: Vec<PeerLink>,
+}
+
+/// Two reads that were sent together. Only the linearizable one waits for other members. A read that
+/// timed out has the time that it was given.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ReadTimes {
+    pub linearizable_seconds: f64,
+    pub serializable_seconds: f64,
+}
+
+/// The kernel's figures for etcd and its node. A share is a fraction of the window.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct NodeLoad {
+    /// How long etcd's threads waited for a CPU. It is their sum, and can exceed 1.
+    pub cpu_wait_share: Option<f64>,
+    /// The CPU time that the hypervisor withheld.
+    pub steal_share: Option<f64>,
+    pub io_pressure_share: Option<f64>,
+    pub memory_pressure_share: Option<f64>,
+    pub major_faults_per_second: Option<f64>,
+    /// The limits on etcd's cgroup and those above it.
+    pub cpu_limits: Option<Vec<CpuLimit>>,
+    /// The disk that holds the write-ahead log.
+    pub device: Option<DeviceLoad>,
+    /// What etcd writes. If this is unknown, so are the other writers.
+    pub written_bytes_per_second: Option<f64>,
+    /// The other program that writes most, to any disk.
+    pub top_writer: Option<DiskWriter>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CpuLimit {
+    pub cgroup: String,
+    /// The kernel's file that holds the limit.
+    pub file: String,
+    pub cores: f64,
+    /// The share of the scheduler's periods in which the limit was reached.
+    pub throttled_share: f64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DeviceLoad {
+    pub name: String,
+    pub written_bytes_per_second: f64,
+    /// The mean number of writes in progress.
+    pub queued_writes: f64,
+}
+
+/// A process. Its arguments are not read, because they can contain secrets.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DiskWriter {
+    pub pid: u32,
+    pub program: String,
+    /// Such as "unit backup.service" or "pod default/db-0".
+    pub owner: Option<String>,
+    /// The sum for all processes of this program.
+    pub written_bytes_per_second: f64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PeerLink {
+    pub to: MemberId,
+    /// The host and port of that member's peer URL.
+    pub address: String,
+    pub result: LinkResult,
+}
+
+/// The output of the node helper's `link` command.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "outcome", rename_all = "kebab-case")]
+pub enum LinkResult {
+    Refused,
+    /// No connection attempt was answered.
+    Silent,
+    NoRoute,
+    Connected {
+        round_trip_microseconds: u32,
+        mtu_bytes: u32,
+        sent_packets: Option<u32>,
+        lost_packets: Option<u32>,
+        /// Only tested if all small packets have arrived.
+        carries_large_packets: Option<bool>,
+    },
+}

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Only current slowness is a warning. Earlier slowness is reported in the past tense, with its time.
+
+use base::human::human_time;
+use etcd_logs::Finding as LogFinding;
+
+use super::histogram::{Window, window};
+use super::latency::{Latency, age_seconds};
+use super::{ClusterView, MemberView, Rule, rank};
+use crate::model::{Evidence, Finding, Metrics, Severity};
+
+pub(super) const EARLIER: Rule = Rule {
+    id: "slow-earlier",
+    title: "the member was slow earlier",
+    severity: Severity::Info,
+    rank: rank::OWN,
+    condition: "its log or the metrics since the previous check show slowness, but nothing shows \
+                that it continues",
+    authority: "kubectl-etcd",
+    meaning: "The cause can only be measured while the member is slow.",
+    remedy: "Check what ran on the node at that time. If it recurs, keep a check running with \
+             `--watch`.",
+    reference: "docs/guides/slow.md",
+};
+
+/// What each log signature and each rule says about the past.
+const PAST: &[(&[&str], &str)] = &[
+    (&["slow-fsync", "disk-slow"], "syncing its log was slow"),
+    (&["disk-commit-slow"], "writing its database was slow"),
+    (
+        &["slow-heartbeat", "heartbeats-missed"],
+        "it sent heartbeats late as the leader",
+    ),
+    (&["slow-apply"], "requests took too long"),
+    (&["expensive-read"], "it served expensive reads"),
+    (
+        &["overload"],
+        "it rejected requests because it was overloaded",
+    ),
+    (&["peer-slow"], "the round trip to a peer was slow"),
+    (&["leader-changes"], "the leader changed often"),
+    (&["proposals-failed"], "raft proposals failed"),
+    (&["proposals-pending"], "raft proposals queued up"),
+];
+
+/// A log line that is older than this does not describe the present.
+const CURRENT_LINE_SECONDS: f64 = 45.0;
+/// Nor does a comparison with a cached sample that is older than this.
+const CURRENT_SAMPLE_SECONDS: f64 = 60.0;
+/// In a shorter measurement, one hiccup would decide a percentile or a rate.
+const SHORTEST_RATE_SECONDS: f64 = 10.0;
+
+fn past(id: &str) -> Option<&'static str> {
+    PAST.iter()
+        .find(|(ids, _)| ids.contains(&id))
+        .map(|(_, text)| *text)
+}
+
+/// Returns the finding for slowness in a healthy member's log, unless the log is the best evidence
+/// of the present.
+pub(super) fn from_log(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    found: &LogFinding,
+) -> Option<Finding> {
+    let what = past(&found.id)?;
+    let is_old = age_seconds(view, member, found) > Some(CURRENT_LINE_SECONDS);
+    let is_current = match found.id.as_str() {
+        // A measurement without writes says nothing about the disk.
+        "slow-fsync" => {
+            Latency::of(member).is_none_or(|it| it.fsync.is_none()) && (!is_old || member.is_late())
+        }
+        "overload" => !is_old,
+        // These name no cause, and lead to a measurement while they continue.
+        _ => false,
+    };
+    let when = found
+        .last
+        .time
+        .map(|it| format!(", most recently at {}", human_time(it)));
+    let mut finding = EARLIER
+        .finding(
+            member.subject(),
+            format!("{what}{}", when.unwrap_or_default()),
+        )
+        .shown_by(member.log()?.place(found), &found.last.text);
+    finding.echoes.push(found.into());
+    (!is_current).then_some(finding)
+}
+
+/// Applies rules about rates to each period that a member's metrics cover.
+pub(super) fn by_period(
+    member: &MemberView<'_>,
+    metrics: &Metrics,
+    rules: impl Fn(&Metrics) -> Vec<Finding>,
+) -> Vec<Finding> {
+    let mut findings = rules(metrics);
+    let measured = member.seen.measurement.as_ref().filter(|it| it.has_metrics);
+    let is_old =
+        matches!(window(metrics), Window::Seconds(seconds) if seconds > CURRENT_SAMPLE_SECONDS);
+    for finding in &mut findings {
+        match measured {
+            // The limits of these two are counts that one hiccup does not reach.
+            Some(_) if finding.id == "leader-changes" || finding.id == "proposals-failed" => {}
+            Some(it) if it.seconds < SHORTEST_RATE_SECONDS => {
+                (finding.severity, finding.rank) = (Severity::Info, rank::OWN);
+            }
+            None if is_old && member.health.is_healthy() && !member.is_late() => {
+                if let Some(past) = in_the_past(finding, metrics) {
+                    *finding = past;
+                }
+            }
+            _ => {}
+        }
+    }
+    if let (Some(before), Some(_)) = (&metrics.before, &metrics.earlier) {
+        let period = Metrics {
+            now: before.clone(),
+            before: metrics.earlier.clone(),
+            ..Metrics::default()
+        };
+        findings.extend(
+            rules(&period)
+                .iter()
+                .filter_map(|it| in_the_past(it, &period)),
+        );
+    }
+    findings
+}
+
+fn in_the_past(finding: &Finding, period: &Metrics) -> Option<Finding> {
+    let what = past(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;
+    let (from, to) = (period.before.as_ref()?.taken_at?, period.now.taken_at?);
+    let cause = format!("{what} between {} and {}", human_time(from), human_time(to));
+    Some(Finding {
+        evidence: finding
+            .evidence
+            .iter()
+            .map(|it| Evidence {
+                text: it.text.replace("over the last", "in"),
+                ..it.clone()
+            })
+            .collect(),
+        echoes: vec![finding.id.clone()],
+        ..EARLIER.finding(finding.subject.clone(), cause)
+    })
+}

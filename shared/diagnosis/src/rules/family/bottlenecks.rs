@@ -1,0 +1,281 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Relates one member's latency to the figures of its node. `slowness` reports these findings.
+
+use base::shell::quote;
+use etcd_logs::sanitize;
+
+use super::disk;
+use crate::model::{DiskWriter, Finding, NodeLoad, Severity};
+use crate::rules::latency::{ELECTIONS, Latency, duration, logged_within, percent, throughput};
+use crate::rules::{ClusterView, Rule, rank};
+
+pub(super) const CPU_LIMIT: Rule = Rule {
+    id: "cpu-limit",
+    title: "a CPU limit slows etcd down",
+    severity: Severity::Warning,
+    rank: rank::CAUSE + 12,
+    condition: "the member shows a delay, and its cgroup is throttled in a quarter of the periods",
+    authority: "kubectl-etcd",
+    meaning: "The kernel pauses etcd when it has used its quota. That also looks like a slow disk.",
+    remedy: "Remove or raise the limit.",
+    reference: "docs/reference/slowness.md",
+};
+pub(super) const STARVED: Rule = Rule {
+    id: "cpu-starved",
+    title: "etcd has to wait for a CPU",
+    condition: "the member is slow, and its threads together wait for a CPU all of the time, or \
+                the hypervisor withholds 20 % of the CPU time",
+    meaning: "Other processes or virtual machines use the CPU time that etcd needs.",
+    remedy: "Move other workloads off the node or its hypervisor, or give it more CPUs.",
+    ..CPU_LIMIT
+};
+pub(super) const PAGING: Rule = Rule {
+    id: "memory-paging",
+    title: "etcd is short of memory and waits for paging",
+    condition: "the member is slow, has 20 major page faults a second, and memory pressure is 10 % \
+                or unknown",
+    meaning: "The kernel swaps etcd out, or drops its database from the page cache.",
+    remedy: "Free or add memory on the node, and raise any memory limit on etcd.",
+    ..CPU_LIMIT
+};
+pub(super) const CONTENDED: Rule = Rule {
+    id: "disk-contended",
+    title: "another process keeps etcd's disk busy",
+    condition: "syncs are slow, the disk is busy, and another program accounts for 30 % of its \
+                writes and for three times as much as etcd",
+    meaning: "etcd's syncs wait behind the other program's writes.",
+    remedy: "Stop, limit or move that workload, or give etcd a disk of its own.",
+    ..CPU_LIMIT
+};
+pub(super) const EXPENSIVE: Rule = Rule {
+    id: "expensive-requests",
+    title: "a client makes expensive requests",
+    condition: "at least 3 requests, and one in every two seconds, take over 100 ms, while the \
+                member sends 5 MiB/s and 1 MiB for each of them, or its traces show expensive reads",
+    meaning: "Reading a large range takes CPU time and memory, and delays other requests.",
+    remedy: "Make the client use a watch, or read less at a time. On Kubernetes, the API server's \
+             audit log shows who makes these LIST requests.",
+    ..CPU_LIMIT
+};
+
+const MIB: f64 = 1_048_576.0;
+
+/// A cause that holds even if another member is slow too. A lack of CPU or memory lengthens the
+/// syncs that etcd measures, so the disk is considered after them.
+pub(super) fn own_cause(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+    cpu_limit(view, it)
+        .or_else(|| paging(it))
+        .or_else(|| slow_writes(view, it))
+        .or_else(|| expensive(view, it))
+}
+
+fn cpu_limit(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+    let limits = it.node?.cpu_limits.iter().flatten();
+    let limit = limits.max_by(|a, b| a.throttled_share.total_cmp(&b.throttled_share))?;
+    let sync_share = it
+        .slow_fsync()
+        .map_or(0.0, |syncs| syncs.seconds / it.seconds);
+    if !it.is_delayed() || limit.throttled_share < (sync_share.min(1.0) / 2.0).max(0.25) {
+        return None;
+    }
+    let cause = format!(
+        "etcd is limited to {} of a core by {}, and was throttled in {} of the scheduler's periods",
+        percent(limit.cores),
+        sanitize(&limit.file),
+        percent(limit.throttled_share)
+    );
+    let finding = CPU_LIMIT.finding(it.member.subject(), cause);
+    let group = sanitize(limit.cgroup.rsplit('/').next().unwrap_or_default());
+    Some(if limit.cgroup.contains("kubepods") {
+        finding.remedied("Remove resources.limits.cpu from etcd's pod. That restarts it, so change one member at a time.")
+    } else if group.ends_with(".service") || group.ends_with(".slice") {
+        let show = format!(
+            "systemctl show -p CPUQuotaPerSecUSec,FragmentPath,DropInPaths {}",
+            quote(&group)
+        );
+        finding
+            .remedied(format!(
+                "Remove CPUQuota from {group}. This command lists the files that can set it."
+            ))
+            .with_command(view.commands().on_member(it.member.seen, &show))
+    } else if limit.cgroup.contains("docker") {
+        finding.remedied("Raise or remove --cpus or --cpu-quota on etcd's container.")
+    } else {
+        finding
+    })
+}
+
+fn paging(it: &Latency<'_, '_>) -> Option<Finding> {
+    let node = it.node.filter(|_| it.may_be_slow())?;
+    let faults = node.major_faults_per_second.filter(|it| *it >= 20.0)?;
+    let cause = format!("etcd waited for a page from the disk or swap {faults:.0} times a second");
+    let is_short = node.memory_pressure_share.is_none_or(|it| it >= 0.1);
+    is_short.then(|| PAGING.finding(it.member.subject(), cause))
+}
+
+pub(super) fn starved(it: &Latency<'_, '_>) -> Option<Finding> {
+    let node = it
+        .node
+        .filter(|_| it.may_be_slow() || it.grown(ELECTIONS) >= Some(2.0))?;
+    let mut cause = match (node.steal_share, node.cpu_wait_share) {
+        (Some(steal @ 0.2..), _) => format!(
+            "the hypervisor withheld {} of the node's CPU time",
+            percent(steal)
+        ),
+        (_, Some(wait @ 1.0..)) => format!(
+            "etcd's threads together waited {} for a CPU in every second",
+            duration(wait)
+        ),
+        _ => return None,
+    };
+    if node.cpu_limits.is_none() {
+        cause.push_str("; whether etcd has a CPU limit could not be read");
+    }
+    Some(STARVED.finding(it.member.subject(), cause))
+}
+
+fn slow_writes(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+    let (rule, what, timing) = match it.slow_fsync() {
+        Some(timing) => (&disk::SLOW, "syncing its log", timing),
+        None => (
+            &disk::COMMIT_SLOW,
+            "writing its database",
+            it.slow_commit()?,
+        ),
+    };
+    let severity = if timing.mean() > 1.0 && *rule == disk::SLOW {
+        Severity::Degraded
+    } else {
+        Severity::Warning
+    };
+    let device = it.node.and_then(|it| it.device.as_ref());
+    let writer = it.node.and_then(heavy_writer);
+    if let (Some(writer), Some(device)) = (writer, device) {
+        let cause = format!(
+            "{}, and etcd's disk {} receives {}",
+            describe(writer),
+            sanitize(&device.name),
+            throughput(device.written_bytes_per_second)
+        );
+        return Some(
+            CONTENDED
+                .finding(it.member.subject(), cause)
+                .rated(severity),
+        );
+    }
+    // Several threads wait for a CPU at once, and only one of them syncs.
+    let share = timing.seconds / it.seconds;
+    let lacks_cpu = it.node.is_some_and(|it| {
+        it.cpu_wait_share >= Some(share * 3.0) || it.steal_share >= Some(share / 2.0)
+    });
+    if let Some(starved) = starved(it).filter(|_| lacks_cpu) {
+        return expensive(view, it).or(Some(starved));
+    }
+    let mut cause = format!(
+        "etcd spent {} of {} {what}",
+        duration(timing.seconds.min(it.seconds)),
+        duration(it.seconds)
+    );
+    cause.extend(
+        device
+            .filter(|_| *rule == disk::SLOW)
+            .map(|it| format!(" to {}", sanitize(&it.name))),
+    );
+    let mut checks = node_checks(it).to_vec();
+    match writer {
+        Some(writer) => cause += &format!("; {}, possibly to the same disk", describe(writer)),
+        None => checks.push((
+            "another writer",
+            it.node
+                .is_some_and(|it| it.written_bytes_per_second.is_some()),
+        )),
+    }
+    let finding = rule
+        .finding(it.member.subject(), cause + &exclusions(&checks))
+        .rated(severity);
+    Some(finding.remedied(match it.node {
+        Some(_) => "Give etcd a faster disk, or raise the I/O limits of its volume.",
+        None => "Add `--ssh USER@HOST` to check the node for other causes. If it has none, give etcd a faster disk.",
+    }))
+}
+
+/// The kernel does not say to which disk a process writes, so the disk's own figures have to agree.
+fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
+    let least = (node.written_bytes_per_second? * 3.0).max(MIB);
+    let writer = node
+        .top_writer
+        .as_ref()
+        .filter(|it| it.written_bytes_per_second >= least)?;
+    let agrees = node.device.as_ref().is_none_or(|device| {
+        (device.queued_writes >= 0.5 || node.io_pressure_share >= Some(0.3))
+            && device.written_bytes_per_second >= least
+            && writer.written_bytes_per_second >= 0.3 * device.written_bytes_per_second
+    });
+    agrees.then_some(writer)
+}
+
+fn describe(writer: &DiskWriter) -> String {
+    let owner = writer
+        .owner
+        .as_ref()
+        .map(|it| format!(", {it}"))
+        .unwrap_or_default();
+    let rate = throughput(writer.written_bytes_per_second);
+    sanitize(&format!(
+        "{} (process {}{owner}) writes {rate}",
+        writer.program, writer.pid
+    ))
+}
+
+fn expensive(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+    let slow = it
+        .slow_requests()
+        .filter(|count| *count >= (it.seconds / 2.0).max(3.0))?;
+    let sent = it.sent_bytes_per_second()?;
+    let lines = logged_within(view, it.member, it.seconds + 5.0);
+    let trace = lines
+        .iter()
+        .find(|it| it.id == "expensive-read" && it.count >= 3);
+    if trace.is_none() && (sent < 5.0 * MIB || sent * it.seconds < slow * MIB) {
+        return None;
+    }
+    let mut cause = format!(
+        "{slow:.0} requests in {} took over 100 ms, and the member sent {} to clients",
+        duration(it.seconds),
+        throughput(sent)
+    );
+    cause.extend(trace.map(|it| format!("; {}", it.cause)));
+    Some(EXPENSIVE.finding(it.member.subject(), cause))
+}
+
+/// The causes on a node, each with whether its figures were read.
+pub(super) fn node_checks(it: &Latency<'_, '_>) -> [(&'static str, bool); 3] {
+    [
+        (
+            "a CPU limit",
+            it.node.is_some_and(|it| it.cpu_limits.is_some()),
+        ),
+        (
+            "a lack of CPU",
+            it.node.is_some_and(|it| it.cpu_wait_share.is_some()),
+        ),
+        (
+            "paging",
+            it.node
+                .is_some_and(|it| it.major_faults_per_second.is_some()),
+        ),
+    ]
+}
+
+/// Lists the causes that were ruled out and those that were not checked, to follow a sentence.
+pub(super) fn exclusions(checks: &[(&str, bool)]) -> String {
+    let list = |(label, wanted): (&str, bool)| {
+        let names = Vec::from_iter(checks.iter().filter(|it| it.1 == wanted).map(|it| it.0));
+        (!names.is_empty()).then(|| format!("; {label}: {}", names.join(", ")))
+    };
+    [("ruled out", true), ("not checked", false)]
+        .into_iter()
+        .filter_map(list)
+        .collect()
+}

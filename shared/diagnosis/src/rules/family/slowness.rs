@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Names the cause of the slowness that a measurement shows, in place of its symptoms.
+
+use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
+use crate::model::{Finding, Severity};
+use crate::rules::earlier::EARLIER;
+use crate::rules::histogram::{lifetime, timing};
+use crate::rules::latency::{ELECTIONS, Latency, ROUND_TRIP, duration};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+
+/// It replaces findings of other families, so it runs last.
+pub(crate) const FAMILY: Family = Family {
+    name: "slowness",
+    rules: &[
+        bottlenecks::CONTENDED,
+        bottlenecks::CPU_LIMIT,
+        bottlenecks::STARVED,
+        bottlenecks::PAGING,
+        bottlenecks::EXPENSIVE,
+        links::REFUSED,
+        links::BLOCKED,
+        links::MTU,
+        links::LOSS,
+        UNDETERMINED,
+        EARLIER,
+    ],
+    check,
+};
+
+const UNDETERMINED: Rule = Rule {
+    id: "member-slow",
+    title: "the member is slow for an undetermined reason",
+    severity: Severity::Warning,
+    rank: rank::SYMPTOM,
+    condition: "reads wait over 100 ms for half of a measurement, or many heartbeats are late, and \
+                no figure explains it",
+    authority: "etcd FAQ (100 ms)",
+    meaning: "The cause was not measured, or cannot be seen from the node, such as a busy hypervisor.",
+    remedy: "Measure for longer with `--sample 30s`.",
+    reference: "docs/reference/slowness.md",
+};
+
+/// What a measured cause explains on its own member.
+const OWN_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
+/// What it explains on every member.
+const SYMPTOMS: &[&str] = &[
+    EARLIER.id,
+    load::SLOW_APPLIES.id,
+    load::HEARTBEATS.id,
+    load::LEADER_CHANGES.id,
+    load::PENDING.id,
+    load::FAILED.id,
+    load::PEER_SLOW.id,
+];
+/// What a faulty link explains in addition.
+const LINK_SYMPTOMS: &[&str] = &[
+    load::PEER_CUT.id,
+    consistency::LEADERS.id,
+    consistency::TERMS.id,
+];
+
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let all = Vec::from_iter(view.listed().filter_map(|(_, member)| Latency::of(member)));
+    let mut causes = links::findings(view);
+    let has_link_fault = !causes.is_empty();
+    if !view.quorum_is_lost() {
+        causes.extend(member_causes(view, &all, has_link_fault));
+    }
+    let times_out = |it: &Finding| {
+        [
+            quorum_loss::SLOW.id,
+            health_pages::HEALTH.id,
+            health_pages::READYZ.id,
+        ]
+        .contains(&it.id.as_str())
+    };
+    let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
+    let subjects = Vec::from_iter(causes.iter().map(|it| it.subject.clone()));
+    for cause in causes.iter_mut().filter(|it| it.id != UNDETERMINED.id) {
+        let Some(own) = all.iter().find(|it| it.member.subject() == cause.subject) else {
+            continue;
+        };
+        place(cause, own.member, clients_time_out);
+        let symptoms = findings.extract_if(.., |it| {
+            let id = it.id.as_str();
+            SYMPTOMS.contains(&id)
+                || (has_link_fault && LINK_SYMPTOMS.contains(&id))
+                || (it.subject == cause.subject && OWN_SYMPTOMS.contains(&id))
+        });
+        cause
+            .echoes
+            .extend(symptoms.map(|it| it.id).filter(|id| *id != EARLIER.id));
+        // The followers of a slow leader wait too, so only a cause of their own counts against them.
+        let is_fast = |member: &MemberView<'_>| {
+            !subjects.contains(&member.subject())
+                && Latency::of(member).is_some_and(|it| it.metrics.is_some())
+        };
+        if is_leader(view, own.member)
+            && cause.id != bottlenecks::EXPENSIVE.id
+            && !has_link_fault
+            && let Some((successor, command)) = view.move_leader_command(is_fast)
+        {
+            let first = format!(
+                "Every write waits for this leader, so move the leadership to {} first. ",
+                successor.label()
+            );
+            cause.remedy.text.insert_str(0, &first);
+            cause.remedy.commands.insert(0, command);
+        }
+    }
+    findings.extend(causes);
+}
+
+fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    view.leader().is_some_and(|it| it.id() == member.id())
+}
+
+fn member_causes(
+    view: &ClusterView<'_>,
+    all: &[Latency<'_, '_>],
+    has_link_fault: bool,
+) -> Vec<Finding> {
+    let find = |cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
+        Vec::from_iter(
+            all.iter()
+                .filter_map(|it| Some(side_by_side(view, all, cause(it)?))),
+        )
+    };
+    let causes = find(&|it| bottlenecks::own_cause(view, it));
+    // Otherwise, a member that only waits for another would be blamed for its busy node.
+    if has_link_fault || !causes.is_empty() {
+        return causes;
+    }
+    let causes = find(&|it| distant(view, it).or_else(|| bottlenecks::starved(it)));
+    if causes.is_empty() {
+        find(&|it| undetermined(view, it))
+    } else {
+        causes
+    }
+}
+
+/// Ranks a cause above the symptoms of its member, and below a crash.
+fn place(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
+    if member.is_voter() && (clients_time_out || !member.health.is_healthy() || member.is_late()) {
+        (cause.severity, cause.rank) = (Severity::Degraded, rank::CAUSE + 12);
+    } else {
+        cause.rank = rank::SYMPTOM + 9;
+    }
+}
+
+fn side_by_side(view: &ClusterView<'_>, all: &[Latency<'_, '_>], finding: Finding) -> Finding {
+    let mut rows = Vec::from_iter(all);
+    rows.sort_by_key(|it| {
+        (
+            it.member.subject() != finding.subject,
+            !is_leader(view, it.member),
+        )
+    });
+    rows.iter().fold(finding, |finding, it| {
+        let role = if is_leader(view, it.member) {
+            " (leader)"
+        } else {
+            ""
+        };
+        finding.shown_by(format!("{}{role}", it.member.label()), it.figures())
+    })
+}
+
+/// Uses etcd's own round trips if the links were not tested. It records them only every 30 seconds.
+fn distant(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+    let (leader, metrics) = (view.leader()?, it.metrics?);
+    let to = format!("To=\"{}\"", leader.id());
+    let seconds = timing(metrics, ROUND_TRIP, &to)
+        .or_else(|| timing(&lifetime(metrics), ROUND_TRIP, &to))?
+        .mean();
+    let cause = format!(
+        "reads wait, and etcd measures a round trip of {} to {}",
+        duration(seconds),
+        leader.label()
+    );
+    (seconds > load::SLOW_ROUND_TRIP_SECONDS
+        && it.waits_for_raft()
+        && !links::are_tested(view, it.member))
+    .then(|| load::PEER_SLOW.finding(it.member.subject(), cause))
+}
+
+fn undetermined(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+    // Reads wait during any election.
+    if !it.is_slow() || it.member.leader().is_none() || it.grown(ELECTIONS) == Some(1.0) {
+        return None;
+    }
+    let mut checks = vec![
+        ("the disk", it.fsync.is_some() && !it.is_still_waiting()),
+        ("large responses", it.sent_bytes_per_second().is_some()),
+        ("the network", links::are_tested(view, it.member)),
+    ];
+    checks.extend(bottlenecks::node_checks(it));
+    let what = if it.waits_for_raft() {
+        "its reads wait"
+    } else {
+        "it sends heartbeats late"
+    };
+    let finding = UNDETERMINED.finding(
+        it.member.subject(),
+        format!("{what}{}", bottlenecks::exclusions(&checks)),
+    );
+    Some(match it.node {
+        Some(_) => finding,
+        None => finding.remedied("Add `--ssh USER@HOST`, so that the check can read the nodes and test the links between them."),
+    })
+}

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What etcd itself shows of a member's speed. A node's figures only ever explain these.
+
+use base::human::human_bytes;
+use etcd_logs::Finding as LogFinding;
+
+use super::histogram::{Timing, Window, growth, timing, window};
+use super::{ClusterView, MemberView};
+use crate::model::{Metrics, NodeLoad, ReadTimes};
+
+pub(super) const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
+pub(super) const COMMIT: &str = "etcd_disk_backend_commit_duration_seconds";
+pub(super) const ROUND_TRIP: &str = "etcd_network_peer_round_trip_time_seconds";
+pub(super) const ELECTIONS: &str = "etcd_server_leader_changes_seen_total";
+pub(super) const LATE_HEARTBEATS: &str = "etcd_server_heartbeat_send_failures_total";
+/// etcd's own limit for a slow request, and its default heartbeat interval.
+pub(super) const SLOW_SECONDS: f64 = 0.1;
+/// A write can wait for one sync to end and then for its own, so this mean makes it slow.
+pub(super) const SLOW_FSYNC_SECONDS: f64 = SLOW_SECONDS / 2.0;
+
+/// One member during the measurement.
+pub(super) struct Latency<'v, 'a> {
+    pub member: &'v MemberView<'a>,
+    pub node: Option<&'a NodeLoad>,
+    /// Only set if there are samples of both ends.
+    pub metrics: Option<&'a Metrics>,
+    /// The time between those samples, which includes the first look.
+    pub seconds: f64,
+    pub fsync: Option<Timing>,
+    reads: &'a [ReadTimes],
+    read_seconds: f64,
+}
+
+impl<'v, 'a> Latency<'v, 'a> {
+    pub fn of(member: &'v MemberView<'a>) -> Option<Self> {
+        let measurement = member.seen.measurement.as_ref()?;
+        let metrics = member
+            .seen
+            .metrics
+            .value()
+            .filter(|_| measurement.has_metrics);
+        let (metrics, seconds) = match metrics.map(window) {
+            Some(Window::Seconds(seconds)) => (metrics, seconds),
+            _ => (None, measurement.seconds),
+        };
+        Some(Self {
+            member,
+            node: measurement.node.as_ref(),
+            metrics,
+            seconds,
+            fsync: metrics.and_then(|it| timing(it, FSYNC, "")),
+            reads: &measurement.reads,
+            read_seconds: measurement.seconds,
+        })
+    }
+
+    pub fn grown(&self, counter: &str) -> Option<f64> {
+        growth(self.metrics?, counter)
+    }
+
+    pub fn slow_requests(&self) -> Option<f64> {
+        self.grown("etcd_server_slow_apply_total")
+    }
+
+    pub fn sent_bytes_per_second(&self) -> Option<f64> {
+        Some(self.grown("etcd_network_client_grpc_sent_bytes_total")? / self.seconds)
+    }
+
+    /// The syncs, if they were slow throughout or stalled for a third of the time. A few seconds have
+    /// too few for a percentile, and one short stall is normal on a busy machine.
+    pub fn slow_fsync(&self) -> Option<Timing> {
+        self.fsync.filter(|it| {
+            (it.mean() >= SLOW_FSYNC_SECONDS && it.seconds >= 0.5)
+                || it.stalled_seconds >= (self.seconds / 3.0).max(1.0)
+        })
+    }
+
+    pub fn slow_commit(&self) -> Option<Timing> {
+        timing(self.metrics?, COMMIT, "").filter(|it| it.mean() >= 0.25 && it.seconds >= 1.0)
+    }
+
+    /// How long each read took, without the time that the fastest needed to reach the member.
+    fn read_delays(&self) -> impl Iterator<Item = f64> {
+        let transport = self
+            .reads
+            .iter()
+            .map(|it| it.serializable_seconds)
+            .fold(f64::MAX, f64::min);
+        self.reads
+            .iter()
+            .map(move |it| (it.linearizable_seconds - transport).max(0.0))
+    }
+
+    fn fill_half(&self, delays: impl Iterator<Item = f64>) -> bool {
+        delays.filter(|it| *it >= SLOW_SECONDS).sum::<f64>() >= (self.read_seconds / 2.0).max(1.0)
+    }
+
+    /// Whether reads waited for raft for half of the time. The connection to the member cannot cause this.
+    pub fn waits_for_raft(&self) -> bool {
+        self.fill_half(
+            self.reads
+                .iter()
+                .map(|it| it.linearizable_seconds - it.serializable_seconds),
+        )
+    }
+
+    /// Whether its last read had waited for a second when the measurement ended.
+    pub fn is_still_waiting(&self) -> bool {
+        self.reads
+            .last()
+            .is_some_and(|it| it.linearizable_seconds - it.serializable_seconds >= 1.0)
+    }
+
+    /// Whether it was slow for so much of the time that this is a finding even without a cause.
+    pub fn is_slow(&self) -> bool {
+        self.slow_fsync().is_some()
+            || self.slow_commit().is_some()
+            || self.waits_for_raft()
+            || self.grown(LATE_HEARTBEATS) >= Some((self.seconds * 3.0).max(10.0))
+    }
+
+    /// Also counts what only a figure of the node can attribute to this member.
+    pub fn may_be_slow(&self) -> bool {
+        self.is_slow() || self.fill_half(self.read_delays()) || !self.member.seen.answered()
+    }
+
+    /// Whether it showed any delay or election.
+    pub fn is_delayed(&self) -> bool {
+        let counters = [
+            self.slow_requests(),
+            self.grown(LATE_HEARTBEATS),
+            self.grown(ELECTIONS),
+        ];
+        self.may_be_slow()
+            || self.read_delays().any(|it| it >= SLOW_SECONDS)
+            || counters.iter().any(|it| *it > Some(0.0))
+    }
+
+    /// Its line in the comparison of the members.
+    pub fn figures(&self) -> String {
+        let figures = [
+            self.fsync
+                .map(|it| format!("mean fsync {}", duration(it.mean()))),
+            self.read_delays()
+                .reduce(f64::max)
+                .map(|it| format!("slowest read {}", duration(it))),
+            self.node
+                .and_then(|it| it.cpu_wait_share)
+                .map(|it| format!("CPU wait {}", percent(it))),
+            self.slow_requests()
+                .map(|it| format!("slow requests {it:.0}")),
+        ];
+        let known = figures
+            .into_iter()
+            .flatten()
+            .reduce(|a, b| format!("{a}, {b}"));
+        known.unwrap_or_else(|| "nothing could be measured".to_owned())
+    }
+}
+
+/// The findings in a member's log, including minor ones, whose last line is at most this old.
+pub(super) fn logged_within<'v>(
+    view: &ClusterView<'_>,
+    member: &'v MemberView<'_>,
+    seconds: f64,
+) -> Vec<&'v LogFinding> {
+    let all = member
+        .log()
+        .into_iter()
+        .flat_map(|log| log.everything().chain(&log.diagnosis.noted));
+    all.filter(|it| age_seconds(view, member, it).is_some_and(|age| age <= seconds))
+        .collect()
+}
+
+/// The age of a finding's last line by the member's own clock.
+pub(super) fn age_seconds(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    found: &LogFinding,
+) -> Option<f64> {
+    let age = view.now().duration_since(found.last.time?).as_secs_f64();
+    Some(age + member.seen.clock_offset_seconds.unwrap_or(0.0))
+}
+
+pub(super) fn duration(seconds: f64) -> String {
+    match seconds {
+        ..0.01 => format!("{:.1} ms", seconds * 1000.0),
+        0.01..1.0 => format!("{:.0} ms", seconds * 1000.0),
+        _ => format!("{seconds:.1} s"),
+    }
+}
+
+pub(super) fn percent(share: f64) -> String {
+    format!("{:.0}%", share * 100.0)
+}
+
+pub(super) fn throughput(bytes_per_second: f64) -> String {
+    format!("{}/s", human_bytes(bytes_per_second as i64))
+}

@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides from a first look whether a check measures for a few seconds. A sign is not a finding.
+
+use super::explain::explain;
+use super::family::{consistency, disk, learners, links, load, quorum_loss};
+use super::histogram::{Window, growth, p99, timing, window};
+use super::latency::{FSYNC, Latency, ROUND_TRIP, SLOW_FSYNC_SECONDS, SLOW_SECONDS, logged_within};
+use super::{ClusterView, MemberView, rank};
+use crate::model::{MemberId, ProbeErrorKind, ProcessState, Severity, Via};
+use crate::view::process_state;
+
+const SIGNS: &[fn(&ClusterView<'_>) -> bool] = &[has_lagging_member, has_slow_metrics];
+
+/// The log signatures of slowness.
+const SLOW_LINES: &[&str] = &[
+    "slow-fsync",
+    "slow-heartbeat",
+    "slow-apply",
+    "slow-readindex",
+    "expensive-read",
+    "request-waited",
+    "overload",
+];
+const RECENT_SECONDS: f64 = 15.0;
+
+pub fn needs_window(view: &ClusterView<'_>) -> bool {
+    SIGNS.iter().any(|sign| sign(view)) && !is_explained(view)
+}
+
+/// etcd logs each test of a link, so they are only tested if a member is cut off or lagging.
+pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
+    has_lagging_member(view) && !is_explained(view)
+}
+
+/// The members that may be in the middle of a long sync, which their metrics do not show yet.
+pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
+    let all = Vec::from_iter(view.own().filter_map(Latency::of));
+    let is_found = |it: &Latency<'_, '_>| it.slow_fsync().is_some() || it.member.leader().is_none();
+    if view.quorum_is_lost() || all.iter().any(is_found) || !links::findings(view).is_empty() {
+        return Vec::new();
+    }
+    let others_sync = all
+        .iter()
+        .any(|it| it.fsync.is_some_and(|it| it.count >= 5.0));
+    let is_stalled = |it: &&Latency<'_, '_>| {
+        let owes_a_sync = it.fsync.is_none() && (others_sync || pending(it.member) > Some(0.0));
+        it.metrics.is_some() && (owes_a_sync || it.is_still_waiting())
+    };
+    all.iter()
+        .filter(is_stalled)
+        .map(|it| it.member.id())
+        .collect()
+}
+
+/// Whether the cluster has a fault that no measurement would explain better, such as a stopped member.
+fn is_explained(view: &ClusterView<'_>) -> bool {
+    let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
+    let can_measure = |member: &MemberView<'_>| {
+        let hangs =
+            member.silent_with(&[ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout]);
+        match member.is_own {
+            true => reads_nodes || member.health.is_healthy() || member.leader().is_some(),
+            false => {
+                reads_nodes
+                    && hangs.is_some()
+                    && process_state(member.seen) == Some(ProcessState::Running)
+            }
+        }
+    };
+    if !view.listed().all(|(_, it)| can_measure(it))
+        || !view.alarms().is_empty()
+        || view.is_divided()
+    {
+        return true;
+    }
+    let open = [
+        disk::SLOW.id,
+        disk::COMMIT_SLOW.id,
+        load::SLOW_APPLIES.id,
+        learners::STALLED.id,
+    ];
+    explain(view, view.check_all()).iter().any(|it| {
+        let id = it.id.as_str();
+        it.rank >= rank::CAUSE
+            && it.severity >= Severity::Degraded
+            && id != quorum_loss::LOST.id
+            && !open.contains(&id)
+            && !SLOW_LINES.contains(&id)
+    })
+}
+
+fn has_lagging_member(view: &ClusterView<'_>) -> bool {
+    let has_logged = |member: &MemberView<'_>| {
+        let lines = logged_within(view, member, RECENT_SECONDS);
+        lines
+            .iter()
+            .any(|it| SLOW_LINES.contains(&it.id.as_str()) && it.count >= 3)
+    };
+    let is_far = |member: &MemberView<'_>| {
+        let mut trips = view.listed().filter_map(|(peer, _)| {
+            timing(
+                member.seen.metrics.value()?,
+                ROUND_TRIP,
+                &format!("To=\"{}\"", peer.id),
+            )
+        });
+        trips.any(|it| it.mean() > load::SLOW_ROUND_TRIP_SECONDS)
+    };
+    let mut findings = Vec::new();
+    for family in [consistency::FAMILY, load::FAMILY] {
+        (family.check)(view, &mut findings);
+    }
+    let lags = [
+        consistency::RAFT_LAG.id,
+        consistency::APPLIED_LAG.id,
+        consistency::NO_LEADER.id,
+        load::PEER_CUT.id,
+    ];
+    findings.iter().any(|it| lags.contains(&it.id.as_str()))
+        || view.listed().any(|(_, it)| {
+            !it.health.is_healthy()
+                || it.is_late()
+                || has_waited(view, it)
+                || is_far(it)
+                || has_logged(it)
+        })
+}
+
+/// Whether a request that needs a quorum took much longer than one that does not, or the member
+/// answered much later than another.
+fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    // The time of an exec is mostly that of starting a process.
+    if view.observation.access.via == Via::ApiExec {
+        return false;
+    }
+    let seen = member.seen;
+    let Some(local) = seen.serializable_read.took_ms() else {
+        return false;
+    };
+    let times = [
+        seen.linearizable_read.took_ms(),
+        seen.http_health.took_ms(),
+        seen.http_readyz.took_ms(),
+    ];
+    let mut others = view
+        .own()
+        .filter_map(|it| it.seen.serializable_read.took_ms());
+    times
+        .into_iter()
+        .flatten()
+        .any(|it| it - local >= SLOW_SECONDS * 1000.0)
+        || others.any(|it| local - it >= 250.0)
+}
+
+fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
+    view.own().any(|member| {
+        let Some(metrics) = member.seen.metrics.value() else {
+            return false;
+        };
+        let is_recent = window(metrics) != Window::Lifetime;
+        let has_warning = || {
+            let found = disk::rates(member, metrics)
+                .into_iter()
+                .chain(load::rates(view, member, metrics));
+            found.map(|it| it.severity).max() >= Some(Severity::Warning)
+        };
+        // A log shows whether the slow requests of a lifetime are recent.
+        let has_slow_share = || {
+            let slow = growth(metrics, "etcd_server_slow_apply_total").unwrap_or(0.0);
+            let all =
+                ["etcd_mvcc_range_total", "etcd_mvcc_put_total"].map(|it| growth(metrics, it));
+            p99(metrics, FSYNC)
+                .iter()
+                .any(|(_, seconds)| *seconds > SLOW_SECONDS)
+                || slow >= (all.into_iter().flatten().sum::<f64>() / 100.0).max(5.0)
+        };
+        pending(member) >= Some(3.0)
+            || timing(metrics, FSYNC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
+            || (is_recent && has_warning())
+            || (member.log().is_none() && has_slow_share())
+    })
+}
+
+fn pending(member: &MemberView<'_>) -> Option<f64> {
+    member
+        .seen
+        .metrics
+        .value()?
+        .now
+        .values
+        .get("etcd_server_proposals_pending")
+        .copied()
+}

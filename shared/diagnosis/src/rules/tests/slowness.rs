@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decisions on what `cargo xtask soak slow-members` recorded from real members. Causes that the lab
+//! cannot produce are edited into those recordings.
+
+use crate::model::{
+    Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, Probe, ProbeErrorKind,
+    Severity, Via,
+};
+use crate::rules::{ClusterView, signs};
+use crate::testing::*;
+
+fn recorded(name: &str) -> Observation {
+    let path = format!(
+        "{}/../../tests/fixtures/slow/{name}.json",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap()
+}
+
+fn edited(name: &str, change: impl Fn(&mut Measurement)) -> Observation {
+    let mut observation = recorded(name);
+    observation
+        .members
+        .iter_mut()
+        .flat_map(|it| &mut it.measurement)
+        .for_each(change);
+    observation
+}
+
+fn with_node(name: &str, change: fn(&mut NodeLoad)) -> Observation {
+    edited(name, |it| change(it.node.as_mut().unwrap()))
+}
+
+fn warnings(observation: Observation) -> Vec<Finding> {
+    findings(observation)
+        .into_iter()
+        .filter(|it| it.severity > Severity::Info)
+        .collect()
+}
+
+fn metrics(observation: &mut Observation) -> &mut Metrics {
+    match &mut at(observation, 2).metrics {
+        Probe::Answered { value, .. } => value,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn needs_window(observation: &Observation) -> bool {
+    signs::needs_window(&ClusterView::new(observation))
+}
+
+#[test]
+fn each_fault_is_one_finding_about_its_member() {
+    for (name, id, cause) in [
+        ("slow-leader", "disk-slow", "ruled out: a CPU limit"),
+        ("slow-sync", "disk-slow", "another writer"),
+        ("writer", "disk-contended", "fio (process"),
+        ("cpu-limit", "cpu-limit", "cpu.cfs_quota_us"),
+        ("refuse", "peer-refused", "n1 to n3"),
+        ("block", "peer-blocked", "n1 to n3"),
+        ("mtu", "peer-mtu", "n1 to n3"),
+        ("loss", "peer-packet-loss", "n1 to n3"),
+        ("lists", "expensive-requests", "to clients"),
+    ] {
+        let found = warnings(recorded(name));
+        let [only] = &found[..] else {
+            panic!("{name}: {found:#?}")
+        };
+        assert_eq!(
+            format!("{} {}", only.id, only.subject),
+            format!("{id} member n3")
+        );
+        assert!(
+            only.cause.contains(cause) && only.evidence.len() >= 3,
+            "{only:#?}"
+        );
+        let moves = only
+            .remedy
+            .commands
+            .iter()
+            .any(|it| it.contains("move-leader") && it.contains("--ssh"));
+        assert_eq!(moves, name == "slow-leader", "{name}");
+    }
+}
+
+#[test]
+fn the_leader_stays_if_every_disk_is_slow() {
+    let mut observation = recorded("slow-leader");
+    let slow = observation
+        .members
+        .iter()
+        .find(|it| it.label == "n3")
+        .unwrap()
+        .metrics
+        .clone();
+    observation
+        .members
+        .iter_mut()
+        .for_each(|it| it.metrics = slow.clone());
+    assert!(
+        warnings(observation)
+            .iter()
+            .all(|it| it.remedy.commands.is_empty())
+    );
+}
+
+#[test]
+fn a_figure_of_the_node_only_explains_what_etcd_shows() {
+    let check = |id: &str, change: fn(&mut NodeLoad)| {
+        assert_eq!(top(with_node("slow-sync", change)), id);
+        assert_eq!(warnings(with_node("busy", change)), []);
+    };
+    check("cpu-starved", |it| it.cpu_wait_share = Some(4.0));
+    check("cpu-starved", |it| it.steal_share = Some(0.7));
+    check("memory-paging", |it| {
+        (it.major_faults_per_second, it.memory_pressure_share) = (Some(300.0), Some(0.4))
+    });
+    check("disk-slow", |it| it.io_pressure_share = Some(1.0));
+}
+
+#[test]
+fn a_writer_is_not_blamed_for_a_disk_that_it_may_not_use() {
+    let elsewhere = with_node("writer", |it| {
+        it.device.as_mut().unwrap().written_bytes_per_second = 50e3
+    });
+    assert_eq!(top(elsewhere), "disk-slow");
+    let unknown = &warnings(with_node("writer", |it| it.device = None))[0];
+    assert!(
+        unknown.id == "disk-slow" && unknown.cause.contains("possibly"),
+        "{unknown:#?}"
+    );
+}
+
+#[test]
+fn what_was_not_read_is_not_ruled_out() {
+    for (name, id, unread) in [
+        ("slow-sync", "disk-slow", "a CPU limit"),
+        ("loss", "member-slow", "the network"),
+    ] {
+        let found = warnings(edited(name, |it| (it.node, it.links) = (None, Vec::new())));
+        assert_eq!(found[0].id, id);
+        assert!(
+            found[0]
+                .cause
+                .split_once("not checked")
+                .unwrap()
+                .1
+                .contains(unread)
+        );
+        assert!(found[0].remedy.text.contains("--ssh"));
+    }
+}
+
+#[test]
+fn a_link_is_judged_by_its_round_trip_and_loss() {
+    for (milliseconds, lost, expected) in [
+        (1, 3, None),
+        (40, 0, None),
+        (200, 0, Some("peer-slow")),
+        (1, 9, Some("peer-packet-loss")),
+    ] {
+        let result = LinkResult::Connected {
+            round_trip_microseconds: milliseconds * 1000,
+            mtu_bytes: 1500,
+            sent_packets: Some(150),
+            lost_packets: Some(lost),
+            carries_large_packets: Some(true),
+        };
+        let found = warnings(edited("loss", |it| {
+            it.links.iter_mut().for_each(|link| link.result = result)
+        }));
+        assert_eq!(
+            found
+                .iter()
+                .map(|it| it.id.as_str())
+                .find(|id| id.starts_with("peer-")),
+            expected
+        );
+    }
+}
+
+#[test]
+fn only_unexplained_trouble_is_measured() {
+    let mut observation = cluster(3);
+    assert!(!needs_window(&observation));
+    metrics(&mut observation)
+        .now
+        .values
+        .insert("etcd_server_proposals_pending".to_owned(), 4.0);
+    assert!(needs_window(&observation));
+    assert!(!signs::needs_link_test(&ClusterView::new(&observation)));
+    isolate(at(&mut observation, 3));
+    assert!(!needs_window(&observation), "only the nodes can show why");
+    observation.access.via = Via::Ssh;
+    assert!(signs::needs_link_test(&ClusterView::new(&observation)));
+    for kind in [ProbeErrorKind::Refused, ProbeErrorKind::DialTimeout] {
+        silence(at(&mut observation, 2), kind);
+        assert!(!needs_window(&observation));
+    }
+}
+
+#[test]
+fn slowness_in_the_log_a_minute_ago_is_in_the_past() {
+    let late = "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk";
+    for message in ["slow fdatasync", late] {
+        let line = format!(
+            r#"{{"level":"warn","ts":"2026-11-22T07:59:00.000Z","caller":"a/b.go:1","msg":"{message}","took":"2s"}}"#
+        );
+        let mut observation = cluster(3);
+        set_log(at(&mut observation, 2), &[line.as_str(); 5]);
+        assert!(!needs_window(&observation));
+        let found = &findings(observation)[0];
+        assert_eq!(
+            (found.id.as_str(), found.severity),
+            ("slow-earlier", Severity::Info)
+        );
+        assert!(found.cause.ends_with("at 2026-11-22T07:59:00Z"));
+    }
+}
+
+#[test]
+fn slowness_since_the_cached_sample_is_in_the_past_if_the_measurement_has_none() {
+    let mut observation = cluster(3);
+    metrics(&mut observation)
+        .now
+        .values
+        .insert("etcd_server_heartbeat_send_failures_total".to_owned(), 90.0);
+    assert!(needs_window(&observation));
+    let metrics = metrics(&mut observation);
+    metrics.earlier = metrics.before.replace(metrics.now.clone());
+    metrics.now.taken_at = sample(63).taken_at;
+    at(&mut observation, 2).measurement = Some(Measurement {
+        seconds: 3.0,
+        has_metrics: true,
+        ..Measurement::default()
+    });
+    let found = &findings(observation)[0];
+    assert_eq!(found.severity, Severity::Info);
+    assert_eq!(
+        found.cause,
+        "it sent heartbeats late as the leader between 2026-11-22T07:59:00Z and 2026-11-22T08:00:00Z"
+    );
+}
