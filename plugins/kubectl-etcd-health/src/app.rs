@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser};
-use cli::invocation::{Names, PLUGINS, examples_with_invoked_names};
+use cli::invocation::{Names, PLUGINS, examples_with_invoked_names, with_invoked_names};
 use cli::output::{Printer, PrinterArgs};
 
 use crate::commands::{self, Command as Subcommand};
@@ -34,6 +34,9 @@ struct App {
 }
 
 pub const NAMES: Names = PLUGINS[0];
+
+/// The generated help lists every access flag, which takes several screens.
+const SHORT_HELP: &str = include_str!("short_help.txt");
 
 const EXAMPLES: &str = "\
 Examples:
@@ -66,8 +69,11 @@ pub fn run() -> u8 {
         return exit::HEALTHY;
     }
     let name = NAMES.remember(argv.first().map(OsString::as_os_str));
-    let parsed = examples_with_invoked_names(App::command())
-        .bin_name(name)
+    let mut command = examples_with_invoked_names(App::command()).bin_name(name);
+    if argv.iter().any(|word| word == "-h") {
+        command = command.override_help(with_invoked_names(SHORT_HELP).into_owned());
+    }
+    let parsed = command
         .try_get_matches()
         .and_then(|m| App::from_arg_matches(&m));
     let app = match parsed {
@@ -98,5 +104,18 @@ mod tests {
     #[test]
     fn the_command_tree_is_sound() {
         App::command().debug_assert();
+    }
+
+    #[test]
+    fn the_short_help_fits_one_screen_and_its_examples_parse() {
+        assert!(SHORT_HELP.lines().count() < 24);
+        assert!(SHORT_HELP.lines().all(|line| line.len() <= 80));
+        for row in SHORT_HELP.lines().filter_map(|it| it.strip_prefix("  ")) {
+            let (example, _description) = row.split_once("  ").unwrap();
+            let example = example.replace("URL", "http://10.0.0.1:2379");
+            let words = example.trim_start_matches(NAMES.plugin).split_whitespace();
+            let parsed = App::try_parse_from([NAMES.file].into_iter().chain(words));
+            assert!(parsed.is_ok(), "{example}");
+        }
     }
 }
