@@ -36,15 +36,19 @@ fn has_heading(page: &Path, anchor: &str) -> bool {
         })
 }
 
-#[test]
-fn every_relative_link_resolves() {
+pub(super) fn markdown_pages() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut pages = pages_in(&root.join("docs"));
     pages.extend(
         ["README.md", "SECURITY.md", "CHANGELOG.md", "krew/README.md"].map(|name| root.join(name)),
     );
+    pages
+}
+
+#[test]
+fn every_relative_link_resolves() {
     let mut broken = Vec::new();
-    for page in pages {
+    for page in markdown_pages() {
         let text = fs::read_to_string(&page).unwrap();
         let links = text
             .split("](")

@@ -4,6 +4,8 @@
 
 mod catalogue;
 mod command;
+#[cfg(test)]
+mod command_lines;
 mod completions;
 #[cfg(test)]
 mod links;

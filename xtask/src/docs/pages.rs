@@ -14,5 +14,6 @@ pub fn pages() -> Result<Vec<Page>, ShownError> {
     pages.extend(man::pages()?);
     pages.extend(completions::pages());
     pages.extend(tables::pages());
+    pages.push(tables::soak_entries());
     Ok(pages)
 }

@@ -21,7 +21,7 @@ const PROCEDURES: &[&str] = &[
     "--nocapture",
 ];
 
-/// All of them; the figures of the last runs are in docs/development/soak.md.
+/// `cargo xtask docs` generates docs/development/soak-entries.md from this list.
 pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "inspect-round-trips",

@@ -7,3 +7,4 @@ mod entries;
 mod filters;
 
 pub use command::Soak;
+pub use entries::ENTRIES;
