@@ -113,8 +113,8 @@ signatures:
     severity: warning
     rank: 24
     origin: other
-    title: "a removed member is still running"
-    cause: "the removed member {peer} is still running and connects to this member"
+    title: "a removed member tried to connect"
+    cause: "the removed member {peer} tried to connect to this member"
     meaning: >-
       A member that was removed from the cluster keeps connecting to this one with its old data.
     remedy: >-
