@@ -4,43 +4,60 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use lab::setup::{KubernetesBinary, kubernetes};
-use lab::{Lab, LabSpec, PATIENCE, until};
+use lab::{Lab, LabSpec, PATIENCE, SharedLab, until};
 
 use crate::operator::{Operator, commands, data};
 
 const SHORT_LIVED: &str = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n\
                            kubernetesVersion: v1.34.3\ncertificateValidityPeriod: 1s\n";
 const KUBECONFIG: &str = "--kubeconfig admin-renewed.conf";
+const EVERY_NODE: &str = "--ssh ubuntu@n1 --ssh ubuntu@n2 --ssh ubuntu@n3";
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
-pub fn expired_then_stopped_then_moved() {
+fn cluster(access: &str) -> (SharedLab, Operator) {
     // A node's new address would outlast the healing of the lab that other tests share.
     let lab = Lab::shared(LabSpec::kubeadm("procedures")).unwrap();
     let kubeadm = kubernetes(KubernetesBinary::Kubeadm).unwrap();
     for node in lab.nodes() {
-        symlink(&kubeadm, node.host_path("/etc/lab/sbin/kubeadm")).unwrap();
+        let link = node.host_path("/etc/lab/sbin/kubeadm");
+        if !link.is_symlink() {
+            symlink(&kubeadm, link).unwrap();
+        }
     }
+    let operator = Operator::new(access, &lab.ssh().wrapper_folder);
+    (lab, operator)
+}
+
+pub fn inspected_then_moved() {
+    let (lab, mut operator) = cluster(KUBECONFIG);
+    fs::copy(
+        lab.kubeconfig(),
+        operator.home.path().join("admin-renewed.conf"),
+    )
+    .unwrap();
     let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
-    let mut operator = Operator::new("--ssh ubuntu@n1", &lab.ssh().wrapper_folder);
     let mut scenarios = lab::Scenarios::default();
-    scenarios.run("expired", || expired(&lab, &operator));
-    "--ssh ubuntu@n1 --ssh ubuntu@n2 --ssh ubuntu@n3".clone_into(&mut operator.access);
-    scenarios.run("expiring", || expiring(&lab, &operator));
-    let over_ssh = operator.about_process();
-    let access = std::mem::replace(&mut operator.access, KUBECONFIG.to_owned());
-    scenarios.run("inspection", || {
-        let others = [
-            "describe node n1",
-            "get pods --all-namespaces -o wide --field-selector spec.nodeName=n1",
-        ]
-        .map(|it| format!("kubectl {KUBECONFIG} {it}"));
-        let all = [over_ssh, operator.about_process(), others.to_vec()].concat();
-        for command in all.iter().filter(|it| !it.contains("crictl")) {
+    let inspect = |operator: &Operator| {
+        for command in operator
+            .about_process()
+            .iter()
+            .filter(|it| !it.contains("crictl"))
+        {
             operator.succeed(command);
         }
+    };
+    scenarios.run("inspection through the API", || {
+        wait_for_kubectl(&operator, "-n kube-system get pod etcd-n1", "Running");
+        for arguments in [
+            "describe node n1",
+            "get pods --all-namespaces -o wide --field-selector spec.nodeName=n1",
+        ] {
+            operator.succeed(&format!("kubectl {KUBECONFIG} {arguments}"));
+        }
+        inspect(&operator);
     });
-    operator.access = access;
-    scenarios.run("probe", || failing_probe(&lab, &operator));
+    EVERY_NODE.clone_into(&mut operator.access);
+    scenarios.run("inspection over ssh", || inspect(&operator));
     scenarios.run("moved", || {
         let moved = lab.node(1).change_address().unwrap();
         operator.follow("member-moved");
@@ -50,7 +67,7 @@ pub fn expired_then_stopped_then_moved() {
         wait_for_kubectl(&operator, address, &moved.address.to_string());
     });
     scenarios.end();
-    operator.assert_evidence("expired_then_stopped_then_moved");
+    operator.assert_evidence("inspected_then_moved");
 }
 
 fn wait_for_kubectl(operator: &Operator, arguments: &str, expected: &str) {
@@ -84,7 +101,8 @@ fn issue_for(lab: &Lab, lifetime: &str) {
 }
 
 /// A renewal that fails on the last node restarts nothing. One that succeeds restarts every API server.
-fn expiring(lab: &Lab, operator: &Operator) {
+pub fn expiring() {
+    let (lab, operator) = &cluster(EVERY_NODE);
     issue_for(lab, "72h");
     let servers = || {
         [0, 1, 2].map(|node| {
@@ -105,9 +123,11 @@ fn expiring(lab: &Lab, operator: &Operator) {
     operator.succeed(procedure);
     assert!(servers().iter().zip(&before).all(|(new, old)| new != old));
     operator.assert_healthy(3);
+    operator.assert_evidence("expiring");
 }
 
-fn expired(lab: &Lab, operator: &Operator) {
+pub fn expired() {
+    let (lab, operator) = &cluster("--ssh ubuntu@n1");
     issue_for(lab, "1s");
     // A member that restarts now cannot rejoin.
     lab.node(2).stop_etcd().unwrap();
@@ -132,7 +152,8 @@ fn expired(lab: &Lab, operator: &Operator) {
 }
 
 /// The probe is made impatient, so that the kubelet stops etcd three times within a few minutes.
-fn failing_probe(lab: &Lab, operator: &Operator) {
+pub fn failing_probe() {
+    let (lab, operator) = &cluster(EVERY_NODE);
     let path = lab.node(2).host_path(MANIFEST);
     let original = fs::read_to_string(&path).unwrap();
     let broken = original

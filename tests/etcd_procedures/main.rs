@@ -24,7 +24,10 @@ fn the_printed_commands_repair_the_cluster() {
             "docker" => remedies::on_docker,
             "one-moved" => systemd::one_moved_then_restored_separately,
             "single" => systemd::the_only_member_moved,
-            "kubeadm" => kubeadm::expired_then_stopped_then_moved,
+            "kubeadm-expired" => kubeadm::expired,
+            "kubeadm-expiring" => kubeadm::expiring,
+            "kubeadm-probe" => kubeadm::failing_probe,
+            "kubeadm-moved" => kubeadm::inspected_then_moved,
             other => panic!("there is no scenario {other}"),
         };
         scenarios.run(name, scenario);

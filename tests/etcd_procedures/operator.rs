@@ -101,8 +101,15 @@ impl Operator {
         .unwrap();
         assert!(!report.starts_with("UNKNOWN"));
         assert_eq!(report.matches(&format!("[{id}]")).count(), 1);
+        // The load on the test machine is not part of the incident.
+        let is_load = |part: &&str| {
+            OF_THE_MACHINE
+                .iter()
+                .any(|id| part.contains(&format!("[{id}]")))
+        };
+        let own = Vec::from_iter(report.split("\n\n").filter(|it| !is_load(it))).join("\n\n");
         // Words are wrapped, which leaves the end of each row empty. Commands are not.
-        let rows = report.lines().map(|line| {
+        let rows = own.lines().map(|line| {
             match commands(&report).any(|it| it.contains(line.trim_start_matches([' ', '$']))) {
                 true => 1,
                 false => line.len().div_ceil(COLUMNS - 15).max(1),

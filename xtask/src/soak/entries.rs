@@ -388,7 +388,10 @@ pub const ENTRIES: &[Entry] = &[
         name: "procedures-kubeadm",
         what: "expired certificates, a failing probe and a changed address on kubeadm",
         cargo: PROCEDURES,
-        env: &[("ETCD_PROCEDURES_SOAK", "kubeadm")],
+        env: &[(
+            "ETCD_PROCEDURES_SOAK",
+            "kubeadm-expired,kubeadm-expiring,kubeadm-probe,kubeadm-moved",
+        )],
     },
     Entry {
         name: "manual-procedures",

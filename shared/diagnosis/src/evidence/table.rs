@@ -93,14 +93,12 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
-        Test(
-            "etcd_procedures/kubeadm.rs",
-            "expired_then_stopped_then_moved",
-        ),
+        Test("etcd_procedures/kubeadm.rs", "expiring"),
+        &["cat", "curl", "kubeadm certs renew", "pkill", "sleep"],
+    ),
+    (
+        Test("etcd_procedures/kubeadm.rs", "inspected_then_moved"),
         &[
-            "cat",
-            "curl",
-            "kubeadm certs renew",
             "kubectl describe node",
             "kubectl describe pod",
             "kubectl exec",
@@ -108,8 +106,6 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "kubectl logs",
             "nsenter",
             "pgrep",
-            "pkill",
-            "sleep",
             "systemctl try-restart",
             "tail",
         ],
