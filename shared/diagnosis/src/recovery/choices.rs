@@ -42,6 +42,9 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
         let others: Vec<_> = others.map(Candidate::label).collect();
         let label = format!("Put the data of {} on every member.", member.label());
         Choice::new(label, [command(&member.name)]).losing(match others.is_empty() {
+            // A forced start drops the entries above the stored commit index, which lags behind the
+            // acknowledged writes. If every member that had one was forced, no history has it.
+            true if evidence.was_forced => "no write that another choice would keep, but --force-new-cluster may already have discarded the last writes before it".to_owned(),
             true => "no write that another choice would keep".to_owned(),
             false => format!("any writes that are only on {}", others.join(", ")),
         })

@@ -21,6 +21,8 @@ pub struct Evidence {
     pub are_restored_separately: bool,
     /// Whether every cluster that the files belong to was made for the surveyed nodes.
     pub are_clusters_related: bool,
+    /// Whether any log shows a start with `--force-new-cluster`.
+    pub was_forced: bool,
     /// A reason for which raft's guarantees may not hold for these members.
     pub doubt: Option<Uncertainty>,
     /// The highest revision that a member reported before it was stopped.
