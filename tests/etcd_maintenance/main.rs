@@ -10,6 +10,7 @@ mod backups;
 mod data;
 mod docker;
 mod kubeadm;
+mod leader;
 mod passwords;
 mod pauses;
 mod plain;

@@ -104,6 +104,9 @@ impl<'a> ClusterView<'a> {
         let reason = match successor {
             Some(member) => self.unfit_to_lead(member)?,
             None if self.quorum.voters == 1 => "the leader is the only voting member".to_owned(),
+            None if self.fastest_successor(|_| true).is_some() => {
+                "the chosen member has left the cluster".to_owned()
+            }
             None => {
                 let reasons = self
                     .voters_except_leader()

@@ -14,15 +14,17 @@ pub enum Kind {
     Defrag,
     /// What `node` does with a learner.
     Promote,
+    MoveLeader,
 }
 
 impl Kind {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Node,
         Self::Recover,
         Self::Remove,
         Self::Defrag,
         Self::Promote,
+        Self::MoveLeader,
     ];
 
     /// The word for one run in messages.
@@ -33,6 +35,7 @@ impl Kind {
             Self::Remove => "removal",
             Self::Defrag => "defragmentation",
             Self::Promote => "promotion",
+            Self::MoveLeader => "leadership transfer",
         }
     }
 

@@ -5,9 +5,11 @@
 //! `diagnosis` decides what is safe. An operation adds only the refusals that need facts from a node.
 
 pub mod backup;
+mod calls;
 pub mod defrag;
 pub mod member;
 mod member_files;
+pub mod move_leader;
 mod nodes;
 pub mod recover;
 mod registry;

@@ -9,6 +9,7 @@ use engine::journal::Run;
 use engine::{Environment, Kind, Operation, command};
 
 use crate::defrag::Defrag;
+use crate::move_leader::LeaderMove;
 use crate::recover::Recovery;
 use crate::remove::Removal;
 use crate::replace::Replacement;
@@ -93,6 +94,9 @@ impl Unfinished<'_> {
                     .await
             }
             Some((Kind::Defrag, run)) => driver.drive(Defrag::reopen(environment, run)).await,
+            Some((Kind::MoveLeader, run)) => {
+                driver.drive(LeaderMove::reopen(environment, run)).await
+            }
             Some((Kind::Promote, run)) => driver.drive(Promotion::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {
                 driver

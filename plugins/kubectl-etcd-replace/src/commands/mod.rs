@@ -5,6 +5,7 @@
 mod cleanup;
 mod defrag;
 mod history;
+mod move_leader;
 mod node;
 mod plan;
 mod recover;
@@ -39,6 +40,8 @@ pub enum Command {
     Remove(remove::RemoveArgs),
     /// Reclaim free space in the databases, and clear a NOSPACE alarm
     Defrag(defrag::DefragArgs),
+    /// Move the leadership to another member, for example away from a slow disk
+    MoveLeader(move_leader::MoveLeaderArgs),
     /// Save a verified snapshot
     Snapshot(snapshot::SnapshotArgs),
     /// Show unfinished runs and who holds the cluster's lock
@@ -80,6 +83,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
             Command::Salvage(args) => salvage::run(&args, printer).await,
             Command::Remove(args) => remove::run(&args, printer).await,
             Command::Defrag(args) => defrag::run(&args, printer).await,
+            Command::MoveLeader(args) => move_leader::run(&args, printer).await,
             Command::Snapshot(args) => snapshot::run(&args, printer).await,
             Command::Status(args) => status::run(&args, printer).await,
             Command::Resume(args) => resume::run(&args, printer).await,

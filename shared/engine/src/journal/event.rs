@@ -127,6 +127,8 @@ pub enum Outcome {
     Removed,
     Defragmented,
     Promoted,
+    /// The leadership was moved.
+    Moved,
     /// A step was refused, and the previous state was restored.
     Refused,
     /// The previous state was restored.
@@ -145,6 +147,7 @@ impl std::fmt::Display for Outcome {
             Self::Removed => "removed",
             Self::Defragmented => "defragmented",
             Self::Promoted => "promoted",
+            Self::Moved => "moved",
             Self::Refused => "refused",
             Self::RolledBack => "rolled back",
             Self::Withdrawn => "withdrawn",

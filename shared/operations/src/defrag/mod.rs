@@ -2,7 +2,6 @@
 
 //! `defrag`: frees space in the members' databases, and clears a NOSPACE alarm.
 
-mod calls;
 mod operation;
 mod report;
 mod space;

@@ -15,8 +15,8 @@ use engine::{Failure, Step, StepId, StepText, refuse};
 use etcd_files::{CheckOptions, check_file};
 
 use super::Defrag;
-use super::calls::{Calls, test_write};
 use super::operation::Member;
+use crate::calls::{Calls, test_write};
 use crate::steps::{MoveLeader, OnCluster as _};
 
 /// How long the members may take to agree on a revision at which their hashes can be compared.

@@ -9,6 +9,7 @@ use engine::{Environment, Kind};
 use super::World;
 use super::world::{Node, SNAPSHOT};
 use crate::defrag::Defrag;
+use crate::move_leader::LeaderMove;
 use crate::recover::{Choices, Recovery};
 use crate::registry::Driver;
 use crate::remove::{Removal, Request};
@@ -54,6 +55,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
             });
             vec![(world, 3), (full, 3)]
         }
+        Kind::MoveLeader => vec![(world, 3)],
         Kind::Promote => {
             world.entries[2].is_learner = true;
             vec![(world, 3)]
@@ -81,6 +83,7 @@ pub async fn start<D: Driver>(
             driver.drive(Removal::open(environment, request)).await
         }
         Kind::Defrag => driver.drive(Defrag::open(environment, None)).await,
+        Kind::MoveLeader => driver.drive(LeaderMove::open(environment, None)).await,
         Kind::Promote => match Repair::open(environment, "n3").await? {
             Repair::Promote(promotion) => driver.drive(async { Ok(*promotion) }).await,
             Repair::Replace(_) => panic!("the learner would be replaced"),

@@ -145,6 +145,7 @@ impl Trial {
             assert!(before.files.values().all(is_kept), "data was deleted");
             assert_eq!((&node.lock, &node.record), (&None, &None));
         }
+        assert!(outcome != Some(Outcome::Moved) || world.leader != self.before.leader);
         match outcome.expect("the run is unfinished") {
             Outcome::RolledBack => {
                 let members = |world: &World| -> Vec<_> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The requests of a defragmentation, over a connection or through the etcdctl of the members' pods.
+//! Maintenance requests, over a connection or through the etcdctl of the members' pods.
 //!
 //! During a NOSPACE alarm, no helper pod can be created to read a client certificate. With only a
 //! kubeconfig and an image that has no shell, etcdctl is then the only way to the members.
@@ -13,7 +13,7 @@ use engine::{Context, Failure};
 use etcd_api::{Endpoint, EtcdClient, EtcdError};
 
 /// A way to one member.
-pub(super) struct Calls<'a> {
+pub struct Calls<'a> {
     context: &'a Context,
     route: Route,
 }
@@ -88,7 +88,7 @@ impl<'a> Calls<'a> {
 }
 
 /// Shows that etcd accepts writes.
-pub(super) async fn test_write(context: &mut Context) -> Result<(), Failure> {
+pub async fn test_write(context: &mut Context) -> Result<(), Failure> {
     let Some(pods) = context.cluster.etcdctl() else {
         return context.test_write().await;
     };

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+use base::error::ShownError;
+use clap::Args;
+use cli::output::Printer;
+use engine::command;
+use operations::move_leader::LeaderMove;
+
+use crate::args::{ModeArgs, RunArgs, open};
+
+const EXAMPLES: &str = "\
+Examples:
+  # Hand over to the healthy follower with the fastest disk
+  kubectl etcd-replace move-leader
+
+  # Hand over to a particular member
+  kubectl etcd-replace move-leader node-2";
+
+#[derive(Args)]
+#[command(after_help = EXAMPLES)]
+// These shared flags have no effect on a transfer.
+#[command(mut_arg("snapshot_dir", |it| it.hide(true)), mut_arg("wait", |it| it.hide(true)))]
+pub struct MoveLeaderArgs {
+    /// The new leader: its node name, or its name, id or address [default: the fastest healthy voter]
+    pub name: Option<String>,
+    #[command(flatten)]
+    pub mode: ModeArgs,
+    #[command(flatten)]
+    pub run: RunArgs,
+}
+
+pub async fn run(args: &MoveLeaderArgs, printer: Printer) -> Result<u8, ShownError> {
+    let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
+    let mut transfer = open(environment, async |it| LeaderMove::open(it, name).await).await?;
+    command::start(&mut transfer, args.mode.mode()).await
+}
