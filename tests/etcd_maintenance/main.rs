@@ -14,6 +14,7 @@ mod leader;
 mod passwords;
 mod pauses;
 mod plain;
+mod quota;
 mod systemd;
 mod user;
 
@@ -35,6 +36,9 @@ fn a_full_database_is_cleared() {
             "election" => pauses::a_long_election,
             "plain" => plain::the_disk_and_the_final_size_are_checked,
             "pause" => pauses::a_long_pause,
+            "quota-systemd" => quota::systemd,
+            "quota-docker" => quota::docker,
+            "quota-single" => quota::single_container,
             "shrink" => kubeadm::shrink,
             other => panic!("there is no scenario {other}"),
         };

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use lab::ServiceLab;
 use lab::Style::{Debian, Etcdadm, Kubespray};
 
-use crate::data::{BLOBS, Data, QUOTA};
+use crate::data::{Data, QUOTA};
 use crate::user::{User, printed, signal};
 
 const REFUSED: i32 = 3;
@@ -39,7 +39,9 @@ pub fn full_database() {
     data.fill(1);
     let advice = user.advice("alarm-nospace");
     space_is_checked_before_each_use(&lab, &user, &advice);
-    data.assert_repairs("/registry/", || drop(user.expect(&advice, 0, &[VERIFIED])));
+    data.assert_repairs("/registry/", || {
+        drop(user.expect(&advice, 0, &[VERIFIED, "cause:"]))
+    });
 
     // The alarm counts free pages too, so filling alone can leave the live data below the quota.
     assert!((0..7).all(|name| data.put(name)));
@@ -48,16 +50,15 @@ pub fn full_database() {
     let before = data.keys("/registry/");
     let phrases = ["(over-quota)", "blobs"];
     let text = user.expect(&advice, REFUSED, &phrases);
-    assert!(text.contains("raise the quota"));
+    let raise = printed(&text, "defrag --quota").unwrap();
     assert!(data.has_alarm() && before == data.keys("/registry/"));
-    data.etcdctl(&["del", BLOBS, "--prefix"]);
-    let again = printed(&text, "defrag").unwrap();
 
     data.assert_repairs("/registry/", || {
-        a_dying_member_stops_the_run(&lab, &user, &again);
+        a_dying_member_stops_the_run(&lab, &user, &advice);
         assert!(data.has_alarm());
         shell(2, "systemctl start etcd");
-        user.expect(&user.advice("alarm-nospace"), 0, &[VERIFIED]);
+        assert!(user.advice("alarm-nospace").contains("--quota"));
+        user.expect(&raise, 0, &[VERIFIED, "quota.conf", "kubectl delete blobs"]);
     });
 
     for node in [1, 2] {

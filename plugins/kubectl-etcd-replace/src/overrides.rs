@@ -10,6 +10,8 @@ pub fn flags(refusals: &[RefusalId]) -> Vec<Arg> {
     let flag = |id: &RefusalId| {
         let flag = Arg::new(id.as_str()).long(id.override_flag()?.strip_prefix("--")?);
         let flag = flag.action(ArgAction::SetTrue).help(help(*id)?);
+        // A replacement shares its flags with `resume`, but has no use for this one.
+        let flag = flag.hide(*id == NoMemory && refusals == RefusalId::ALL);
         Some(flag.help_heading("Overrides (each for exactly one refusal)"))
     };
     refusals.iter().filter_map(flag).collect()
@@ -27,6 +29,7 @@ fn help(id: RefusalId) -> Option<&'static str> {
         VoterBesideOne => "Add a learner beside a single voter although this version of etcd may not store its promotion everywhere",
         UnsafeRemoval => "Remove the member although etcd 3.6.0 to 3.6.3 can panic at the next restart",
         NoRoom => "Continue although disk space is low for the new data",
+        NoMemory => "Raise the quota although a member has too little memory for it",
         ReferringContainers => "Continue although other containers refer to this one",
         HeldByAService => "Continue although the container runs in the foreground and a service may manage it",
         ComposeProject => "Continue although the container belongs to a Compose project",

@@ -4,10 +4,8 @@
 
 use std::time::Duration;
 
-use base::human::human_bytes;
-
 use crate::blockers::{Candidate, quorum};
-use crate::model::{AlarmKind, Distribution, MemberId, Refusal, RefusalId};
+use crate::model::{AlarmKind, Distribution, Refusal, RefusalId};
 use crate::releases::{
     DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
@@ -183,7 +181,7 @@ impl ClusterView<'_> {
         let unhealthy = labels(self.voters().filter(|member| !member.health.is_healthy()));
         if !unhealthy.is_empty() {
             let sentence = format!(
-                "a member serves nothing while it is defragmented, and these are not healthy: {unhealthy}"
+                "a member serves nothing while it is defragmented or restarted, and these are not healthy: {unhealthy}"
             );
             let remedy = "Repair or remove them first.";
             blockers
@@ -265,55 +263,5 @@ impl ClusterView<'_> {
         );
         let command = self.commands().over_ssh("kubectl etcd-replace defrag");
         (self.quorum.voters == 1).then(|| refusal.with([command]))
-    }
-
-    /// The refusal to disarm the alarm. `only` is the member to which the run was limited, and `largest`
-    /// describes what uses the space.
-    pub fn over_quota(&self, only: Option<MemberId>, largest: &[String]) -> Option<Refusal> {
-        let full = || self.voters().filter(|member| member.is_nearly_full());
-        let Some(member) = full().find(|member| only.is_none_or(|id| id == member.id())) else {
-            let sentence = format!(
-                "the alarm stays active, because these members are still nearly full: {}",
-                labels(full())
-            );
-            let refusal = Refusal::new(RefusalId::OverQuota, sentence, "Defragment them too.");
-            return full()
-                .next()
-                .map(|_| refusal.with([self.commands().defrag_command()]));
-        };
-        let (size, quota) = (member.database_bytes(), member.quota_bytes()?);
-        let new = size
-            .max(quota)
-            .saturating_mul(2)
-            .next_multiple_of(1 << 20)
-            .min((8 << 30).max(size + (1 << 30)));
-        let setting = self.observation.procedures().raise_quota(new);
-        let alarm = if self.has_nospace_alarm() {
-            "stays active"
-        } else {
-            "will soon return"
-        };
-        let sentence = format!(
-            "after the compaction and defragmentation, {} still has {} of data with a quota of {}, so the alarm {alarm}",
-            member.label(),
-            human_bytes(size.cast_signed()),
-            human_bytes(quota.cast_signed())
-        );
-        let uses: String = largest.iter().map(|line| format!("\n  {line}")).collect();
-        let uses = match uses.is_empty() {
-            true => "To see what uses the space, add `--ssh` or a client certificate, so that a snapshot can be read.".to_owned(),
-            false => format!("Before the compaction, these used the most space:{uses}"),
-        };
-        let remedy = format!(
-            "No key was deleted. {uses}\nDelete what you do \
-             not need. During the alarm, Kubernetes cannot delete an object that has a finalizer or a \
-             grace period, such as a running Pod, because it updates the object first.\nOr \
-             raise the quota, one member at a time: {setting}. \
-             Then run this command again."
-        );
-        Some(
-            Refusal::new(RefusalId::OverQuota, sentence, remedy)
-                .with([self.commands().defrag_command()]),
-        )
     }
 }

@@ -11,6 +11,7 @@ pub mod explain;
 mod leadership;
 pub mod model;
 mod procedures;
+pub mod quota;
 pub mod recovery;
 pub mod releases;
 pub mod rules;

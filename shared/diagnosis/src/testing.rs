@@ -230,6 +230,7 @@ pub fn cluster(size: usize) -> Observation {
         },
         members: (1..=size).map(|i| member(i, &list)).collect(),
         hash_revision: Some(990),
+        contents: None,
         kubernetes: None,
         manifest_folders: Vec::new(),
     }

@@ -29,7 +29,7 @@ pub(crate) fn before_refusal(run: &Run, has_changed: bool) -> String {
 fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option<String> {
     use StepId::*;
     let since = match id {
-        Observe | Save | Choose | Verify | Unlock => return None,
+        Observe | Analyze | Save | Choose | Verify | Unlock => return None,
         Snapshot => &format!("kept as {}", run.snapshot.as_ref()?.display()),
         Lock if !run.is_unfinished() => "undone",
         Stop | Replay | Restore | Swap if run.outcome == Some(Outcome::Refused) => "undone",

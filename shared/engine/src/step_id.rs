@@ -32,6 +32,7 @@ steps! {
     Lock "lock": "waiting for the locks";
     MoveLeader "move leader": "waiting for the new leader";
     Snapshot "snapshot": "waiting for the snapshot";
+    Analyze "analyze": "waiting for the analysis of the data";
     Save "save": "waiting for the node to save the configuration";
     Stop "stop": "waiting for etcd to exit";
     Remove "remove": "waiting for every remaining member to confirm the removal";
@@ -48,6 +49,7 @@ steps! {
     Join "join": "waiting for the new cluster";
     Compact "compact": "waiting for the members to discard old revisions";
     Defragment "defragment": "waiting for the member to rewrite its database";
+    RaiseQuota "raise quota": "waiting for the member to restart";
     Disarm "disarm": "waiting for the members";
     Verify "verify": "waiting for the members to agree";
     Unlock "unlock": "waiting for the nodes";

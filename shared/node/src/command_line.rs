@@ -38,8 +38,7 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
-    /// Applies the new settings. Fails if etcd is started by a shell script.
-    pub fn change(&mut self, new: &NewStart) -> Result<(), ShellCommand> {
+    fn check_editable(&self) -> Result<(), ShellCommand> {
         let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
         let of_shell = script(&all);
         let mut scripts = all
@@ -51,6 +50,18 @@ impl CommandLine {
                 word: word.chars().take(40).collect(),
             });
         }
+        Ok(())
+    }
+
+    pub fn set_quota(&mut self, bytes: u64) -> Result<(), ShellCommand> {
+        self.check_editable()?;
+        self.set(diagnosis::quota::FLAG, &bytes.to_string());
+        Ok(())
+    }
+
+    /// Applies the new settings. Fails if etcd is started by a shell script.
+    pub fn change(&mut self, new: &NewStart) -> Result<(), ShellCommand> {
+        self.check_editable()?;
         for flag in &new.removed {
             remove(&mut self.entrypoint, flag);
             remove(&mut self.command, flag);

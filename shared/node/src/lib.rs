@@ -11,6 +11,7 @@ mod fatal_line;
 mod kind;
 mod kinds;
 mod manager;
+pub mod quota;
 mod runtime;
 mod service;
 mod settings_text;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeError;
 use crate::data::{self, Places};
+use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::HelperRunner;
 use crate::view::{Leftover, LockHolder, MemberDefinition, NodeView, RunRecord, Watch};
 
@@ -103,6 +104,16 @@ pub trait MemberManager {
 
     /// Restores the saved definition and restart policy, and starts the process if it was running.
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
+
+    /// Finds out how to set the quota, and changes nothing.
+    async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError>;
+
+    /// Makes or undoes the change, and restarts the member. A kubelet does that some time later.
+    async fn change_quota(
+        &self,
+        change: &QuotaChange,
+        direction: Direction,
+    ) -> Result<(), NodeError>;
 
     /// The last lines of its log.
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;

@@ -6,6 +6,7 @@
 
 mod api_metrics;
 mod conclusion;
+mod contents;
 mod file;
 mod keys;
 mod kubectl;

@@ -361,6 +361,15 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_MAINTENANCE_SOAK", "kubeadm")],
     },
     Entry {
+        name: "maintenance-quota",
+        what: "defrag --quota on systemd and Docker is refused, killed, rolled back and resumed, also with a single member",
+        cargo: MAINTENANCE,
+        env: &[(
+            "ETCD_MAINTENANCE_SOAK",
+            "quota-systemd,quota-docker,quota-single",
+        )],
+    },
+    Entry {
         name: "maintenance-pauses",
         what: "defrag with passwords and a learner on etcd 3.4, on a process without a unit, during a long election, and with a pause that outlasts the lock",
         cargo: MAINTENANCE,

@@ -6,8 +6,9 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::{AccessArgs, ViaArg};
-use cluster::access::{Environment, follows_context, settings, with_password};
-use diagnosis::model::Via;
+use cluster::access::{Environment, Settings, follows_context, settings, with_password};
+use diagnosis::model::{Assessment, Via};
+use diagnosis::view::ClusterView;
 use health_report::{ContextReport, FleetReport, OutputFormat, render};
 use kubernetes::{KubeOptions, cluster_roles, current_context};
 
@@ -65,7 +66,12 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
 async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&args.access)?;
     settings.progress = Some(printer);
-    let result = once(args, settings, true).await;
+    let mut result = once(args, settings.clone(), true).await;
+    if let Ok(assessment) = &mut result
+        && args.output != OutputFormat::Prometheus
+    {
+        add_contents(assessment, settings).await;
+    }
     let options = report_options(args, printer);
     if args.output == OutputFormat::Prometheus {
         // Also after an error: monitoring has to learn that the verdict is unknown.
@@ -79,6 +85,20 @@ async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         printer.data(&render(assessment, options));
     }
     Ok(exit_code(result?.verdict, args.fail_on))
+}
+
+/// Reads the keys of a full database, because the advice for its alarm depends on them.
+async fn add_contents(assessment: &mut Assessment, settings: Settings) {
+    const TIMEOUT: Duration = Duration::from_secs(30);
+    if !ClusterView::new(&assessment.observation).needs_contents() {
+        return;
+    }
+    let read = cluster::top::read_cluster(settings, Duration::ZERO, &|_| {});
+    if let Ok(Ok(report)) = tokio::time::timeout(TIMEOUT, read).await {
+        let mut observation = assessment.observation.clone();
+        observation.contents = Some(report.contents(&observation.access.flags));
+        *assessment = diagnosis::rules::assess(observation);
+    }
 }
 
 /// The context that was checked. It is empty if the cluster was selected without one.

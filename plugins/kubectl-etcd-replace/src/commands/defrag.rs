@@ -14,24 +14,37 @@ Examples:
   # Clear a NOSPACE alarm, or reclaim the free space of fragmented members
   kubectl etcd-replace defrag
 
+  # Raise the quota if live data fills it, and clear the alarm
+  kubectl etcd-replace defrag --quota 4GiB --ssh ubuntu@{address}
+
   # From cron: this changes nothing and exits with 0 if nothing is worth reclaiming
   kubectl etcd-replace defrag --yes --context prod";
 
-const OVERRIDES: &[RefusalId] = &[RefusalId::NoRoom];
+const OVERRIDES: &[RefusalId] = &[RefusalId::NoRoom, RefusalId::NoMemory];
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES, args = crate::overrides::flags(OVERRIDES))]
 pub struct DefragArgs {
     /// Defragment only this member: its node name, or its name, id or address
     pub name: Option<String>,
+    /// Also raise the quota to this size, such as 4GiB. This restarts one member at a time
+    #[arg(long, value_name = "SIZE", value_parser = size, conflicts_with = "name")]
+    pub quota: Option<u64>,
     #[command(flatten)]
     pub mode: ModeArgs,
     #[command(flatten)]
     pub run: RunArgs,
 }
 
+fn size(text: &str) -> Result<u64, &'static str> {
+    diagnosis::quota::parse_size(text).ok_or("it must be a size such as 4GiB, 512MiB or 6GB")
+}
+
 pub async fn run(args: &DefragArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut defrag = open(environment, async |it| Defrag::open(it, name).await).await?;
+    let mut defrag = open(environment, async |it| {
+        Defrag::open(it, name, args.quota).await
+    })
+    .await?;
     command::start(&mut defrag, args.mode.mode()).await
 }

@@ -176,6 +176,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         list_source: list.source,
         members,
         hash_revision,
+        contents: None,
         kubernetes: collector.kubernetes,
         manifest_folders,
     };

@@ -76,6 +76,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
             ..MemberObservation::default()
         }],
         hash_revision: None,
+        contents: None,
         kubernetes: None,
         manifest_folders: Vec::new(),
     })

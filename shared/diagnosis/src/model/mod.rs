@@ -3,6 +3,7 @@
 //! The serialisable data types of observations and findings. This module does no I/O.
 
 mod choice;
+mod contents;
 mod distribution;
 mod etcd_config;
 mod finding;
@@ -25,6 +26,7 @@ mod verdict;
 mod version;
 
 pub use choice::Choice;
+pub use contents::Contents;
 pub use distribution::Distribution;
 pub use etcd_config::EtcdConfig;
 pub use finding::{Evidence, Finding, FindingId, Remedy, Severity, Subject};

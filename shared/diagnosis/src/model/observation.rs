@@ -4,7 +4,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ClusterId, Distribution, KubernetesObservation, ListedMember, ManifestFolder, MemberObservation,
+    ClusterId, Contents, Distribution, KubernetesObservation, ListedMember, ManifestFolder,
+    MemberObservation,
 };
 
 /// Name and version of the observation's JSON shape.
@@ -103,6 +104,9 @@ pub struct Observation {
     /// The kubelets' manifest folders, where they could be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub manifest_folders: Vec<ManifestFolder>,
+    /// What fills the database. It is read only if that decides the advice for a NOSPACE alarm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<Contents>,
 }
 
 impl Observation {

@@ -190,7 +190,7 @@ refusals! {
         "The new member needs `initial-cluster-state: existing` and the current member list.";
     NoRoom "no-room" override "--even-if-no-room":
         "there is not enough disk space on the node",
-        "A new member receives a full copy of the database while the old data is kept. A defragmentation also writes a full copy.";
+        "A new member receives a full copy of the database while the old data is kept. A defragmentation also writes a full copy, and a larger quota lets the database grow.";
     AutoRemove "auto-remove":
         "the container was started with `--rm`",
         "Stopping it would delete the container and its anonymous volumes.";
@@ -299,6 +299,15 @@ refusals! {
     OverQuota "over-quota":
         "the live data is above 90% of the quota",
         "The NOSPACE alarm would return at once. Delete data or raise the quota.";
+    QuotaTooSmall "quota-too-small":
+        "the new quota is below a member's quota, or its database would fill 90% of it",
+        "The members would be restarted, and the NOSPACE alarm would follow soon.";
+    CannotRaiseQuota "cannot-raise-quota":
+        "a member's quota cannot be changed, or the member cannot be restarted safely",
+        "The change could be undone or have no effect, or the member could start with other data or settings.";
+    NoMemory "no-memory" override "--even-if-no-memory":
+        "a member has too little memory for the new quota",
+        "etcd maps its whole database into memory. It becomes slow or is killed if that does not fit.";
     Unfinished "unfinished":
         "cleanup was requested during an unfinished run",
         "The old data may still be needed.";

@@ -78,6 +78,7 @@ impl Roster {
                 .map(|(member, number)| observe(member, MemberId(number), &alarms))
                 .collect(),
             hash_revision: None,
+            contents: None,
             kubernetes: None,
             manifest_folders: Vec::new(),
         }

@@ -74,7 +74,7 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         ("changed address", advice(moved)),
         (
             "quota",
-            refused(ClusterView::new(&full).over_quota(None, &[]).unwrap()),
+            refused(ClusterView::new(&full).over_quota(None, None).unwrap()),
         ),
     ];
     if distribution == Some(Distribution::Kubespray) {

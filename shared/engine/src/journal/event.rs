@@ -126,6 +126,8 @@ pub enum Outcome {
     Recovered,
     Removed,
     Defragmented,
+    /// The quota was raised.
+    Raised,
     Promoted,
     /// The leadership was moved.
     Moved,
@@ -146,6 +148,7 @@ impl std::fmt::Display for Outcome {
             Self::Recovered => "recovered",
             Self::Removed => "removed",
             Self::Defragmented => "defragmented",
+            Self::Raised => "raised",
             Self::Promoted => "promoted",
             Self::Moved => "moved",
             Self::Refused => "refused",

@@ -22,7 +22,13 @@ pub enum NotEditable {
 /// The request that re-creates the container with the new settings.
 pub fn request(source: &Source, new: &NewStart) -> Result<Request, NotEditable> {
     let mut source = source.clone();
-    edit(&mut source, new)?;
+    edit(&mut source, |words| words.change(new))?;
+    request_unchanged(&source)
+}
+
+pub fn request_with_quota(source: &Source, bytes: u64) -> Result<Request, NotEditable> {
+    let mut source = source.clone();
+    edit(&mut source, |words| words.set_quota(bytes))?;
     request_unchanged(&source)
 }
 
@@ -41,7 +47,7 @@ pub(crate) fn editable(inspect: &Value) -> Result<(), NotEditable> {
         container: inspect.clone(),
         ..Source::default()
     };
-    edit(&mut source, &NewStart::default())
+    edit(&mut source, |words| words.change(&NewStart::default()))
 }
 
 fn whole(inspect: &Value) -> Result<(), NotEditable> {
@@ -53,7 +59,10 @@ fn whole(inspect: &Value) -> Result<(), NotEditable> {
     Ok(())
 }
 
-fn edit(source: &mut Source, new: &NewStart) -> Result<(), NotEditable> {
+fn edit(
+    source: &mut Source,
+    change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommand>,
+) -> Result<(), NotEditable> {
     let ProcessConfig {
         entrypoint,
         command,
@@ -64,7 +73,7 @@ fn edit(source: &mut Source, new: &NewStart) -> Result<(), NotEditable> {
         command,
         environment,
     };
-    words.change(new)?;
+    change(&mut words)?;
     let words = ProcessConfig {
         entrypoint: words.entrypoint,
         command: words.command,

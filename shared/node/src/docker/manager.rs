@@ -21,6 +21,7 @@ use super::node::{DockerNode, Template};
 use super::{definition, mounts, names, script};
 use crate::command_line;
 use crate::data::{self, DataInspection};
+use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::docker::cleanup;
 use crate::transport::docker::names as helper_names;
 use crate::view::NodeView;
@@ -246,6 +247,18 @@ impl MemberManager for DockerNode {
         }
     }
 
+    async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
+        self.quota_plan(bytes).await
+    }
+
+    async fn change_quota(
+        &self,
+        change: &QuotaChange,
+        direction: Direction,
+    ) -> Result<(), NodeError> {
+        self.restart_with(change, direction).await
+    }
+
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
         match self.engine.logs_tail(&self.container, lines, None).await {
             Ok(lines) => Ok(lines.into_iter().map(|line| line.text).collect()),
@@ -325,13 +338,13 @@ impl MemberManager for DockerNode {
 
 impl DockerNode {
     /// A container's inspect data, with what is available about its image and the engine.
-    async fn source_of(&self, inspect: &Value) -> Result<Source, NodeError> {
+    pub(super) async fn source_of(&self, inspect: &Value) -> Result<Source, NodeError> {
         let id = inspect["Id"].as_str().unwrap_or_default();
         Ok(Source::fetch(&self.engine, id).await?)
     }
 
     /// Disables restarts, stops the container and waits until it has exited.
-    async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
+    pub(super) async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
         if let Some(current) = &template.containers.current {
             let id = template.current_id().unwrap_or_default();
             let comes_back = restarts(restart_policy(current).0);

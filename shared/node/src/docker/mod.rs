@@ -10,6 +10,7 @@ mod manager;
 mod mounts;
 mod names;
 mod node;
+mod quota;
 mod script;
 mod settings_file;
 mod undo_start;

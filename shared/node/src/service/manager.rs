@@ -14,6 +14,7 @@ use super::drop_ins::{self, NewFile};
 use super::rancher::{MANIFEST, kept_manifest};
 use super::service_type::{Program, Service, ServiceManager};
 use crate::command_line::is_new;
+use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::HelperRunner as _;
 use crate::view::{MemberDefinition, NodeView};
 use crate::{
@@ -159,6 +160,19 @@ impl MemberManager for ServiceManager {
             self.control.start().await?;
         }
         Ok(())
+    }
+
+    async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
+        self.quota_plan(bytes).await
+    }
+
+    async fn change_quota(
+        &self,
+        change: &QuotaChange,
+        direction: Direction,
+    ) -> Result<(), NodeError> {
+        self.restart_with(change.file(&self.place())?, direction)
+            .await
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {

@@ -2,7 +2,8 @@
 
 //! Members that systemd runs: the etcd binary itself, or an RKE2 or k3s server.
 //!
-//! The operator's files are never edited. A guard drop-in blocks the unit from the stop until the
+//! A replacement edits none of the operator's files.
+//! A guard drop-in blocks the unit from the stop until the
 //! new start, and a join drop-in holds what that start needs. Both are in `/etc`, so they survive
 //! a reboot, and they show how far an interrupted replacement got.
 
@@ -12,6 +13,7 @@ mod drop_ins;
 mod kind;
 mod manager;
 mod peer_settings;
+mod quota;
 mod rancher;
 mod readiness;
 mod service_type;

@@ -17,6 +17,7 @@ use super::node::StaticPodNode;
 use super::{names, script};
 use crate::command_line::is_new;
 use crate::data::{self, Places};
+use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::check;
 use crate::view::NodeView;
 use crate::{
@@ -229,6 +230,19 @@ impl MemberManager for StaticPodNode {
         }
         let to = names::of_kubelet(&saved.name);
         self.move_manifest(&names::stopped(), &to).await
+    }
+
+    async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
+        self.quota_plan(bytes).await
+    }
+
+    async fn change_quota(
+        &self,
+        change: &QuotaChange,
+        direction: Direction,
+    ) -> Result<(), NodeError> {
+        self.restart_with(change.file(&self.place())?, direction)
+            .await
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {

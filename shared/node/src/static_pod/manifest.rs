@@ -70,6 +70,11 @@ impl Manifest {
         }
     }
 
+    pub fn memory_limit_bytes(&self) -> Option<u64> {
+        let limits = self.container()?.resources.as_ref()?.limits.as_ref()?;
+        diagnosis::quota::parse_size(&limits.get("memory")?.0)
+    }
+
     pub fn container_name(&self) -> &str {
         &self.etcd.container
     }

@@ -11,6 +11,13 @@ use crate::command_line::{CommandLine, ShellCommand, flag_of};
 /// Returns the manifest with the new settings. Comments and order are kept if the command has one
 /// argument on each line, as kubeadm writes it.
 pub fn edit_manifest(manifest: &Manifest, new: &NewStart) -> Result<String, ShellCommand> {
+    edit_command_line(manifest, |words| words.change(new))
+}
+
+pub fn edit_command_line(
+    manifest: &Manifest,
+    change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommand>,
+) -> Result<String, ShellCommand> {
     let before = manifest.command_line();
     let mut after = before.clone();
     // If there is no `args`, new flags belong in `command`.
@@ -18,7 +25,7 @@ pub fn edit_manifest(manifest: &Manifest, new: &NewStart) -> Result<String, Shel
     if one_list {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
     }
-    after.change(new)?;
+    change(&mut after)?;
     if one_list {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
     }

@@ -14,6 +14,7 @@ mod names;
 mod node;
 mod own_api_server;
 mod pod_watch;
+mod quota;
 mod script;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use base::error::ShownError;
 
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{MemberId, Observation, Refusal, RefusalId};
+use diagnosis::model::{Contents, MemberId, Observation, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
 use engine::{
@@ -15,6 +15,10 @@ use engine::{
 use futures_util::future::join_all;
 use node::view::LockHolder;
 
+use super::analysis::Analyze;
+use super::quota::RaiseQuota;
+use super::quota_checks::Checked;
+use super::quota_record::{QuotaRecord, Voter};
 use super::space::Space;
 use super::steps::{Compact, Defragment, Disarm, Transfer, Verify};
 use crate::steps::{Lock, MoveLeader, Observe, OnCluster, Snapshot};
@@ -28,6 +32,15 @@ pub struct Defrag {
     pub(super) had_alarm: bool,
     /// Why the members' data was not compared at the end, if it was not.
     pub(super) not_compared: Option<String>,
+    /// What filled the database before the compaction.
+    pub(super) contents: Option<Contents>,
+    pub(super) quota: QuotaRecord,
+    /// What the plan found on the nodes whose quota is raised.
+    pub(super) checked: Vec<Checked>,
+    pub(super) quota_refusals: Vec<Refusal>,
+    /// Whether an earlier process got as far as the restarts, and the member that it did not finish.
+    is_raising: bool,
+    interrupted: Option<Voter>,
     foreign_lock: Option<LockHolder>,
     /// When this process began, for the name of its snapshot.
     opened: String,
@@ -45,9 +58,14 @@ pub(super) struct Member {
 
 impl Defrag {
     /// Selects the member `name`, or else all members that are worth defragmenting. An unfinished run
-    /// on the same cluster is continued.
-    pub async fn open(environment: Environment, name: Option<&str>) -> Result<Self, ShownError> {
-        let (cluster, observation) = connect(&environment, name.is_some()).await?;
+    /// on the same cluster is continued. With `quota_bytes`, the quota of every voter is raised.
+    pub async fn open(
+        environment: Environment,
+        name: Option<&str>,
+        quota_bytes: Option<u64>,
+    ) -> Result<Self, ShownError> {
+        let (cluster, observation) =
+            connect(&environment, name.is_some(), quota_bytes.is_some()).await?;
         let id = observation
             .cluster_id
             .map(|id| id.to_string())
@@ -67,21 +85,29 @@ impl Defrag {
             (run.member, run.old_id) = (voter.name.clone(), Some(voter.id));
         }
         let context = environment.context(cluster, environment.resume_or_begin(run)?);
-        Ok(Self::new(context, observation).await)
+        Self::new(context, observation, quota_bytes).await
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
-        let (cluster, observation) = connect(&environment, run.old_id.is_some()).await?;
+        let (cluster, observation) = connect(&environment, run.old_id.is_some(), false).await?;
         run.check_cluster(&observation)?;
         let context = environment.context(cluster, run.clone());
-        Ok(Self::new(context, observation).await)
+        Self::new(context, observation, None).await
     }
 
-    async fn new(mut context: Context, observation: Observation) -> Self {
+    async fn new(
+        mut context: Context,
+        observation: Observation,
+        quota_bytes: Option<u64>,
+    ) -> Result<Self, ShownError> {
         context.set_peers(&observation, &Target::default());
-        // An unfinished run may be days old.
-        context.run_mut().snapshot = None;
         let (view, run) = (ClusterView::new(&observation), context.run());
+        let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
+        let is_raising = !quota.changes.is_empty();
+        if !is_raising {
+            // An unfinished run may be days old, and the databases are still to be rewritten.
+            context.run_mut().snapshot = None;
+        }
         let had_alarm = view.has_nospace_alarm();
         let mut selected: Vec<_> = view
             .voters()
@@ -89,7 +115,7 @@ impl Defrag {
                 Some(id) => {
                     member.id() == id && (had_alarm || member.may_shrink() || member.is_at_quota())
                 }
-                None => had_alarm || member.needs_defrag(),
+                None => !is_raising && (had_alarm || member.needs_defrag()),
             })
             .collect();
         selected.sort_by_key(|member| member.leader() == Some(member.id()));
@@ -104,7 +130,13 @@ impl Defrag {
             Some(_) => None,
             None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
-        Self {
+        let mut defrag = Self {
+            contents: None,
+            checked: Vec::new(),
+            quota_refusals: Vec::new(),
+            interrupted: quota.restarting().cloned(),
+            is_raising,
+            quota,
             foreign_lock: lock.filter(|holder| holder.run != run.run),
             opened: engine::stamp(jiff::Timestamp::now()),
             not_compared: None,
@@ -112,7 +144,11 @@ impl Defrag {
             had_alarm,
             observation,
             context,
+        };
+        if !is_raising {
+            defrag.check_nodes().await.map_err(Failure::into_error)?;
         }
+        Ok(defrag)
     }
 
     pub(super) fn view(&self) -> ClusterView<'_> {
@@ -120,7 +156,14 @@ impl Defrag {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.members.is_empty() || self.context.has_begun()
+        !self.members.is_empty() || !self.quota.members.is_empty() || self.context.has_begun()
+    }
+
+    /// Whether the member gets a larger quota, and a defragmentation would not be worth its pause.
+    pub(super) fn only_needs_quota(&self, id: MemberId) -> bool {
+        self.quota.members.iter().any(|it| it.id == id)
+            && self.contents.as_ref().and_then(Contents::live_share) > Some(0.9)
+            && self.view().member(id).is_some_and(|it| !it.may_shrink())
     }
 
     /// The pods' etcdctl can neither hold the lock nor send a snapshot to this machine.
@@ -151,15 +194,18 @@ impl Defrag {
 async fn connect(
     environment: &Environment,
     is_named: bool,
+    raises_quota: bool,
 ) -> Result<(Cluster, Observation), ShownError> {
     let cluster = environment.cluster().without_helper_pod();
     let observation = cluster.observe_without_hashes().await?;
     let view = ClusterView::new(&observation);
-    if view.has_nospace_alarm()
-        || !view
+    let has_work = match raises_quota {
+        true => cluster.etcdctl().is_none(),
+        false => view
             .voters()
-            .any(|member| member.needs_defrag() || (is_named && member.may_shrink()))
-    {
+            .any(|member| member.needs_defrag() || (is_named && member.may_shrink())),
+    };
+    if view.has_nospace_alarm() || !has_work {
         return Ok((cluster, observation));
     }
     // Nothing may be written to members whose data differs.
@@ -190,42 +236,85 @@ impl Operation for Defrag {
         if !self.has_work() {
             return Vec::new();
         }
-        let mut steps: Steps<Self> = vec![Box::new(Observe {
+        let mut steps: Steps<Self> = Vec::new();
+        // The other steps need that member to be running.
+        if let Some(member) = &self.interrupted {
+            steps.push(Box::new(RaiseQuota(member.clone())));
+        }
+        steps.push(Box::new(Observe {
             effect: "Check every member. This changes nothing.".to_owned(),
-        })];
+        }));
         if !self.uses_etcdctl() {
             steps.push(Box::new(Lock { data_dir: None }));
             steps.push(Box::new(Snapshot {
                 stamp: self.opened.clone(),
             }));
         }
-        steps.push(Box::new(Compact));
+        steps.push(Box::new(Analyze));
+        if !self.is_raising {
+            steps.push(Box::new(Compact));
+        }
         for (position, member) in self.members.iter().enumerate() {
-            if position + 1 == self.members.len() {
+            if position + 1 == self.members.len() && self.quota.members.is_empty() {
                 steps.push(Box::new(Transfer(MoveLeader {
                     from: Some(member.id),
                 })));
             }
             steps.push(Box::new(Defragment(member.clone())));
         }
+        for member in &self.quota.members {
+            if self
+                .interrupted
+                .as_ref()
+                .is_none_or(|it| it.id != member.id)
+            {
+                steps.push(Box::new(RaiseQuota(member.clone())));
+            }
+        }
         steps.push(Box::new(Disarm));
         steps.push(Box::new(Verify));
         steps
     }
 
+    fn checkpoint(&mut self, next: StepId) -> Result<(), ShownError> {
+        match next {
+            StepId::Observe => self.quota.save(&self.context),
+            _ => Ok(()),
+        }
+    }
+
     fn can_roll_back(&self) -> bool {
-        false
+        !self.quota.changes.is_empty() && self.rollback_refusal().is_none()
+    }
+
+    fn rollback_refusal(&self) -> Option<Refusal> {
+        let view = self.view();
+        let is_needed = self.quota.changes.iter().any(|change| {
+            let member = view.member(change.member.id);
+            member.is_some_and(|it| it.database_bytes() >= change.old_bytes)
+        });
+        let sentence = "etcd accepts writes, and the previous quota would raise the NOSPACE alarm";
+        let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the run instead.");
+        (is_needed && view.quorum.healthy_voters > 0 && !view.has_nospace_alarm())
+            .then_some(refusal)
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        if !self.quota.changes.is_empty() {
+            return self.roll_back_quota().await;
+        }
         let sentence = "nothing to roll back: a defragmentation changes no key; the run is closed";
         Ok((Outcome::Withdrawn, sentence.to_owned()))
     }
 
-    /// Every member is complete between two steps, so a refused run is simply closed.
+    /// Every member is complete between two steps, so a refused run is closed unless the members now
+    /// have different quotas.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        if !self.quota.changes.is_empty() && self.context.run().furthest < Some(StepId::Disarm) {
+            return Ok(None);
+        }
         Ok(Some(
-            match self.context.run().furthest > Some(StepId::Snapshot) {
+            match self.context.run().furthest > Some(StepId::Analyze) {
                 true => Outcome::Withdrawn,
                 false => Outcome::Refused,
             },
@@ -245,7 +334,11 @@ impl OnCluster for Defrag {
 
     fn refusals(&self) -> Vec<Refusal> {
         let view = self.view();
+        if let Some(member) = self.quota.restarting() {
+            return Vec::from_iter(view.restart_blocker(member.id));
+        }
         let mut found = view.defrag_blockers();
+        found.extend(self.quota_refusals.clone());
         if !self.has_work() {
             // The other blockers mean that the sizes behind the empty plan are unknown or too large.
             found.retain(|refusal| refusal.id != RefusalId::DefragDefect);

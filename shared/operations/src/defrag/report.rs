@@ -3,9 +3,11 @@
 //! What the plan and the report say about a defragmentation.
 
 use base::human::{counted, human_bytes};
+use diagnosis::quota::SUGGESTED_MAX_BYTES;
 use diagnosis::view::{MemberView, labels};
 use engine::journal::Outcome;
 use engine::{Report, Summary, Table};
+use node::quota::QuotaChange;
 use serde_json::json;
 
 use super::Defrag;
@@ -92,6 +94,10 @@ impl Defrag {
             cluster_id: self.observation.cluster_id,
             title: match cluster.as_str() {
                 "" => String::new(),
+                id if !self.quota.members.is_empty() => format!(
+                    "raise the quota of cluster {id} to {}",
+                    size(self.quota.bytes)
+                ),
                 id => format!("defragment cluster {id}"),
             },
             confirmation: cluster,
@@ -103,8 +109,12 @@ impl Defrag {
                 columns: &["MEMBER", "SIZE", "QUOTA", "GAIN", "PAUSE"],
                 rows: view.voters().map(row).collect(),
             },
-            details: json!({ "has_alarm": self.had_alarm, "members": view.voters().map(detail).collect::<Vec<_>>() }),
-            notes: notes.into_iter().flatten().collect(),
+            details: json!({ "has_alarm": self.had_alarm, "new_quota_bytes": self.new_quota(), "members": view.voters().map(detail).collect::<Vec<_>>() }),
+            notes: notes
+                .into_iter()
+                .flatten()
+                .chain(self.quota_notes())
+                .collect(),
             refusals,
         }
     }
@@ -150,8 +160,81 @@ impl Defrag {
                     .to_owned(),
             );
         }
-        report.details =
-            json!({ "members": members, "is_data_compared": self.not_compared.is_none() });
         report
+            .facts
+            .extend(self.contents.iter().map(|it| ("cause", it.text.clone())));
+        if !self.quota.changes.is_empty() {
+            self.describe_quota(&mut report);
+        }
+        report.details = json!({
+            "members": members,
+            "is_data_compared": self.not_compared.is_none(),
+            "contents": self.contents,
+            "new_quota_bytes": self.new_quota(),
+        });
+        report
+    }
+
+    fn new_quota(&self) -> Option<u64> {
+        (!self.quota.members.is_empty()).then_some(self.quota.bytes)
+    }
+
+    fn quota_notes(&self) -> Vec<String> {
+        let (view, bytes) = (self.view(), self.quota.bytes);
+        if self.quota.members.is_empty() {
+            let is_known = bytes > 0 && view.quorum.healthy_voters > 0;
+            return Vec::from_iter(
+                is_known.then(|| format!("Every voter already has a quota of {}.", size(bytes))),
+            );
+        }
+        let unread = self
+            .checked
+            .iter()
+            .filter(|it| it.room.memory_available_bytes.is_none());
+        let unread = labels(unread.filter_map(|it| view.member(it.change.member.id)));
+        let learners = labels(view.members.iter().filter(|it| it.seen.is_learner()));
+        let notes = [
+            (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each restart.".to_owned()),
+            (bytes > SUGGESTED_MAX_BYTES).then(|| "etcd recommends at most 8 GiB. A larger database takes longer to start, to copy and to defragment.".to_owned()),
+            (!unread.is_empty()).then(|| format!("The available memory of {unread} could not be read.")),
+            (!learners.is_empty()).then(|| format!("The quota of a learner is not changed. Repeat this command after the promotion of {learners}.")),
+        ];
+        notes.into_iter().flatten().collect()
+    }
+
+    fn describe_quota(&self, report: &mut Report) {
+        let (view, bytes) = (self.view(), self.quota.bytes);
+        report.outcome = Outcome::Raised;
+        report.subject = format!("the quota to {}", size(bytes));
+        let (mut permanent, mut cleanups, mut has_drop_in) =
+            (view.permanent_quota(bytes), Vec::new(), false);
+        for done in &self.quota.changes {
+            let name = &done.member.target.name;
+            report
+                .facts
+                .push(("quota", format!("{name} in {}", done.change.place())));
+            match &done.change {
+                QuotaChange::File(edit) => has_drop_in |= edit.before.is_none(),
+                QuotaChange::Container { .. } => {
+                    cleanups.push(self.context.options.cleanup_command(name))
+                }
+            }
+        }
+        if has_drop_in {
+            permanent += " Remove the new drop-in when you do, because etcd does not start if both a flag and a variable set the quota.";
+        }
+        let paragraph = |text: &str, commands: &[String]| {
+            commands
+                .iter()
+                .fold(text.to_owned(), |text, it| format!("{text}\n  $ {it}"))
+        };
+        let next = view.after_raising_quota(self.contents.as_ref());
+        report.next = vec![permanent, paragraph(&next.text, &next.commands)];
+        if !cleanups.is_empty() {
+            report.next.push(paragraph(
+                "The old containers are stopped. Do not start them. To remove them:",
+                &cleanups,
+            ));
+        }
     }
 }

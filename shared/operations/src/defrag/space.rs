@@ -7,6 +7,7 @@ use std::net::{IpAddr, UdpSocket};
 
 use cluster::access::running_servers;
 use diagnosis::model::{Observation, Refusal, RefusalId, Via};
+use diagnosis::quota::DISK_MARGIN_BYTES;
 use diagnosis::view::MemberView;
 use engine::Context;
 use etcd_api::Endpoint;
@@ -14,8 +15,6 @@ use etcd_api::Endpoint;
 use super::report::size;
 use crate::nodes;
 
-/// The space that must remain free beside the new database, for the log and other files.
-const MARGIN_BYTES: u64 = 128_000_000;
 /// How much two measurements of one file system may differ because of other writers.
 const DRIFT_BYTES: u64 = 4_000_000;
 
@@ -63,7 +62,7 @@ impl Space {
 
     /// `snapshot_bytes` is the size of the snapshot if that is still to be saved.
     pub fn refusal(self, member: &MemberView<'_>, snapshot_bytes: Option<u64>) -> Option<Refusal> {
-        let (name, needed) = (member.label(), member.bytes_in_use() + MARGIN_BYTES);
+        let (name, needed) = (member.label(), member.bytes_in_use() + DISK_MARGIN_BYTES);
         if let Some(free) = self.free_bytes.filter(|free| *free < needed) {
             return Some(Refusal::new(
                 RefusalId::NoRoom,

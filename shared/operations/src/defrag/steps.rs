@@ -6,13 +6,11 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::human::{counted, human_bytes};
 use base::retry::Retry;
 use diagnosis::model::{AlarmKind, RefusalId};
 use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText, refuse};
-use etcd_files::{CheckOptions, check_file};
 
 use super::Defrag;
 use super::operation::Member;
@@ -113,12 +111,17 @@ impl Step<Defrag> for Defragment {
         let is_small = view
             .member(self.0.id)
             .is_some_and(|m| !m.may_shrink() && !m.is_nearly_full());
-        is_small && done.contains(&(StepId::Defragment, self.member()))
+        (is_small && done.contains(&(StepId::Defragment, self.member())))
+            || defrag.only_needs_quota(self.0.id)
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
+        let condition = match defrag.quota.members.is_empty() {
+            true => "",
+            false => " if that frees space",
+        };
         let effect = format!(
-            "Defragment {}, and wait until it has caught up.",
+            "Defragment {}{condition}, and wait until it has caught up.",
             self.0.name
         );
         let command = defrag
@@ -133,10 +136,7 @@ impl Step<Defrag> for Defragment {
         defrag.recheck_space(std::slice::from_ref(&self.0)).await?;
         defrag.recheck().await?;
         // An election may have made this member the leader since the plan.
-        let transfer = Transfer(MoveLeader { from: Some(*id) });
-        if !transfer.is_done(defrag) {
-            transfer.run(defrag).await?;
-        }
+        defrag.hand_over(*id).await?;
         let (context, view) = (&defrag.context, defrag.view());
         let member = view
             .member(*id)
@@ -197,7 +197,7 @@ impl Step<Defrag> for Disarm {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         defrag.recheck().await?;
-        check_quota(defrag).await?;
+        check_quota(defrag)?;
         let (context, view) = (&defrag.context, defrag.view());
         for alarm in view
             .alarms()
@@ -214,12 +214,11 @@ impl Step<Defrag> for Disarm {
     }
 }
 
-async fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
-    let (view, only) = (defrag.view(), defrag.context.run().old_id);
-    if !view.voters().any(|member| member.is_nearly_full()) {
-        return Ok(());
-    }
-    view.over_quota(only, &largest_prefixes(defrag).await)
+fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
+    let (only, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
+    defrag
+        .view()
+        .over_quota(only, contents)
         .map_or(Ok(()), refuse)
 }
 
@@ -242,38 +241,11 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
             || defrag.view().voters().any(MemberView::is_at_quota)
             || defrag.view().has_nospace_alarm()
         {
-            check_quota(defrag).await?;
+            check_quota(defrag)?;
         }
         written?;
     }
     Ok(())
-}
-
-/// What uses the space in this run's snapshot.
-async fn largest_prefixes(defrag: &Defrag) -> Vec<String> {
-    let path = defrag.context.run().snapshot;
-    let read = move || {
-        check_file(&path?, CheckOptions::default(), &|_| {})
-            .ok()?
-            .state?
-            .content
-    };
-    let content = tokio::task::spawn_blocking(read).await.ok().flatten();
-    let largest = content
-        .into_iter()
-        .flat_map(|content| content.largest_by_bytes)
-        .take(5);
-    let line = |prefix: etcd_files::PrefixUse| {
-        let (bytes, name) = (
-            human_bytes(prefix.bytes.cast_signed()),
-            prefix.resource.unwrap_or(prefix.prefix),
-        );
-        format!(
-            "{name}: {bytes} in {}",
-            counted(prefix.revisions, "revision")
-        )
-    };
-    largest.map(line).collect()
 }
 
 pub struct Verify;

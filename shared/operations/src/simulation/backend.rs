@@ -118,9 +118,11 @@ impl Simulator {
             let had_quorum = world.leader().is_some();
             let result = change(&mut world);
             let is_restored = world.cluster == super::world::RESTORED_CLUSTER;
+            let must_restart = world.nodes.len() == 1 && world.nodes[0].quota > 0;
             // A rollback stops a restored cluster that has not taken a write.
             assert!(
                 !had_quorum
+                    || must_restart
                     || world.leader().is_some()
                     || (is_restored && world.entries.len() == 1),
                 "the quorum was lost"

@@ -129,6 +129,7 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
                 1_000_000
             },
             db_size_in_use: 1_000_000,
+            db_size_quota: world.nodes[position].running_quota.cast_signed(),
             leader: world.leader().unwrap_or_default().0,
             raft_index: 39,
             raft_applied_index: 39,
@@ -232,7 +233,10 @@ fn change(world: &mut World, position: usize, method: &str, body: &[u8]) -> Resp
         "Compact" => {}
         "Defragment" => {
             let own = world.serving(position).map(|entry| entry.id);
-            assert_ne!(own, world.leader(), "the leader was defragmented");
+            assert!(
+                own != world.leader() || world.nodes.len() == 1,
+                "the leader was defragmented"
+            );
             world.nodes[position].is_fragmented = false;
         }
         "MoveLeader" => world.leader = member(),

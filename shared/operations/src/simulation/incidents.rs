@@ -15,6 +15,23 @@ use crate::registry::Driver;
 use crate::remove::{Removal, Request};
 use crate::replace::{Repair, Replacement};
 
+pub const RAISED_QUOTA: u64 = 8_000_000;
+
+/// A cluster whose live data fills its quota, or half of it.
+fn at_quota(size: usize, is_full: bool) -> (World, usize) {
+    let mut world = World::new(size);
+    let quota = if is_full { 1_000_000 } else { 2_000_000 };
+    for node in &mut world.nodes {
+        (node.quota, node.running_quota) = (quota, quota);
+    }
+    let alarm = Alarm {
+        member_id: world.entries[0].id,
+        kind: AlarmKind::NoSpace,
+    };
+    world.alarms.extend(is_full.then_some(alarm));
+    (world, size)
+}
+
 /// The clusters on which the operation is tested, each with the number of voters that it must end with.
 pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
     let mut world = World::new(3);
@@ -53,7 +70,13 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
                 member_id: full.leader,
                 kind: AlarmKind::NoSpace,
             });
-            vec![(world, 3), (full, 3)]
+            vec![
+                (world, 3),
+                (full, 3),
+                at_quota(3, true),
+                at_quota(3, false),
+                at_quota(1, true),
+            ]
         }
         Kind::MoveLeader => vec![(world, 3)],
         Kind::Promote => {
@@ -69,6 +92,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
 
 pub async fn start<D: Driver>(
     kind: Kind,
+    world: &World,
     environment: Environment,
     driver: D,
 ) -> Result<D::Output, ShownError> {
@@ -82,7 +106,10 @@ pub async fn start<D: Driver>(
             };
             driver.drive(Removal::open(environment, request)).await
         }
-        Kind::Defrag => driver.drive(Defrag::open(environment, None)).await,
+        Kind::Defrag => {
+            let quota = (world.nodes[0].quota > 0).then_some(RAISED_QUOTA);
+            driver.drive(Defrag::open(environment, None, quota)).await
+        }
         Kind::MoveLeader => driver.drive(LeaderMove::open(environment, None)).await,
         Kind::Promote => match Repair::open(environment, "n3").await? {
             Repair::Promote(promotion) => driver.drive(async { Ok(*promotion) }).await,

@@ -9,7 +9,7 @@ use base::error::ShownError;
 use engine::journal::{Outcome, Run, load_all};
 use engine::{Failure, Kind, Operation, Plan, StepId, run};
 
-use super::incidents::{incidents, start};
+use super::incidents::{RAISED_QUOTA, incidents, start};
 use super::{Simulator, World};
 use crate::registry::Driver;
 use crate::{Continuation, Unfinished};
@@ -117,7 +117,12 @@ impl Trial {
             how: Continuation::Resume,
             interruption,
         };
-        block_on(start(self.kind, self.simulator.environment(), process))
+        block_on(start(
+            self.kind,
+            &self.before,
+            self.simulator.environment(),
+            process,
+        ))
     }
 
     fn proceed(&self, how: Continuation) -> Result<(), Failure> {
@@ -144,6 +149,13 @@ impl Trial {
             let is_kept = |old| node.files.values().any(|file| file == old);
             assert!(before.files.values().all(is_kept), "data was deleted");
             assert_eq!((&node.lock, &node.record), (&None, &None));
+            let is_undone = matches!(outcome, Some(Outcome::RolledBack | Outcome::Withdrawn));
+            let quota = if is_undone || before.quota == 0 {
+                before.quota
+            } else {
+                RAISED_QUOTA
+            };
+            assert_eq!((node.quota, node.running_quota), (quota, quota));
         }
         assert!(outcome != Some(Outcome::Moved) || world.leader != self.before.leader);
         match outcome.expect("the run is unfinished") {
@@ -226,6 +238,8 @@ fn interrupt(interruption: Interruption, how: Continuation, stride: usize) {
         // The simulated members have no log, so this step makes no request either. The
         // `recover-kills` soak interrupts it on real etcd.
         untested.remove(&StepId::Replay);
+        // This step only reads the snapshot.
+        untested.remove(&StepId::Analyze);
         assert!(
             stride > 1 || interruption == Interruption::CtrlC || untested.is_empty(),
             "{kind:?}: {untested:?}"

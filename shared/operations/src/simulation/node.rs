@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use diagnosis::model::{MemberId, Version};
 use etcd_api::Stream;
 use machine::{CommandOutput, Machine, Metadata, Socket};
+use node::quota::{Direction, FileEdit, QuotaChange, QuotaPlan};
 use node::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
 use node::{
     DataAccess, Leftover, MemberData, MemberDefinition, MemberManager, NewStart, NodeError,
@@ -158,6 +159,49 @@ impl MemberManager for SimulatedNode {
             "the definition was saved after the member was stopped"
         );
         self.run_as(saved).await
+    }
+
+    async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
+        let edit = FileEdit {
+            path: "/quota".to_owned(),
+            before: Some(self.read(|node| node.quota.to_string()).await),
+            after: bytes.to_string(),
+        };
+        Ok(QuotaPlan {
+            change: QuotaChange::File(edit),
+            memory_limit_bytes: None,
+        })
+    }
+
+    /// As with Docker, an interruption can leave the member stopped.
+    async fn change_quota(
+        &self,
+        change: &QuotaChange,
+        direction: Direction,
+    ) -> Result<(), NodeError> {
+        let QuotaChange::File(FileEdit {
+            before: Some(before),
+            after,
+            ..
+        }) = change
+        else {
+            panic!("the stand-in did not plan this change");
+        };
+        let quota: u64 = if direction == Direction::Apply {
+            after
+        } else {
+            before
+        }
+        .parse()
+        .unwrap();
+        self.change::<_, NodeError>(|node| node.quota = quota)
+            .await?;
+        self.change::<_, NodeError>(|node| node.is_started = false)
+            .await?;
+        self.simulator
+            .change(|world| world.boot(self.position))
+            .await;
+        Ok(())
     }
 
     async fn log(&self, _: u32) -> Result<Vec<String>, NodeError> {

@@ -45,6 +45,9 @@ pub struct Node {
     /// Whether its machine is gone.
     pub is_gone: bool,
     pub is_fragmented: bool,
+    /// The quota in its settings, and the one with which it was started. 0 is the default.
+    pub quota: u64,
+    pub running_quota: u64,
     pub is_started: bool,
     pub restarts: bool,
     /// The `--initial-cluster` with which it joins, once that has replaced its original settings.
@@ -143,6 +146,7 @@ impl Node {
             format!("--initial-advertise-peer-urls={}", self.peer_url()),
             format!("--advertise-client-urls={}", self.client_url()),
             format!("--initial-cluster-state={state}"),
+            format!("--quota-backend-bytes={}", self.quota),
         ];
         let list = self
             .joins
@@ -188,7 +192,7 @@ impl World {
     /// Does what etcd does when it starts on a node.
     pub fn boot(&mut self, position: usize) {
         let node = &mut self.nodes[position];
-        node.is_started = true;
+        (node.is_started, node.running_quota) = (true, node.quota);
         if let Some(restored) = node
             .identity()
             .filter(|id| id.cluster == RESTORED_CLUSTER && id.cluster != self.cluster)

@@ -242,6 +242,7 @@ mod tests {
                 ..MemberObservation::default()
             }],
             hash_revision: None,
+            contents: None,
             kubernetes: None,
             manifest_folders: Vec::new(),
         }

@@ -84,7 +84,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 fn no_space(view: &ClusterView<'_>, finding: Finding) -> Finding {
     match view.defrag_blockers().into_iter().next() {
-        None => finding.with_command(view.commands().defrag_command()),
+        None => match view.live_data_remedy() {
+            Some(remedy) => finding.remedied(remedy.text).with_commands(remedy.commands),
+            None => finding.with_command(view.commands().defrag_command()),
+        },
         Some(blocker) if blocker.id == RefusalId::QuorumLost => finding
             .remedied("Restore the quorum first. Compacting and disarming the alarm need it."),
         Some(blocker) if blocker.id == RefusalId::NotPermitted => finding

@@ -11,8 +11,6 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// etcd's quota where none is set (server/storage/quota.go, DefaultQuotaBytes).
-const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
 const NEAR_QUOTA: f64 = 0.80;
 const DEFAULT_SOURCE: &str = "etcd's default";
 const MIB: f64 = 1024.0 * 1024.0;
@@ -27,7 +25,8 @@ pub(crate) const QUOTA: Rule = Rule {
     authority: "etcd-diagnosis (80 %), OpenShift runbook (85 %), etcd mixin (95 %)",
     meaning: "At the quota, etcd raises NOSPACE and rejects writes.",
     remedy: "If much of it is free, defragment one member at a time, the leader last. Otherwise \
-             find out what fills it, or raise --quota-backend-bytes to at most 8 GiB.",
+             find out what fills it, or raise the quota with \
+             `kubectl etcd-replace defrag --quota SIZE`, to at most 8 GiB.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#space-quota",
 };
 pub(crate) const FRAGMENTED: Rule = Rule {
@@ -81,7 +80,8 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
                 human_bytes(status.db_size_in_use_bytes)
             ),
         );
-    Some(defragment(view, member, finding, may_shrink(status)))
+    let top = (!may_shrink(status)).then(|| view.commands().ours("kubectl etcd-health top"));
+    Some(defragment(view, member, finding, may_shrink(status)).with_commands(top))
 }
 
 /// Advises a defragmentation, unless another member is down or this is the last good copy. The member
@@ -138,7 +138,7 @@ pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i
         (status.db_size_quota_bytes, "from its status"),
         (metric.map_or(0, |bytes| *bytes as i64), "from its metrics"),
         (flag.unwrap_or(0), "from its flags"),
-        (DEFAULT_QUOTA_BYTES, DEFAULT_SOURCE),
+        (crate::quota::DEFAULT_BYTES.cast_signed(), DEFAULT_SOURCE),
     ];
     let quota = sources.into_iter().find(|(bytes, _)| *bytes != 0);
     quota.filter(|(bytes, _)| *bytes > 0)

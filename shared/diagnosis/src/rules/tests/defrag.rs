@@ -3,8 +3,10 @@
 //! When a defragmentation is safe, and when the alarm may be disarmed.
 
 use crate::model::{
-    Alarm, AlarmKind, Observation, Probe, ProbeErrorKind, ProcessKind, RefusalId, Status,
+    Alarm, AlarmKind, Contents, Distribution, Observation, Probe, ProbeErrorKind, ProcessKind,
+    RefusalId, Status,
 };
+use crate::quota::{Room, parse_size};
 use crate::testing::*;
 use crate::view::ClusterView;
 
@@ -90,24 +92,144 @@ fn the_only_copy_is_not_rewritten_without_a_snapshot() {
     }
 }
 
+/// A cluster with the alarm, whose databases fill a quota of so many GiB.
+fn full(gib: i64) -> Observation {
+    let mut observation = cluster(3);
+    raise(&mut observation, AlarmKind::NoSpace);
+    for index in 1..=3 {
+        change(&mut observation, index, |it| {
+            it.db_size_quota_bytes = gib << 30;
+            (it.db_size_bytes, it.db_size_in_use_bytes) = ((gib << 30) + 4096, gib << 30);
+        });
+    }
+    observation
+}
+
+/// The commands for the alarm, without the access flags.
+fn advice(observation: &Observation) -> Vec<String> {
+    let mut found = findings(observation.clone()).into_iter();
+    let commands = found
+        .find(|it| it.id == "alarm-nospace")
+        .unwrap()
+        .remedy
+        .commands;
+    commands
+        .iter()
+        .map(|it| it.replace(" --docker-host 'ssh://root@{address}'", ""))
+        .collect()
+}
+
 #[test]
 fn the_alarm_stays_while_any_member_is_nearly_full() {
     let mut observation = cluster(3);
-    assert_eq!(ClusterView::new(&observation).over_quota(None, &[]), None);
-    change(&mut observation, 3, |status| {
-        status.db_size_bytes = 1900 << 20
-    });
+    assert_eq!(ClusterView::new(&observation).over_quota(None, None), None);
+    change(&mut observation, 3, |it| it.db_size_bytes = 1900 << 20);
     let view = ClusterView::new(&observation);
-    let remedy = view
-        .over_quota(None, &["events: 1 GiB".to_owned()])
-        .unwrap()
-        .remedy;
-    assert!(
-        remedy.contains("events: 1 GiB") && remedy.contains("4294967296"),
-        "{remedy}"
+    assert!(view.over_quota(None, None).unwrap().commands[0].contains("--quota 4GiB"));
+    assert_eq!(
+        view.over_quota(Some(id(1)), None).unwrap().remedy,
+        "Defragment them too."
     );
-    let remedy = view.over_quota(Some(id(1)), &[]).unwrap().remedy;
-    assert_eq!(remedy, "Defragment them too.");
+}
+
+#[test]
+fn a_larger_quota_is_advised_only_for_live_data() {
+    let (defrag, delete) = (
+        "kubectl etcd-replace defrag",
+        "kubectl delete reports --all",
+    );
+    let (mut observation, raise) = (full(2), "kubectl etcd-replace defrag --quota 4GiB");
+    assert_eq!(advice(&observation), [defrag]);
+    if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).hash_kv {
+        value.compact_revision = header(1).revision - 1;
+    }
+    assert_eq!(advice(&observation), [raise, "kubectl etcd-health top"]);
+    for (history_bytes, expected) in [(50, &[defrag][..]), (5, &[raise, delete][..])] {
+        observation.contents = Some(Contents {
+            current_bytes: Some(100),
+            history_bytes: Some(history_bytes),
+            delete: vec![delete.to_owned()],
+            ..Contents::default()
+        });
+        assert_eq!(advice(&observation), expected);
+    }
+    observation.access.distribution = Some(Distribution::K3s);
+    assert_eq!(advice(&observation), [defrag, delete]);
+}
+
+#[test]
+fn the_advised_quota_is_accepted() {
+    for (gib, advised) in [(2, "4GiB"), (6, "8GiB"), (8, "11GiB")] {
+        let observation = full(gib);
+        let view = ClusterView::new(&observation);
+        assert!(view.over_quota(None, None).unwrap().commands[0].contains(advised));
+        assert_eq!(view.quota_blocker(parse_size(advised).unwrap()), None);
+    }
+}
+
+#[test]
+fn a_quota_that_cannot_work_is_refused() {
+    let blocker = |it: &Observation, size| {
+        ClusterView::new(it)
+            .quota_blocker(parse_size(size).unwrap())
+            .unwrap()
+            .id
+    };
+    let mut observation = full(2);
+    for size in ["4", "2GB", "2.1Gi"] {
+        assert_eq!(blocker(&observation, size), RefusalId::QuotaTooSmall);
+    }
+    change(&mut observation, 3, |it| it.db_size_quota_bytes = -1);
+    assert_eq!(blocker(&observation, "4G"), RefusalId::CannotRaiseQuota);
+    at(&mut observation, 2).process = None;
+    assert_eq!(blocker(&observation, "4G"), RefusalId::NodeUnreachable);
+    for text in [
+        "",
+        "0",
+        "-1",
+        "GiB",
+        "4 bananas",
+        "1.2.3G",
+        "1e9",
+        "99999999999GiB",
+    ] {
+        assert_eq!(parse_size(text), None, "{text}");
+    }
+}
+
+#[test]
+fn the_growth_must_fit_the_disk_and_the_memory() {
+    let observation = full(2);
+    for (disk, available, limit, expected) in [
+        (3, Some(2), Some(4), None),
+        (3, None, None, None),
+        (2, Some(2), None, Some(RefusalId::NoRoom)),
+        (3, Some(1), None, Some(RefusalId::NoMemory)),
+        (3, Some(9), Some(3), Some(RefusalId::NoMemory)),
+    ] {
+        let bytes = |gib: u64| gib << 30;
+        let room = Room {
+            disk_free_bytes: bytes(disk),
+            memory_available_bytes: available.map(bytes),
+            memory_limit_bytes: limit.map(bytes),
+        };
+        let found = ClusterView::new(&observation).members[0].room_blockers(bytes(4), room);
+        assert_eq!(found.first().map(|it| it.id), expected);
+    }
+}
+
+#[test]
+fn a_member_that_the_quorum_may_need_is_not_restarted() {
+    let may_restart = |it: &Observation| ClusterView::new(it).restart_blocker(id(2)).is_none();
+    let mut observation = cluster(3);
+    assert!(may_restart(&observation));
+    silence(at(&mut observation, 3), ProbeErrorKind::Refused);
+    assert!(!may_restart(&observation));
+    // The first member still confirms reads, so the second one must be running.
+    silence(at(&mut observation, 2), ProbeErrorKind::DialTimeout);
+    assert!(!may_restart(&observation));
+    isolate(at(&mut observation, 1));
+    assert!(may_restart(&observation));
 }
 
 #[test]

@@ -113,6 +113,7 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
         },
         members,
         hash_revision: Some(100),
+        contents: None,
         kubernetes: None,
         manifest_folders: Vec::new(),
     }

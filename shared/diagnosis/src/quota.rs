@@ -1,0 +1,391 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What to do when live data fills the quota, and when the quota may be raised.
+
+use base::human::human_bytes;
+
+use crate::model::{
+    Contents, Distribution, EtcdConfig, MemberId, ProcessKind, Refusal, RefusalId, Remedy, Via,
+};
+use crate::rules::is_quota_guessed;
+use crate::view::{ClusterView, MemberView, labels};
+
+pub const FLAG: &str = "quota-backend-bytes";
+const MIB: u64 = 1 << 20;
+const GIB: u64 = 1 << 30;
+/// etcd's quota where none is set (server/storage/quota.go, DefaultQuotaBytes).
+pub(crate) const DEFAULT_BYTES: u64 = 2 * GIB;
+/// etcd warns about a larger quota (server/storage/quota.go, MaxQuotaBytes).
+pub const SUGGESTED_MAX_BYTES: u64 = 8 * GIB;
+/// The space that must remain free beside the database, for the log and other files.
+pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
+/// During the alarm, only deletions add revisions, for example when a lease expires.
+const FEW_REVISIONS: i64 = 100;
+
+/// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with an `i` are binary.
+pub fn parse_size(text: &str) -> Option<u64> {
+    let text = text.to_ascii_lowercase();
+    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let number: f64 = text.strip_suffix(unit)?.parse().ok()?;
+    let factor = match unit.strip_suffix('b').unwrap_or(unit).trim_start() {
+        "" => 1,
+        "k" => 1_000,
+        "m" => 1_000_000,
+        "g" => 1_000_000_000,
+        "ki" => 1 << 10,
+        "mi" => MIB,
+        "gi" => GIB,
+        _ => return None,
+    };
+    // etcd reports its quota as a float, which is exact up to this size.
+    Some((number * factor as f64) as u64).filter(|bytes| (1..1 << 53).contains(bytes))
+}
+
+/// The quota with which these settings would start etcd. `None` if it is disabled or not a number.
+pub fn configured(config: &EtcdConfig) -> Option<u64> {
+    let bytes = config.get(FLAG).map_or(Some(0), |text| text.parse().ok())?;
+    Some(if bytes == 0 { DEFAULT_BYTES } else { bytes })
+}
+
+fn size(bytes: u64) -> String {
+    human_bytes(bytes.cast_signed())
+}
+
+/// What a member's node has available for a larger database.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Room {
+    pub disk_free_bytes: u64,
+    /// `None` if it could not be read.
+    pub memory_available_bytes: Option<u64>,
+    /// The limit of its container or unit, if it has one.
+    pub memory_limit_bytes: Option<u64>,
+}
+
+impl MemberView<'_> {
+    /// The quota of the running process, which can differ from that in its settings.
+    pub fn reported_quota(&self) -> Option<u64> {
+        let status =
+            Some(self.seen.status.value()?.db_size_quota_bytes).filter(|bytes| *bytes != 0);
+        let bytes = status.or_else(|| self.gauge("etcd_server_quota_backend_bytes"))?;
+        u64::try_from(bytes).ok().filter(|bytes| *bytes > 0)
+    }
+
+    fn gauge(&self, name: &str) -> Option<i64> {
+        Some(*self.seen.metrics.value()?.now.values.get(name)? as i64)
+    }
+
+    fn was_just_compacted(&self) -> bool {
+        let hashed = self.seen.hash_kv.value().map(|it| it.compact_revision);
+        let compacted = hashed.or_else(|| self.gauge("etcd_debugging_mvcc_compact_revision"));
+        let both = compacted.zip(self.seen.status.value());
+        both.is_some_and(|(compacted, status)| {
+            compacted > 0 && status.header.revision - compacted <= FEW_REVISIONS
+        })
+    }
+
+    /// Whether this share of the space in use would still be too much for disarming the alarm.
+    fn stays_full(&self, share: f64) -> bool {
+        let quota = self.quota_bytes().filter(|_| !is_quota_guessed(self));
+        quota.is_some_and(|quota| self.bytes_in_use() as f64 * share >= quota as f64 * 0.9)
+    }
+
+    /// The refusals if its database could not grow to `bytes`.
+    pub fn room_blockers(&self, bytes: u64, room: Room) -> Vec<Refusal> {
+        let (name, quota) = (self.label(), size(bytes));
+        let growth = bytes.saturating_sub(self.database_bytes());
+        let (free, needed) = (room.disk_free_bytes, growth + DISK_MARGIN_BYTES);
+        let disk = (free < needed).then(|| {
+            let sentence = format!(
+                "the disk of {name} has {} free, but a quota of {quota} needs {}",
+                size(free),
+                size(needed)
+            );
+            Refusal::new(
+                RefusalId::NoRoom,
+                sentence,
+                "Free up space or choose a smaller quota. etcd exits when its disk is full.",
+            )
+        });
+        let memory = match (room.memory_limit_bytes, room.memory_available_bytes) {
+            (Some(limit), _) if limit < bytes => Some(format!(
+                "{name} has a memory limit of {}, which is below a quota of {quota}",
+                size(limit)
+            )),
+            (_, Some(available)) if available < growth => Some(format!(
+                "the node of {name} has {} of memory available, but a quota of {quota} lets the database grow by {}",
+                size(available),
+                size(growth)
+            )),
+            _ => None,
+        };
+        let memory = memory.map(|it| {
+            Refusal::new(
+                RefusalId::NoMemory,
+                it,
+                "Give it more memory, or choose a smaller quota.",
+            )
+        });
+        disk.into_iter().chain(memory).collect()
+    }
+}
+
+impl ClusterView<'_> {
+    /// Whether only the database's contents can show if a defragmentation would clear the alarm.
+    pub fn needs_contents(&self) -> bool {
+        self.has_nospace_alarm()
+            && self.voters().any(|it| it.stays_full(1.0))
+            && self.defrag_blockers().is_empty()
+    }
+
+    /// The advice for an alarm that a defragmentation would not clear.
+    pub(crate) fn live_data_remedy(&self) -> Option<Remedy> {
+        let contents = self.observation.contents.as_ref();
+        // Pages are rarely less than a third full, so smaller values mean that keys were deleted.
+        let current = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
+        let seems_live =
+            |it: &MemberView<'_>| it.was_just_compacted() && current > it.bytes_in_use() / 3;
+        let reason = match contents.and_then(Contents::live_share) {
+            Some(share) if self.voters().any(|it| it.stays_full(share)) => {
+                "Current values fill the quota, so a defragmentation is not enough."
+            }
+            None if self.voters().any(|it| it.stays_full(1.0) && seems_live(it)) => {
+                "The database is full although it was just compacted, so a defragmentation is unlikely to be enough."
+            }
+            _ => return None,
+        };
+        Some(self.full_quota_remedy(reason, contents))
+    }
+
+    /// The refusal to disarm the alarm. `only` is the member to which the run was limited.
+    pub fn over_quota(
+        &self,
+        only: Option<MemberId>,
+        contents: Option<&Contents>,
+    ) -> Option<Refusal> {
+        let full = || self.voters().filter(|member| member.is_nearly_full());
+        let Some(member) = full().find(|member| only.is_none_or(|id| id == member.id())) else {
+            let sentence = format!(
+                "the alarm stays active, because these members are still nearly full: {}",
+                labels(full())
+            );
+            let refusal = Refusal::new(RefusalId::OverQuota, sentence, "Defragment them too.");
+            return full()
+                .next()
+                .map(|_| refusal.with([self.commands().defrag_command()]));
+        };
+        let alarm = match self.has_nospace_alarm() {
+            true => "stays active",
+            false => "will soon return",
+        };
+        let sentence = format!(
+            "after the compaction and defragmentation, {} still has {} of data with a quota of {}, so the alarm {alarm}",
+            member.label(),
+            size(member.database_bytes()),
+            size(member.quota_bytes()?)
+        );
+        let Remedy { text, commands, .. } = self.full_quota_remedy("No key was deleted.", contents);
+        Some(Refusal::new(RefusalId::OverQuota, sentence, text).with(commands))
+    }
+
+    fn full_quota_remedy(&self, reason: &str, contents: Option<&Contents>) -> Remedy {
+        let bytes = self.suggested_quota();
+        let (raise, command) = match self.quota_owner() {
+            None => (
+                "Raise the quota, which restarts one member at a time and clears the alarm."
+                    .to_owned(),
+                self.quota_command(bytes),
+            ),
+            Some(_) => (self.raise_by_hand(bytes), self.commands().defrag_command()),
+        };
+        let cause = contents.map_or_else(String::new, |it| format!(" {}", it.text));
+        let Remedy { text, commands, .. } = self.after_raising_quota(contents);
+        Remedy::new(
+            format!(
+                "{reason}{cause}\n{raise} Until then, Kubernetes can neither scale a workload down nor delete an object that has a finalizer.\n{text}"
+            ),
+            [command].into_iter().chain(commands),
+        )
+    }
+
+    /// How to keep the new quota from filling up too.
+    pub fn after_raising_quota(&self, contents: Option<&Contents>) -> Remedy {
+        match contents.filter(|it| !it.delete.is_empty()) {
+            Some(contents) => Remedy::new(
+                "Next, stop whatever creates those objects. Delete them only if you need none of them.",
+                contents.delete.clone(),
+            ),
+            None => Remedy::new(
+                "Next, check what fills the database, and delete what you do not need.",
+                [self.commands().ours("kubectl etcd-health top")],
+            ),
+        }
+    }
+
+    /// Doubles the smallest quota until a third of it is free, and exceeds 8 GiB only as far as necessary.
+    fn suggested_quota(&self) -> u64 {
+        let quotas = || self.voters().filter_map(MemberView::quota_bytes);
+        let used = self
+            .voters()
+            .map(MemberView::database_bytes)
+            .max()
+            .unwrap_or(0);
+        let mut bytes = quotas().min().unwrap_or(DEFAULT_BYTES).saturating_mul(2);
+        while bytes / 3 * 2 < used {
+            bytes = bytes.saturating_mul(2);
+        }
+        let limit = SUGGESTED_MAX_BYTES.max((used + used / 4).next_multiple_of(GIB));
+        quotas().fold(bytes.min(limit).next_multiple_of(MIB), u64::max)
+    }
+
+    fn reaches_nodes(&self) -> bool {
+        let is_pod = |member: &MemberView<'_>| {
+            member
+                .seen
+                .process
+                .as_ref()
+                .is_some_and(|it| it.is_kubelet_managed())
+        };
+        match self.observation.access.via {
+            Via::Ssh => true,
+            Via::Local => self.quorum.voters == 1,
+            _ => self
+                .voters()
+                .all(|it| it.seen.process.is_some() && !is_pod(it)),
+        }
+    }
+
+    fn quota_command(&self, bytes: u64) -> String {
+        let mut units = [(GIB, "GiB"), (MIB, "MiB")].into_iter();
+        let (factor, unit) = units
+            .find(|(factor, _)| bytes.is_multiple_of(*factor))
+            .unwrap_or((1, ""));
+        let command = format!(
+            "kubectl etcd-replace defrag --quota {}{unit}",
+            bytes / factor
+        );
+        match self.reaches_nodes() {
+            true => self.commands().ours(&command),
+            false => self.commands().over_ssh(&command),
+        }
+    }
+
+    /// The distribution, if it generates etcd's settings at every start.
+    fn quota_owner(&self) -> Option<Distribution> {
+        let mut processes = self.voters().filter_map(|it| it.seen.process.as_ref());
+        self.observation.distribution().filter(|it| match it {
+            Distribution::Kubeadm | Distribution::Etcdadm | Distribution::Rke1 => false,
+            Distribution::Kubespray => processes.any(|it| it.kind == ProcessKind::DockerContainer),
+            _ => true,
+        })
+    }
+
+    fn raise_by_hand(&self, bytes: u64) -> String {
+        let setting = self.observation.procedures().raise_quota(bytes);
+        format!(
+            "Raise the quota by hand, one member at a time: {setting}. Then clear any alarm with `defrag`."
+        )
+    }
+
+    /// The refusal to change a member, with the manual procedure.
+    pub fn cannot_raise_quota(&self, bytes: u64, why: &str) -> Refusal {
+        Refusal::new(
+            RefusalId::CannotRaiseQuota,
+            format!("the quota cannot be raised automatically: {why}"),
+            self.raise_by_hand(bytes),
+        )
+        .with([self.commands().defrag_command()])
+    }
+
+    /// What blocks a quota of `bytes`, in addition to the blockers of a defragmentation.
+    pub fn quota_blocker(&self, bytes: u64) -> Option<Refusal> {
+        let mut pending = self
+            .voters()
+            .filter(|it| it.health.is_healthy() && it.reported_quota() != Some(bytes));
+        pending.clone().next()?;
+        if let Some(owner) = self.quota_owner() {
+            return Some(
+                self.cannot_raise_quota(
+                    bytes,
+                    &format!("{} manages etcd's settings", owner.name()),
+                ),
+            );
+        }
+        let too_small = pending.clone().find_map(|member| {
+            let (name, used) = (member.label(), member.database_bytes());
+            match member.reported_quota().filter(|quota| *quota > bytes) {
+                Some(quota) => Some(format!("{name} already has a quota of {}", size(quota))),
+                None => (used >= bytes / 10 * 9)
+                    .then(|| format!("the database of {name} already takes {}", size(used))),
+            }
+        });
+        if let Some(why) = too_small {
+            let refusal = Refusal::new(
+                RefusalId::QuotaTooSmall,
+                format!("a quota of {} is too small, because {why}", size(bytes)),
+                "Choose a larger one.",
+            );
+            return Some(refusal.with([self.quota_command(self.suggested_quota())]));
+        }
+        if !self.reaches_nodes() {
+            let sentence = "raising the quota needs access to the node of every member";
+            return Some(
+                Refusal::new(RefusalId::NodeUnreachable, sentence, "Use ssh.")
+                    .with([self.quota_command(bytes)]),
+            );
+        }
+        let name = pending.find(|it| it.reported_quota().is_none())?.label();
+        Some(self.cannot_raise_quota(
+            bytes,
+            &format!("{name} reports no quota, so a change could not be verified"),
+        ))
+    }
+
+    /// What blocks another restart of a member that a run has already changed. That member may be down,
+    /// and starting it may be what restores the quorum.
+    pub fn restart_blocker(&self, id: MemberId) -> Option<Refusal> {
+        let down = labels(
+            self.voters()
+                .filter(|it| it.id() != id && !it.health.is_healthy()),
+        );
+        let is_healthy = self.member(id).is_some_and(|it| it.health.is_healthy());
+        let is_dispensable =
+            self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost();
+        if down.is_empty() || (!is_healthy && is_dispensable) {
+            return self.access_refusal();
+        }
+        let sentence = format!(
+            "a member serves nothing while it is restarted, and these are not healthy: {down}"
+        );
+        Some(
+            Refusal::new(RefusalId::MemberUnhealthy, sentence, "Repair them first.")
+                .with([self.commands().health_command()]),
+        )
+    }
+
+    /// Says what would undo the new quota, and how to prevent that.
+    pub fn permanent_quota(&self, bytes: u64) -> String {
+        let (undoer, setting) = match self.observation.distribution() {
+            Some(Distribution::Kubeadm) => (
+                "An upgrade with kubeadm",
+                format!(
+                    "set `{FLAG}` to \"{bytes}\" in `etcd.local.extraArgs` of the ConfigMap kube-system/kubeadm-config"
+                ),
+            ),
+            Some(Distribution::Kubespray) => (
+                "The next run of kubespray",
+                format!("set `etcd_quota_backend_bytes: \"{bytes}\"` in the inventory"),
+            ),
+            Some(Distribution::Rke1) => (
+                "The next run of rke",
+                format!("set `services.etcd.extra_args.{FLAG}: {bytes}` in cluster.yml"),
+            ),
+            _ => (
+                "An upgrade or a new installation",
+                format!(
+                    "set `{FLAG}` to {bytes} in the configuration from which the nodes are installed"
+                ),
+            ),
+        };
+        format!("{undoer} can undo the new quota. To make it permanent, {setting}.")
+    }
+}

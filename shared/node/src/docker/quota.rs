@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Changes the quota in a container's config file, or else by re-creating the container.
+
+use containers::recreate::create;
+use diagnosis::quota::FLAG;
+use jiff::Timestamp;
+use machine::HELPER_INPUT;
+
+use super::node::{DockerNode, Template};
+use super::{definition, names};
+use crate::quota::{Direction, FileEdit, QuotaChange, QuotaPlan, edit_config, unsupported};
+use crate::transport::{HelperRunner as _, check};
+use crate::{MemberDefinition, MemberManager as _, NewStart, NodeError};
+
+impl DockerNode {
+    pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
+        let template = self.template().await?;
+        let change =
+            match &template.file {
+                Some(file) => {
+                    let edit = file.as_ref().ok().and_then(|file| {
+                        Some(FileEdit {
+                            path: file.on_node.clone()?,
+                            before: Some(file.text.clone()),
+                            after: edit_config(&file.text, bytes)?,
+                        })
+                    });
+                    QuotaChange::File(edit.ok_or_else(|| {
+                        unsupported(&self.name(), "its config file cannot be edited")
+                    })?)
+                }
+                None => QuotaChange::Container {
+                    old: Box::new(MemberDefinition {
+                        // That script would join a cluster.
+                        rescue_after: String::new(),
+                        ..self.definition(&NewStart::default()).await?
+                    }),
+                    kept: names::kept(&self.container, &base::stamp::stamp(Timestamp::now())),
+                    bytes,
+                },
+            };
+        let limit = template.inspect["HostConfig"]["Memory"].as_u64();
+        Ok(QuotaPlan {
+            change,
+            memory_limit_bytes: limit.filter(|bytes| *bytes > 0),
+        })
+    }
+
+    pub(super) async fn restart_with(
+        &self,
+        change: &QuotaChange,
+        direction: Direction,
+    ) -> Result<(), NodeError> {
+        let template = self.template().await?;
+        let (old, kept, bytes) = match change {
+            QuotaChange::File(edit) => {
+                return self.restart_with_file(&template, edit, direction).await;
+            }
+            QuotaChange::Container { old, kept, bytes } => (old, kept, *bytes),
+        };
+        let new = template
+            .current_id()
+            .filter(|id| Some(*id) != old.id.as_deref());
+        let is_ours = template.containers.kept_name.as_ref() == Some(kept)
+            && template.config.get(FLAG) == Some(bytes.to_string().as_str());
+        if new.is_some() && !is_ours {
+            return Err(unsupported(
+                &self.name(),
+                "someone else has replaced or removed a container during this run",
+            ));
+        }
+        if direction == Direction::Undo {
+            self.stop_container(&template).await?;
+            if let Some(id) = new {
+                self.engine.remove_container(id, false, false).await?;
+            }
+            return self.restore(old).await;
+        }
+        if new.is_none() {
+            let source = self.source_of(&old.definition).await?;
+            let request = definition::request_with_quota(&source, bytes)
+                .map_err(|error| self.unexpected(error))?;
+            self.stop_container(&template).await?;
+            if let Some(id) = template.current_id() {
+                self.engine.rename_container(id, kept).await?;
+            }
+            create(
+                &self.engine,
+                &self.container,
+                &request,
+                source.engine.supports_api(1, 44),
+            )
+            .await?;
+        }
+        self.start(old).await
+    }
+
+    async fn restart_with_file(
+        &self,
+        template: &Template,
+        edit: &FileEdit,
+        direction: Direction,
+    ) -> Result<(), NodeError> {
+        let file = template.file.as_ref().and_then(|file| file.as_ref().ok());
+        let text = edit.content(direction, file.map(|file| file.text.as_str()), &self.name())?;
+        let mount = file.and_then(|file| file.mount.as_ref());
+        let (Some(text), Some((mount, path)), Some(id)) = (text, mount, template.current_id())
+        else {
+            return Err(self.unexpected("the container or its config file is gone"));
+        };
+        let program = self.program().await.map_err(|why| self.unexpected(why))?;
+        let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
+        let words = ["write", path, "--from", HELPER_INPUT];
+        check(
+            runner.place(),
+            runner.run(&words, Some(text.as_bytes())).await?,
+        )?;
+        self.engine.stop_container(id, None).await?;
+        Ok(self.engine.start_container(id).await?)
+    }
+}

@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A change of etcd's quota, in a form that can be stored, repeated and undone.
+
+use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::quota::FLAG;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::{MemberDefinition, NodeError};
+
+pub(crate) const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
+
+/// It can contain secrets, so it has no `Debug`.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum QuotaChange {
+    File(FileEdit),
+    /// The container `old` is kept under the name `kept`, and a copy with the new quota takes its place.
+    Container {
+        old: Box<MemberDefinition>,
+        kept: String,
+        bytes: u64,
+    },
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct FileEdit {
+    /// The path on the node.
+    pub path: String,
+    /// `None` if the file is new.
+    pub before: Option<String>,
+    pub after: String,
+}
+
+pub struct QuotaPlan {
+    pub change: QuotaChange,
+    /// The limit of the member's container or unit, if it has one.
+    pub memory_limit_bytes: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    Apply,
+    Undo,
+}
+
+impl QuotaChange {
+    /// Where the new quota is set, for messages.
+    pub fn place(&self) -> String {
+        match self {
+            Self::File(edit) => format!("\"{}\"", edit.path),
+            Self::Container { old, .. } => format!("a new container \"{}\"", old.name),
+        }
+    }
+
+    pub(crate) fn file(&self, place: &str) -> Result<&FileEdit, NodeError> {
+        match self {
+            Self::File(edit) => Ok(edit),
+            Self::Container { .. } => Err(unsupported(place, "it no longer runs in a container")),
+        }
+    }
+}
+
+impl FileEdit {
+    /// Returns what the file must contain, unless that would overwrite another change in `current`.
+    pub(crate) fn content(
+        &self,
+        direction: Direction,
+        current: Option<&str>,
+        place: &str,
+    ) -> Result<Option<&str>, NodeError> {
+        let (before, after) = (self.before.as_deref(), Some(self.after.as_str()));
+        if current != before && current != after {
+            return Err(unsupported(
+                place,
+                format!("someone else has changed \"{}\" during this run", self.path),
+            ));
+        }
+        Ok(if direction == Direction::Apply {
+            after
+        } else {
+            before
+        })
+    }
+}
+
+pub(crate) fn unsupported(place: &str, why: impl std::fmt::Display) -> NodeError {
+    let refusal = Refusal::new(
+        RefusalId::CannotRaiseQuota,
+        format!("{place}: {why}"),
+        "Set its quota by hand and restart it. Then repeat this command.",
+    );
+    NodeError::Refused(Box::new(refusal))
+}
+
+/// Replaces the number `old` wherever a line assigns it to the flag or the variable. `None` if no line does.
+pub(crate) fn replace_number(text: &str, old: &str, bytes: u64) -> Option<String> {
+    let edit = |line: &str| {
+        let (_, rest) = line
+            .split_once(FLAG)
+            .or_else(|| line.split_once(VARIABLE))?;
+        let value = rest.trim_start_matches(['=', ':', ' ', '\t', '"', '\'']);
+        let (head, tail) = (line.strip_suffix(value)?, value.strip_prefix(old)?);
+        let is_comment = line.trim_start().starts_with(['#', ';']);
+        (!is_comment && !tail.starts_with(char::is_alphanumeric))
+            .then(|| format!("{head}{bytes}{tail}"))
+    };
+    let lines = text.split_inclusive('\n');
+    let edited: String = lines
+        .map(|line| edit(line).unwrap_or_else(|| line.to_owned()))
+        .collect();
+    (edited != text).then_some(edited)
+}
+
+/// Sets the quota in etcd's `--config-file`. `None` if anything else would change its meaning.
+pub(crate) fn edit_config(text: &str, bytes: u64) -> Option<String> {
+    let mut wanted: serde_json::Value = base::yaml::parse(text).ok()?;
+    let edited = match wanted
+        .as_object_mut()?
+        .insert(FLAG.to_owned(), json!(bytes))
+    {
+        Some(old) => replace_number(text, &old.to_string(), bytes)?,
+        None if text.trim_start().starts_with('{') => format!("{wanted:#}\n"),
+        None => format!("{}\n{FLAG}: {bytes}\n", text.trim_end_matches('\n')),
+    };
+    (base::yaml::parse(&edited).ok() == Some(wanted)).then_some(edited)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_number_in_effect_is_replaced() {
+        for text in [
+            "ExecStart=/etcd --name=a \\\n  --quota-backend-bytes=@ --snapshot-count=20\n",
+            "ExecStart=/etcd --quota-backend-bytes @",
+            "#ETCD_QUOTA_BACKEND_BYTES=20\r\nETCD_QUOTA_BACKEND_BYTES=\"@\"\r\n",
+            "Environment=A=20 'ETCD_QUOTA_BACKEND_BYTES=@'\n",
+        ] {
+            assert_eq!(
+                replace_number(&text.replace('@', "20"), "20", 64),
+                Some(text.replace('@', "64"))
+            );
+        }
+        for text in ["--quota-backend-bytes=${SIZE}", "--quota-backend-bytes=200"] {
+            assert_eq!(replace_number(text, "20", 64), None);
+        }
+    }
+
+    #[test]
+    fn a_config_file_keeps_its_other_content() {
+        let edit = |text| edit_config(text, 64);
+        assert_eq!(
+            edit("name: a # ours").unwrap(),
+            "name: a # ours\nquota-backend-bytes: 64\n"
+        );
+        assert_eq!(
+            edit("quota-backend-bytes: 0 # default\n").unwrap(),
+            "quota-backend-bytes: 64 # default\n"
+        );
+        assert!(
+            edit("{\"name\": \"a\"}")
+                .unwrap()
+                .contains("\"quota-backend-bytes\": 64")
+        );
+        assert_eq!(edit("name: a\n...\n"), None);
+    }
+
+    #[test]
+    fn another_edit_is_never_overwritten() {
+        let edit = FileEdit {
+            path: "/f".to_owned(),
+            before: None,
+            after: "new".to_owned(),
+        };
+        for (direction, wanted) in [(Direction::Apply, Some("new")), (Direction::Undo, None)] {
+            for current in [None, Some("new")] {
+                assert_eq!(edit.content(direction, current, "").unwrap(), wanted);
+            }
+            assert!(edit.content(direction, Some("other"), "").is_err());
+        }
+    }
+}

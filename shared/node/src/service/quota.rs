@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Changes the quota in the file that sets it. A permanent override would hide the operator's later
+//! edits, so a drop-in is only added if no file sets the quota.
+
+use std::io::ErrorKind;
+
+use diagnosis::quota::FLAG;
+
+use super::drop_ins::{self, NewFile};
+use super::service_type::{Program, Service, ServiceManager};
+use crate::NodeError;
+use crate::quota::{
+    Direction, FileEdit, QuotaChange, QuotaPlan, VARIABLE, edit_config, replace_number, unsupported,
+};
+use crate::transport::HelperRunner as _;
+
+const DROP_IN: &str = "kubectl-etcd-quota.conf";
+
+impl ServiceManager {
+    pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
+        let (service, place) = (self.load().await?, &self.control.runner.place);
+        if service.is_guarded() || service.is_set_to_join() {
+            return Err(unsupported(
+                place,
+                "it still has a drop-in of an earlier run",
+            ));
+        }
+        let edit = self.quota_edit(&service, bytes).await?;
+        let edit = edit.ok_or_else(|| {
+            unsupported(
+                place,
+                "its quota is not set as a plain number that can be edited",
+            )
+        })?;
+        let limits =
+            ["MemoryMax", "MemoryLimit"].map(|name| service.unit.get(name).parse::<u64>().ok());
+        Ok(QuotaPlan {
+            change: QuotaChange::File(edit),
+            memory_limit_bytes: limits.into_iter().flatten().min(),
+        })
+    }
+
+    async fn quota_edit(
+        &self,
+        service: &Service,
+        bytes: u64,
+    ) -> Result<Option<FileEdit>, NodeError> {
+        let Program::Etcd(etcd) = &service.program else {
+            return Ok(None);
+        };
+        if let Some(path) = &etcd.config.config_file {
+            return self.edit_file(path, |text| edit_config(text, bytes)).await;
+        }
+        let Some(old) = etcd.config.get(FLAG) else {
+            let text = format!("[Service]\nEnvironment={VARIABLE}={bytes}\n");
+            let file = NewFile::new(drop_ins::path(&self.control.name, DROP_IN), &text);
+            // An empty assignment in an environment file would override the drop-in.
+            let is_unset = !etcd
+                .environment
+                .iter()
+                .any(|pair| pair.starts_with(VARIABLE));
+            let before = self.read_file(&file.path).await?;
+            return Ok(is_unset.then_some(FileEdit {
+                path: file.path,
+                before,
+                after: file.text,
+            }));
+        };
+        let environment = service.unit.environment_files().map(|(path, _)| path);
+        let paths = Vec::from_iter(service.unit.files().chain(environment));
+        // A later file overrides an earlier one.
+        for path in paths.into_iter().rev() {
+            if let Some(edit) = self
+                .edit_file(path, |text| replace_number(text, old, bytes))
+                .await?
+            {
+                return Ok(Some(edit));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn edit_file(
+        &self,
+        path: &str,
+        edit: impl FnOnce(&str) -> Option<String>,
+    ) -> Result<Option<FileEdit>, NodeError> {
+        let before = self.read_file(path).await?;
+        // Text that is not UTF-8 could not be written back unchanged.
+        let after = before
+            .as_deref()
+            .filter(|text| !text.contains(char::REPLACEMENT_CHARACTER));
+        let Some(after) = after.and_then(edit) else {
+            return Ok(None);
+        };
+        let path = self.control.runner.real_path(path).await?;
+        Ok(Some(FileEdit {
+            path,
+            before,
+            after,
+        }))
+    }
+
+    async fn read_file(&self, path: &str) -> Result<Option<String>, NodeError> {
+        match self.control.machine().read_text(path).await {
+            Ok(text) => Ok(Some(text)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(self.control.error(format!("cannot read {path}: {error}"))),
+        }
+    }
+
+    pub(super) async fn restart_with(
+        &self,
+        edit: &FileEdit,
+        direction: Direction,
+    ) -> Result<(), NodeError> {
+        let (control, path) = (&self.control, edit.path.clone());
+        let current = self.read_file(&path).await?;
+        match edit.content(direction, current.as_deref(), &control.runner.place)? {
+            Some(text) => {
+                let like = current.map(|_| path.clone());
+                control
+                    .write(&[NewFile {
+                        path,
+                        text: text.to_owned(),
+                        like,
+                    }])
+                    .await?;
+                control.reload().await?;
+            }
+            None => control.remove(&[path]).await?,
+        }
+        // This clears the start rate limit. It fails if the unit is not loaded, which needs no reset.
+        let _ = control
+            .run(&["systemctl", "reset-failed", &control.name])
+            .await;
+        // systemd finishes the job even if this process is killed. Units that require etcd keep running.
+        let restart = [
+            "systemctl",
+            "restart",
+            "--job-mode=ignore-dependencies",
+            &control.name,
+        ];
+        control.run(&restart).await.map(drop)
+    }
+}

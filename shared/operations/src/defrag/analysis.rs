@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reports what fills the database, before a compaction discards the history that shows it.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use diagnosis::view::MemberView;
+use engine::{Failure, Step, StepId, StepText};
+
+use super::Defrag;
+
+/// The repair must not wait long for an explanation.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) struct Analyze;
+
+#[async_trait(?Send)]
+impl Step<Defrag> for Analyze {
+    fn id(&self) -> StepId {
+        StepId::Analyze
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, defrag: &Defrag) -> bool {
+        defrag.contents.is_some()
+    }
+
+    fn describe(&self, defrag: &Defrag) -> StepText {
+        let flags = &defrag.context.options.access_flags;
+        let command = flags
+            .iter()
+            .fold("kubectl etcd-health top".to_owned(), |all, flag| {
+                format!("{all} {flag}")
+            });
+        StepText::new("Report what fills the database.", [command])
+    }
+
+    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        let context = &defrag.context;
+        let report = tokio::select! {
+            report = read(defrag) => report,
+            stopped = context.until_stopped() => return Err(stopped.into()),
+        };
+        match report {
+            Ok(report) => {
+                let contents = report.contents(&context.options.access_flags);
+                // A later step may fail, and then there is no report.
+                context.note(&format!("cause: {}", contents.text));
+                defrag.contents = Some(contents);
+            }
+            Err(error) => context.warn(&format!(
+                "what fills the database is unknown: {}",
+                error.message()
+            )),
+        }
+        Ok(())
+    }
+}
+
+async fn read(defrag: &Defrag) -> Result<usage::Report, ShownError> {
+    let Some(path) = defrag.context.run().snapshot else {
+        let settings = defrag.context.cluster.settings().clone();
+        let read = cluster::top::read_cluster(settings, Duration::ZERO, &|_| {});
+        let report = tokio::time::timeout(CLUSTER_TIMEOUT, read).await;
+        return report
+            .map_err(|_| ShownError::failed("reading the keys took more than a minute"))?;
+    };
+    // In a resumed run, the snapshot is older than the members' new quota.
+    let old = defrag.quota.changes.iter().map(|it| it.old_bytes);
+    let quota = defrag
+        .view()
+        .voters()
+        .filter_map(MemberView::quota_bytes)
+        .chain(old)
+        .min();
+    let report = tokio::task::spawn_blocking(move || usage::read_file(&path, quota)).await;
+    report.map_err(|error| ShownError::failed(format!("the analysis was aborted: {error}")))?
+}

@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Restarts one member at a time with the new quota, or with its old one in a rollback.
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use diagnosis::model::MemberId;
+use engine::journal::Outcome;
+use engine::{Failure, Step, StepId, StepText, refuse};
+use node::quota::Direction;
+use node::view::RuntimeState;
+
+use super::Defrag;
+use super::quota_record::{Change, Voter};
+use super::report::size;
+use super::steps::Transfer;
+use crate::nodes::ReachedNode;
+use crate::steps::{MoveLeader, OnCluster as _};
+
+/// A kubelet reads its manifests at least every 20 s.
+const KUBELET_DELAY: Duration = Duration::from_secs(25);
+/// How often the node is asked whether a member that is not back has failed.
+const NODE_INTERVAL: Duration = Duration::from_secs(15);
+/// How long a member may keep running with its previous quota.
+const RESTART_DEADLINE: Duration = Duration::from_secs(150);
+
+pub(super) struct RaiseQuota(pub Voter);
+
+#[async_trait(?Send)]
+impl Step<Defrag> for RaiseQuota {
+    fn id(&self) -> StepId {
+        StepId::RaiseQuota
+    }
+
+    fn member(&self) -> Option<String> {
+        Some(self.0.target.name.clone())
+    }
+
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
+    fn is_done(&self, defrag: &Defrag) -> bool {
+        let id = self.0.id;
+        defrag.quota.restarting().is_none_or(|it| it.id != id)
+            && (defrag.running_quota(id) == Some(defrag.quota.bytes) || defrag.was_removed(id))
+    }
+
+    fn describe(&self, defrag: &Defrag) -> StepText {
+        let mut changes = defrag
+            .checked
+            .iter()
+            .map(|it| &it.change)
+            .chain(&defrag.quota.changes);
+        let change = changes.find(|it| it.member.id == self.0.id);
+        let place = change.map_or_else(String::new, |it| format!(" in {}", it.change.place()));
+        let (name, quota) = (&self.0.target.name, size(defrag.quota.bytes));
+        StepText::new(
+            format!(
+                "Set the quota of {name} to {quota}{place}, restart it, and wait until it has caught up."
+            ),
+            [],
+        )
+    }
+
+    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
+        if defrag.quota.is_restarting {
+            return defrag.repeat_last_change(Direction::Apply).await;
+        }
+        let node = defrag.reach(&self.0).await?;
+        defrag.recheck().await?;
+        defrag
+            .view()
+            .quota_blocker(defrag.quota.bytes)
+            .map_or(Ok(()), refuse)?;
+        if self.is_done(defrag) {
+            return Ok(());
+        }
+        let checked = defrag.check_change(&self.0, &node).await?;
+        Failure::unless_overridden(defrag.room_refusals(&checked))?;
+        defrag.hand_over(self.0.id).await?;
+        defrag.recheck().await?;
+        defrag.context.may_change().await?;
+        defrag.quota.changes.retain(|it| it.member.id != self.0.id);
+        defrag.quota.changes.push(checked.change.clone());
+        defrag
+            .restart(&node, &checked.change, Direction::Apply)
+            .await?;
+        defrag.end_restart(Direction::Apply).await
+    }
+}
+
+impl Defrag {
+    /// The member's quota, if it is healthy and has caught up.
+    fn running_quota(&self, id: MemberId) -> Option<u64> {
+        let view = self.view();
+        view.member(id)
+            .filter(|it| it.health.is_healthy() && !view.is_behind(it))?
+            .reported_quota()
+    }
+
+    fn was_removed(&self, id: MemberId) -> bool {
+        self.observation.has_current_list() && self.view().member(id).is_none()
+    }
+
+    fn wanted_quota(&self, change: &Change, direction: Direction) -> u64 {
+        match direction {
+            Direction::Apply => self.quota.bytes,
+            Direction::Undo => change.old_bytes,
+        }
+    }
+
+    /// Moves the leadership away from the member, if it has it.
+    pub(super) async fn hand_over(&mut self, id: MemberId) -> Result<(), Failure> {
+        let transfer = Transfer(MoveLeader { from: Some(id) });
+        match transfer.is_done(self) {
+            true => Ok(()),
+            false => transfer.run(self).await,
+        }
+    }
+
+    pub(super) async fn roll_back_quota(&mut self) -> Result<(Outcome, String), Failure> {
+        while !self.quota.changes.is_empty() {
+            self.repeat_last_change(Direction::Undo).await?;
+        }
+        let mut sentence = "rolled back: every member has its previous quota".to_owned();
+        if self.view().has_nospace_alarm() {
+            sentence += ", and the NOSPACE alarm is still active";
+        }
+        Ok((Outcome::RolledBack, sentence))
+    }
+
+    /// Finishes or undoes the last change, however far it got. Its member may be down.
+    async fn repeat_last_change(&mut self, direction: Direction) -> Result<(), Failure> {
+        let Some(change) = self.quota.changes.last().cloned() else {
+            return Ok(());
+        };
+        let id = change.member.id;
+        self.context.lock_locally()?;
+        self.observe(false).await?;
+        if self.view().quorum.healthy_voters > 0 {
+            self.context.lock().await?;
+        }
+        if !self.was_removed(id) {
+            let node = self.reach(&change.member).await?;
+            self.check_start(&change.member, &node).await?;
+            self.observe(false).await?;
+            self.view().restart_blocker(id).map_or(Ok(()), refuse)?;
+            self.hand_over(id).await?;
+            self.context.may_change().await?;
+            self.restart(&node, &change, direction).await?;
+        }
+        self.end_restart(direction).await
+    }
+
+    async fn restart(
+        &mut self,
+        node: &ReachedNode,
+        change: &Change,
+        direction: Direction,
+    ) -> Result<(), Failure> {
+        let (Voter { id, target }, bytes) = (&change.member, self.wanted_quota(change, direction));
+        let seems_done = self.running_quota(*id) == Some(bytes);
+        let is_pod = node.manager.pod_image().await?.is_some();
+        self.quota.is_restarting = true;
+        self.quota.save(&self.context)?;
+        let _progress = self
+            .context
+            .progress(&format!("waiting for {} to restart", target.name), None);
+        match node.manager.change_quota(&change.change, direction).await {
+            // The operator has finished this member by hand.
+            Err(node::NodeError::Refused(_)) if seems_done => {}
+            other => other?,
+        }
+        // The kubelet may still act on a manifest that an interrupted process wrote.
+        let delay = if seems_done && is_pod {
+            KUBELET_DELAY
+        } else {
+            Duration::ZERO
+        };
+        self.wait_for_quota(node, &change.member, bytes, delay)
+            .await?;
+        // Otherwise the next restart could take down the last API server that works.
+        if let Some(Err(warning)) = node.manager.wait_ready(&self.context.stop).await {
+            self.context.check_stop()?;
+            self.context.warn(&warning);
+        }
+        Ok(())
+    }
+
+    async fn wait_for_quota(
+        &mut self,
+        node: &ReachedNode,
+        voter: &Voter,
+        bytes: u64,
+        delay: Duration,
+    ) -> Result<(), Failure> {
+        let (began, mut asked) = (Instant::now(), Instant::now());
+        let cause = loop {
+            self.observe(false).await?;
+            match self.running_quota(voter.id) {
+                Some(quota) if quota == bytes && began.elapsed() >= delay => return Ok(()),
+                Some(quota) if began.elapsed() > RESTART_DEADLINE => {
+                    break format!("it runs with a quota of {}", size(quota));
+                }
+                _ if began.elapsed() > self.context.options.wait() + delay => {
+                    break "the time of `--wait` has passed".to_owned();
+                }
+                None if asked.elapsed() > NODE_INTERVAL => {
+                    asked = Instant::now();
+                    if let Ok(seen) = node.manager.observe().await
+                        && (seen.runtime == RuntimeState::CrashLooping
+                            || (seen.runtime == RuntimeState::Stopped && !seen.restarts_by_itself))
+                    {
+                        break seen.last_words.unwrap_or(seen.runtime_text);
+                    }
+                }
+                _ => {}
+            }
+            self.context.pause().await?;
+        };
+        let error = ShownError::failed(format!(
+            "{} has not come back with a quota of {}",
+            voter.target.name,
+            size(bytes)
+        ));
+        let hint = format!(
+            "No further member was restarted. Check this one:\n  {}",
+            self.context.options.health_command()
+        );
+        Err(error.caused_by(cause).hinted(hint).into())
+    }
+
+    async fn end_restart(&mut self, direction: Direction) -> Result<(), Failure> {
+        if direction == Direction::Undo {
+            self.quota.changes.pop();
+        }
+        self.quota.is_restarting = false;
+        self.quota.save(&self.context)?;
+        self.context.renew_lock().await
+    }
+}

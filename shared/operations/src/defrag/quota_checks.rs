@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks on a member's node that it would start again as it is now, and has room to grow.
+
+use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::quota::{Room, configured};
+use diagnosis::view::MemberView;
+use engine::target::{self, Located};
+use engine::{Failure, refuse};
+use node::NodeError;
+use node::view::{LockHolder, NodeView};
+
+use super::Defrag;
+use super::quota_record::{Change, Voter};
+use crate::member::refusals::certificate;
+use crate::nodes::{self, ReachedNode};
+
+/// These obstacles only concern moving the data.
+const IRRELEVANT: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
+
+/// A change that is possible, unless the node has too little room.
+pub(super) struct Checked {
+    pub change: Change,
+    pub room: Room,
+}
+
+impl Defrag {
+    pub(super) async fn reach(&self, voter: &Voter) -> Result<ReachedNode, Failure> {
+        // Without a quorum, there may be no member list.
+        let by_name = || {
+            target::find(&self.observation, &voter.target.name, true)
+                .ok()?
+                .process
+        };
+        let listed = self
+            .view()
+            .member(voter.id)
+            .and_then(|it| it.seen.process.clone());
+        let located = Located {
+            target: voter.target.clone(),
+            process: listed.or_else(by_name),
+        };
+        let request = nodes::request(&self.context, &self.observation, &located);
+        if let Some(node) = nodes::reach(&self.context, &request, false).await? {
+            return Ok(node);
+        }
+        let name = &voter.target.name;
+        if located.process.is_some() {
+            return self.cannot_raise(&format!(
+                "{name} runs neither in Docker, nor as a static pod, nor as a systemd service"
+            ));
+        }
+        let sentence = format!("the node of {name} was not reached, or shows no etcd process");
+        let remedy =
+            "Check the login to that node, or name it with another `--ssh` or `--docker-host`.";
+        refuse(
+            Refusal::new(RefusalId::NodeUnreachable, sentence, remedy)
+                .with([self.context.options.health_command()]),
+        )
+    }
+
+    fn cannot_raise<T>(&self, why: &str) -> Result<T, Failure> {
+        refuse(self.view().cannot_raise_quota(self.quota.bytes, why))
+    }
+
+    /// Inspects the node, and refuses a start that would harm the cluster.
+    pub(super) async fn check_start(
+        &self,
+        voter: &Voter,
+        node: &ReachedNode,
+    ) -> Result<NodeView, Failure> {
+        node.manager.look_afresh();
+        let seen = node.manager.observe().await?;
+        seen.lock
+            .as_ref()
+            .map(LockHolder::refusal)
+            .map_or(Ok(()), refuse)?;
+        let cluster = self.context.run().cluster;
+        let has_own_data = seen
+            .data
+            .identity
+            .is_some_and(|it| it.member == voter.id && it.cluster.to_string() == cluster);
+        let hazard = if seen.settings.is_true("force-new-cluster") {
+            "it has `force-new-cluster`, so it would remove all other members".to_owned()
+        } else if seen.data.in_container_layer {
+            "its data is not on a volume, so a new container would not have it".to_owned()
+        } else if has_own_data {
+            return Ok(seen);
+        } else if let Some(obstacle) = seen.obstacles.first() {
+            obstacle.sentence.clone()
+        } else {
+            format!(
+                "its write-ahead log was not found in \"{}\"",
+                seen.data.data_dir
+            )
+        };
+        self.unsafe_restart(voter, &hazard)
+    }
+
+    fn unsafe_restart<T>(&self, voter: &Voter, why: &str) -> Result<T, Failure> {
+        let sentence = format!("{} cannot be restarted safely: {why}", voter.target.name);
+        let refusal = Refusal::new(
+            RefusalId::CannotRaiseQuota,
+            sentence,
+            "Correct that first, and do not restart it until then.",
+        );
+        refuse(refusal.with([self.context.options.health_command()]))
+    }
+
+    /// Plans the change of a running member.
+    pub(super) async fn check_change(
+        &self,
+        voter: &Voter,
+        node: &ReachedNode,
+    ) -> Result<Checked, Failure> {
+        let (seen, view) = (self.check_start(voter, node).await?, self.view());
+        let member = view.member(voter.id);
+        // Established connections outlive a certificate.
+        let mut certificates = seen.data.certificates.iter();
+        if let Some(fault) =
+            certificates.find_map(|own| certificate::fault(own, &voter.target, view.now()))
+        {
+            return self.unsafe_restart(voter, &fault);
+        }
+        let versions = member
+            .and_then(|it| it.seen.version())
+            .zip(seen.etcd_version);
+        if let Some((running, installed)) =
+            versions.filter(|(a, b)| a.minor_pair() != b.minor_pair())
+        {
+            return self.unsafe_restart(
+                voter,
+                &format!("it runs etcd {running}, but would start with {installed}"),
+            );
+        }
+        if let Some(obstacle) = seen
+            .obstacles
+            .iter()
+            .find(|it| !IRRELEVANT.contains(&it.refusal))
+        {
+            return self.cannot_raise(&obstacle.sentence.replace("be replaced", "be changed"));
+        }
+        let running = member.and_then(MemberView::reported_quota);
+        let Some(old_bytes) = running.filter(|_| running == configured(&seen.settings)) else {
+            return self.cannot_raise(&format!(
+                "{} does not run with the quota in its settings",
+                seen.place
+            ));
+        };
+        let plan = match node.manager.plan_quota(self.quota.bytes).await {
+            Err(NodeError::Refused(refusal)) => return self.cannot_raise(&refusal.sentence),
+            other => other?,
+        };
+        Ok(Checked {
+            change: Change {
+                member: voter.clone(),
+                old_bytes,
+                change: plan.change,
+            },
+            room: Room {
+                disk_free_bytes: seen.data.free_bytes,
+                memory_available_bytes: available_memory(node).await,
+                memory_limit_bytes: plan.memory_limit_bytes,
+            },
+        })
+    }
+
+    pub(super) fn room_refusals(&self, checked: &Checked) -> Vec<Refusal> {
+        let view = self.view();
+        let member = view.member(checked.change.member.id);
+        let found = member.map(|it| it.room_blockers(self.quota.bytes, checked.room));
+        self.context
+            .options
+            .mark_overridden(found.unwrap_or_default())
+    }
+
+    /// Checks all nodes for the plan, so that no member is restarted if another one cannot be.
+    pub(super) async fn check_nodes(&mut self) -> Result<(), Failure> {
+        let view = self.view();
+        if self.quota.members.is_empty() || !view.defrag_blockers().is_empty() {
+            return Ok(());
+        }
+        if let Some(blocker) = view.quota_blocker(self.quota.bytes) {
+            self.quota_refusals.push(blocker);
+            return Ok(());
+        }
+        let this = &*self;
+        let checks =
+            this.quota.members.iter().map(|voter| async move {
+                this.check_change(voter, &this.reach(voter).await?).await
+            });
+        let results = futures_util::future::join_all(checks).await;
+        for result in results {
+            match result {
+                Ok(checked) => {
+                    let refusals = self.room_refusals(&checked);
+                    self.quota_refusals.extend(refusals);
+                    self.checked.push(checked);
+                }
+                Err(Failure::Refused(refusals)) => self.quota_refusals.extend(refusals),
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn available_memory(node: &ReachedNode) -> Option<u64> {
+    let machine = match &node.machine {
+        Some(machine) => machine.clone(),
+        None => node.manager.container().await.ok()??,
+    };
+    let text = machine.read_text("/proc/meminfo").await.ok()?;
+    let value = text
+        .lines()
+        .find_map(|line| line.strip_prefix("MemAvailable:"))?;
+    value
+        .trim_end_matches("kB")
+        .trim()
+        .parse::<u64>()
+        .ok()?
+        .checked_mul(1024)
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What a run that raises the quota stores beside its journal.
+
+use base::error::ShownError;
+use diagnosis::model::MemberId;
+use diagnosis::view::{ClusterView, Target};
+use engine::Context;
+use node::quota::QuotaChange;
+use serde::{Deserialize, Serialize};
+
+use super::report::size;
+
+const FILE: &str = "quota.json";
+
+/// It is empty in a run without `--quota`.
+#[derive(Default, Serialize, Deserialize)]
+pub struct QuotaRecord {
+    pub bytes: u64,
+    /// The members that had another quota, in the order of their restarts.
+    pub(super) members: Vec<Voter>,
+    /// Each change is stored before it is made, and removed after it was undone.
+    pub(super) changes: Vec<Change>,
+    /// Whether the member of the last change may be down, or about to restart.
+    pub is_restarting: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Voter {
+    pub id: MemberId,
+    pub target: Target,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Change {
+    pub member: Voter,
+    pub old_bytes: u64,
+    pub change: QuotaChange,
+}
+
+impl QuotaRecord {
+    /// Continues the record of an unfinished run, or plans a quota of `wanted` bytes.
+    pub(super) fn open(
+        context: &Context,
+        view: &ClusterView<'_>,
+        wanted: Option<u64>,
+    ) -> Result<Self, ShownError> {
+        let run = context.run();
+        let stored: Option<Self> = match context.has_begun() && run.folder.join(FILE).exists() {
+            true => Some(run.read_json(FILE)?),
+            false => None,
+        };
+        let Some(bytes) = wanted.or(stored.as_ref().map(|it| it.bytes)) else {
+            return Ok(Self::default());
+        };
+        match stored.filter(|it| !it.changes.is_empty()) {
+            Some(stored) if stored.bytes == bytes => Ok(stored),
+            Some(stored) => Err(ShownError::refused(format!(
+                "an unfinished run is raising the quota to {}",
+                size(stored.bytes)
+            ))
+            .hinted(format!(
+                "Finish it first:\n  {}\nOr roll it back:\n  {}",
+                context.resume_command(),
+                context.rollback_command()
+            ))),
+            None => {
+                let mut voters = Vec::from_iter(
+                    view.voters()
+                        .filter(|it| it.reported_quota() != Some(bytes)),
+                );
+                voters.sort_by_key(|it| it.leader() == Some(it.id()));
+                let members = voters.iter().map(|it| Voter {
+                    id: it.id(),
+                    target: crate::nodes::located(it).target,
+                });
+                Ok(Self {
+                    bytes,
+                    members: members.collect(),
+                    ..Self::default()
+                })
+            }
+        }
+    }
+
+    pub(super) fn save(&self, context: &Context) -> Result<(), ShownError> {
+        match self.bytes {
+            0 => Ok(()),
+            _ => Ok(context.journal()?.keep_json(FILE, self)?),
+        }
+    }
+
+    /// The member whose restart has not been confirmed.
+    pub(super) fn restarting(&self) -> Option<&Voter> {
+        self.changes
+            .last()
+            .filter(|_| self.is_restarting)
+            .map(|it| &it.member)
+    }
+}

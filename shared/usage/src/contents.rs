@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The part of a report on which the advice for a full quota depends.
+
+use diagnosis::model::Contents;
+
+use crate::{Report, Source};
+
+impl Report {
+    /// `flags` are the user's access flags.
+    pub fn contents(&self, flags: &[String]) -> Contents {
+        let conclusions = || {
+            [&self.conclusion]
+                .into_iter()
+                .chain(&self.other_conclusions)
+        };
+        // A running member does not show the history of deleted keys, which a compaction also discards.
+        let may_hide_history = self.source != Source::File
+            && self.other_bytes > self.current_bytes.map(|bytes| bytes / 2);
+        Contents {
+            current_bytes: self.current_bytes,
+            history_bytes: self.history_bytes.filter(|_| !may_hide_history),
+            text: Vec::from_iter(conclusions().map(|it| it.text.as_str())).join(" "),
+            delete: conclusions()
+                .flat_map(|it| it.delete_commands(flags))
+                .collect(),
+        }
+    }
+}
