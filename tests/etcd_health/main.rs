@@ -5,6 +5,7 @@
 mod access;
 mod bad_input;
 mod completion;
+mod election;
 mod files;
 mod incident;
 mod journald;

@@ -3,6 +3,7 @@
 //! All members are killed at once, and two databases are corrupt.
 
 use std::fs;
+use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use lab::{LabSpec, Leash, Output, PATIENCE, Run, until};
@@ -147,6 +148,68 @@ fn with_raft_snapshots(release: &str) -> LabSpec {
         .flags
         .push(("snapshot-count".to_owned(), "100".to_owned()));
     spec
+}
+
+/// Somebody repairs a second member after the plan was made.
+pub fn quorum_returns_before_the_stop() {
+    let outage = Outage::new();
+    let keys = outage.crash(&[1, 2]);
+    let database = outage.lab.node(1).data_dir().join("member/snap/db");
+    let sound = fs::read(&database).unwrap();
+    outage.corrupt(&[1, 2]);
+    let started_at = || {
+        let inspect = ["inspect", "--format={{.State.StartedAt}}", "etcd"];
+        outage.lab.node(0).docker(inspect).ok().unwrap()
+    };
+    let before = started_at();
+    let etcdctl = || outage.lab.etcdctl_on([outage.lab.node(0)]);
+
+    // `script` provides the terminal on which the plugin waits for the confirmation.
+    let (screen, recover) = (
+        outage.user.home.path().join("screen"),
+        outage.user.command(&["recover"]),
+    );
+    let words = recover.get_args().map(|word| word.to_str().unwrap());
+    let line = base::shell::join([REPLACE].into_iter().chain(words));
+    let mut script = outage.user.program("script");
+    script
+        .args(["-qefc", &line])
+        .arg(&screen)
+        .env("NO_COLOR", "1");
+    let mut child = Leash::from(
+        script
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    let shown = || String::from_utf8_lossy(&fs::read(&screen).unwrap_or_default()).into_owned();
+    let cluster = until("the plan", 2 * PATIENCE, || {
+        let text = shown();
+        let title = text
+            .split_once("recover cluster ")
+            .filter(|_| text.contains(NO_LOSS));
+        let id = title.ok_or_else(|| text.clone())?.1.chars();
+        Ok(id.take_while(char::is_ascii_hexdigit).collect::<String>())
+    })
+    .unwrap();
+
+    fs::write(&database, sound).unwrap();
+    outage.start(&[1]);
+    until("the quorum", PATIENCE, || {
+        etcdctl()
+            .args(["get", "x"])
+            .ok()
+            .map_err(|error| error.to_string())
+    })
+    .unwrap();
+    let mut keyboard = child.stdin.take().unwrap();
+    writeln!(keyboard, "{cluster}").unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(3), "{}", shown());
+    assert!(shown().contains("has-quorum"), "{}", shown());
+    assert_eq!(started_at(), before);
+    assert_eq!(missing(&keys, etcdctl()), 0);
+    outage.assert_released(ALL);
 }
 
 /// The journal becomes unwritable just before the new cluster would start.

@@ -31,6 +31,11 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
         true,
         restores::one_node_then_different_backups,
     ),
+    (
+        "quorum-returns",
+        true,
+        crashes::quorum_returns_before_the_stop,
+    ),
     ("restored-flags", false, restores::with_other_flags),
     ("restored-kept", false, restores::data_that_is_not_discarded),
     ("kubeadm-restored", false, restores::kubeadm),

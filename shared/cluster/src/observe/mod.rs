@@ -4,6 +4,7 @@
 
 mod assign;
 mod gather;
+mod grpc_probe;
 mod health_page;
 mod hedged_read;
 mod history_hashes;
@@ -11,6 +12,7 @@ mod http_listener;
 mod login;
 mod named;
 mod neighbours;
+mod no_quorum;
 mod node_load;
 mod owners;
 mod peer_links;

@@ -9,7 +9,7 @@ use diagnosis::model::{
     ProbeErrorKind, ReadProbe, ResponseHeader, Status, TlsObservation, Via,
 };
 use etcd_api::{
-    Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust, alarms_of,
+    Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust,
     parse_metrics,
 };
 use jiff::Timestamp;
@@ -18,7 +18,6 @@ use rustls::client::danger::ServerCertVerifier;
 use tokio::sync::oneshot;
 
 use super::health_page;
-use super::hedged_read::{HEDGE_DELAY, first_answer};
 use super::login::SharedLogin;
 use crate::access::Access;
 use crate::access::api::etcdctl::PodEtcdctl;
@@ -191,8 +190,9 @@ impl Prober {
         if let Some(etcdctl) = &self.etcdctl {
             return self.probe_in_pod(etcdctl, endpoint, notify).await;
         }
+        let (give_up, given_up) = oneshot::channel();
         let grpc = async {
-            let answers = self.grpc(&endpoint).await;
+            let answers = self.grpc(&endpoint, give_up).await;
             notify(FirstResponse {
                 endpoint: endpoint.clone(),
                 header: header(
@@ -206,7 +206,7 @@ impl Prober {
             });
             answers
         };
-        let (grpc, http) = tokio::join!(grpc, self.http(&endpoint));
+        let (grpc, http) = tokio::join!(grpc, self.http_until(&endpoint, given_up));
         let mut probes = EndpointProbes {
             endpoint,
             status: grpc.status,
@@ -227,9 +227,35 @@ impl Prober {
 
     /// Reads `/metrics`, `/health` and `/readyz`.
     pub(super) async fn http(&self, endpoint: &Endpoint) -> HttpAnswers {
+        self.http_until(endpoint, oneshot::channel().1).await
+    }
+
+    /// `/readyz` includes a linearizable read, so it is not awaited after `given_up` says why that must fail.
+    async fn http_until(
+        &self,
+        endpoint: &Endpoint,
+        given_up: oneshot::Receiver<String>,
+    ) -> HttpAnswers {
         let (offer, idle) = oneshot::channel();
-        let (pages, readyz) =
-            tokio::join!(self.pages(endpoint, offer), self.readyz(endpoint, idle));
+        let readyz = async {
+            let page = tokio::select! {
+                biased;
+                page = self.readyz(endpoint, idle) => page,
+                Ok(reason) = given_up => return Probe::failed(ProbeErrorKind::NoLeader, reason),
+            };
+            match page {
+                // `/readyz` was added in 3.4.29 and 3.5.11.
+                Ok((page, _)) if page.status == 404 => Probe::Skipped {
+                    reason: "this version has no /readyz".to_owned(),
+                },
+                Ok((page, took)) => {
+                    let facts = health_page::readyz(format!("{endpoint}/readyz"), &page);
+                    Probe::answered(facts, took)
+                }
+                Err(error) => failed(&error),
+            }
+        };
+        let (pages, readyz) = tokio::join!(self.pages(endpoint, offer), readyz);
         let (health, clock_offset_seconds) = match pages.health {
             Ok((page, took)) => {
                 let offset = health_page::clock_offset(&page);
@@ -237,17 +263,6 @@ impl Prober {
                 (Probe::answered(facts, took), offset)
             }
             Err(error) => (failed(&error), None),
-        };
-        let readyz = match readyz {
-            // `/readyz` was added in 3.4.29 and 3.5.11.
-            Ok((page, _)) if page.status == 404 => Probe::Skipped {
-                reason: "this version has no /readyz".to_owned(),
-            },
-            Ok((page, took)) => {
-                let facts = health_page::readyz(format!("{endpoint}/readyz"), &page);
-                Probe::answered(facts, took)
-            }
-            Err(error) => failed(&error),
         };
         HttpAnswers {
             health,
@@ -439,59 +454,6 @@ impl Prober {
         })
     }
 
-    async fn grpc(&self, endpoint: &Endpoint) -> GrpcAnswers {
-        let mut client = match EtcdClient::connect(&self.dialer, endpoint, self.call_timeout).await
-        {
-            Ok(client) => client,
-            Err(error) => return GrpcAnswers::all_failed(&error),
-        };
-        if let Some(login) = &self.login {
-            use ProbeErrorKind::{NoAnswer, NoLeader};
-            client = match login.log_in(&client, self.call_timeout).await {
-                Ok(client) => client,
-                Err(error) if matches!(error.class(), NoAnswer | NoLeader) => {
-                    return GrpcAnswers::without_login(client, &error).await;
-                }
-                Err(error) => return GrpcAnswers::all_failed(&error),
-            };
-        }
-        let status_and_alarms = async {
-            let status = timed(client.status()).await;
-            let alarms = alarms(&client, &status).await;
-            (status, alarms)
-        };
-        let ((mut status, alarms), linearizable_read, serializable_read, member_list) = tokio::join!(
-            status_and_alarms,
-            self.linearizable_read(&client),
-            timed(client.read(true)),
-            timed(client.member_list(false)),
-        );
-        // A successful read proves that there is a leader, so this status predates its election.
-        if linearizable_read.value().is_some() && status.value().is_some_and(|s| s.leader.0 == 0) {
-            status = timed(client.status()).await;
-        }
-        GrpcAnswers {
-            status,
-            linearizable_read,
-            serializable_read,
-            member_list,
-            alarms,
-            client: Some(client),
-        }
-    }
-
-    /// Performs a linearizable read, with retries for an election or a slow cluster.
-    pub(super) async fn linearizable_read(&self, client: &EtcdClient) -> Probe<ReadProbe> {
-        let read = |left| {
-            let client = client.with_timeout(left);
-            async move { client.read(false).await }
-        };
-        match first_answer(self.call_timeout, HEDGE_DELAY, read).await {
-            Ok((read, took)) => Probe::answered(read, took),
-            Err(error) => failed(&error),
-        }
-    }
-
     /// After gRPC has failed, checks whether the server is etcd v2, is not etcd, or uses TLS behind an
     /// http:// endpoint.
     async fn identify_server(&self, probes: &mut EndpointProbes) {
@@ -543,28 +505,6 @@ pub(super) fn listed(list: &Probe<(ResponseHeader, Vec<ListedMember>)>) -> Vec<L
     list.value().map_or_else(Vec::new, |(_, list)| list.clone())
 }
 
-/// Takes the alarms from the status if it lists them, and otherwise requests them.
-async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>> {
-    match status {
-        Probe::Answered { value, took_ms } => match alarms_of(value) {
-            Some(alarms) => Probe::Answered {
-                value: alarms,
-                took_ms: *took_ms,
-            },
-            None => timed(client.alarms()).await,
-        },
-        // Some releases show the status only to root, but the alarms to every user.
-        Probe::Failed { error } if error.kind == ProbeErrorKind::Auth => {
-            timed(client.alarms()).await
-        }
-        // Do not spend a second timeout on a member whose status failed.
-        Probe::Failed { error } => Probe::Failed {
-            error: error.clone(),
-        },
-        Probe::Skipped { .. } | Probe::NotTried => Probe::NotTried,
-    }
-}
-
 /// Returns an error if the `/version` response is not from an etcd v3 server.
 fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
     let json: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
@@ -613,46 +553,7 @@ fn tls_facts(facts: Result<TlsObservation, EtcdError>, began: Instant) -> Probe<
     }
 }
 
-struct GrpcAnswers {
-    status: Probe<Status>,
-    linearizable_read: Probe<ReadProbe>,
-    serializable_read: Probe<ReadProbe>,
-    member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
-    alarms: Probe<Vec<Alarm>>,
-    client: Option<EtcdClient>,
-}
-
-impl GrpcAnswers {
-    /// Asks what needs no quorum after a login has timed out. Even a rejection shows that etcd runs.
-    async fn without_login(client: EtcdClient, timeout: &EtcdError) -> Self {
-        let quick = client.with_timeout(HEDGE_DELAY);
-        let (status, serializable_read, member_list) = tokio::join!(
-            timed(quick.status()),
-            timed(quick.read(true)),
-            timed(quick.member_list(false)),
-        );
-        Self {
-            status,
-            serializable_read,
-            member_list,
-            client: Some(client),
-            ..Self::all_failed(timeout)
-        }
-    }
-
-    fn all_failed(error: &EtcdError) -> Self {
-        Self {
-            status: failed(error),
-            linearizable_read: failed(error),
-            serializable_read: failed(error),
-            member_list: failed(error),
-            alarms: failed(error),
-            client: None,
-        }
-    }
-}
-
-fn failed<T>(error: &EtcdError) -> Probe<T> {
+pub(super) fn failed<T>(error: &EtcdError) -> Probe<T> {
     Probe::Failed {
         error: error.probe(),
     }

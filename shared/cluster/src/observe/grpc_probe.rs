@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The gRPC calls with which a member is probed.
+
+use diagnosis::model::{
+    Alarm, ListedMember, Probe, ProbeErrorKind, ReadProbe, ResponseHeader, Status,
+};
+use etcd_api::{Endpoint, EtcdClient, EtcdError, alarms_of};
+use futures_util::FutureExt as _;
+use tokio::sync::oneshot;
+
+use super::hedged_read::{HEDGE_DELAY, first_answer};
+use super::probe::{failed, timed};
+use super::{Prober, no_quorum};
+
+impl Prober {
+    /// If the linearizable read cannot succeed, the reason is sent to `give_up`.
+    pub(super) async fn grpc(
+        &self,
+        endpoint: &Endpoint,
+        give_up: oneshot::Sender<String>,
+    ) -> GrpcAnswers {
+        let mut client = match EtcdClient::connect(&self.dialer, endpoint, self.call_timeout).await
+        {
+            Ok(client) => client,
+            Err(error) => return GrpcAnswers::all_failed(&error),
+        };
+        if let Some(login) = &self.login {
+            use ProbeErrorKind::{NoAnswer, NoLeader};
+            client = match login.log_in(&client, self.call_timeout).await {
+                Ok(client) => client,
+                Err(error) if matches!(error.class(), NoAnswer | NoLeader) => {
+                    return GrpcAnswers::without_login(client, &error).await;
+                }
+                Err(error) => return GrpcAnswers::all_failed(&error),
+            };
+        }
+        let status_and_alarms = async {
+            let status = timed(client.status()).await;
+            let alarms = alarms(&client, &status).await;
+            (status, alarms)
+        };
+        let local = async {
+            tokio::join!(
+                status_and_alarms,
+                timed(client.read(true)),
+                timed(client.member_list(false))
+            )
+        }
+        .shared();
+        let futile = async {
+            let ((status, _), _, list) = local.clone().await;
+            let own = status
+                .value()
+                .filter(|status| status.leader.0 == 0)?
+                .header
+                .member_id;
+            no_quorum::reason(self, endpoint, own, &list.value()?.1).await
+        };
+        let read = async {
+            tokio::select! {
+                biased;
+                read = self.linearizable_read(&client) => read,
+                Some(reason) = futile => {
+                    let _ = give_up.send(reason.clone());
+                    Probe::failed(ProbeErrorKind::NoLeader, reason)
+                }
+            }
+        };
+        let (((mut status, alarms), serializable_read, member_list), linearizable_read) =
+            tokio::join!(local.clone(), read);
+        drop(local);
+        // A successful read proves that there is a leader, so this status predates its election.
+        if linearizable_read.value().is_some() && status.value().is_some_and(|s| s.leader.0 == 0) {
+            status = timed(client.status()).await;
+        }
+        GrpcAnswers {
+            status,
+            linearizable_read,
+            serializable_read,
+            member_list,
+            alarms,
+            client: Some(client),
+        }
+    }
+
+    /// Performs a linearizable read, with retries for an election or a slow cluster.
+    pub(super) async fn linearizable_read(&self, client: &EtcdClient) -> Probe<ReadProbe> {
+        let read = |left| {
+            let client = client.with_timeout(left);
+            async move { client.read(false).await }
+        };
+        match first_answer(self.call_timeout, HEDGE_DELAY, read).await {
+            Ok((read, took)) => Probe::answered(read, took),
+            Err(error) => failed(&error),
+        }
+    }
+}
+
+/// Takes the alarms from the status if it lists them, and otherwise requests them.
+async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>> {
+    match status {
+        Probe::Answered { value, took_ms } => match alarms_of(value) {
+            Some(alarms) => Probe::Answered {
+                value: alarms,
+                took_ms: *took_ms,
+            },
+            None => timed(client.alarms()).await,
+        },
+        // Some releases show the status only to root, but the alarms to every user.
+        Probe::Failed { error } if error.kind == ProbeErrorKind::Auth => {
+            timed(client.alarms()).await
+        }
+        // Do not spend a second timeout on a member whose status failed.
+        Probe::Failed { error } => Probe::Failed {
+            error: error.clone(),
+        },
+        Probe::Skipped { .. } | Probe::NotTried => Probe::NotTried,
+    }
+}
+
+pub(super) struct GrpcAnswers {
+    pub status: Probe<Status>,
+    pub linearizable_read: Probe<ReadProbe>,
+    pub serializable_read: Probe<ReadProbe>,
+    pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
+    pub alarms: Probe<Vec<Alarm>>,
+    pub client: Option<EtcdClient>,
+}
+
+impl GrpcAnswers {
+    /// Asks what needs no quorum after a login has timed out. Even a rejection shows that etcd runs.
+    async fn without_login(client: EtcdClient, timeout: &EtcdError) -> Self {
+        let quick = client.with_timeout(HEDGE_DELAY);
+        let (status, serializable_read, member_list) = tokio::join!(
+            timed(quick.status()),
+            timed(quick.read(true)),
+            timed(quick.member_list(false)),
+        );
+        Self {
+            status,
+            serializable_read,
+            member_list,
+            client: Some(client),
+            ..Self::all_failed(timeout)
+        }
+    }
+
+    fn all_failed(error: &EtcdError) -> Self {
+        Self {
+            status: failed(error),
+            linearizable_read: failed(error),
+            serializable_read: failed(error),
+            member_list: failed(error),
+            alarms: failed(error),
+            client: None,
+        }
+    }
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Ends the wait for a linearizable read that cannot succeed.
+//!
+//! A member without a leader may be about to elect one. That is ruled out only if too many voters accept
+//! no connection from here, and the member has none to them either. The first alone could be a firewall.
+
+use diagnosis::model::{ListedMember, MemberId, MetricSample, ProbeErrorKind};
+use diagnosis::view::quorum_size;
+use etcd_api::{Endpoint, EtcdError};
+use futures_util::future::join_all;
+
+use super::Prober;
+use super::assign::own_endpoints;
+
+/// Returns why the member `own` cannot get a leader, or `None` if it may get one.
+pub(super) async fn reason(
+    prober: &Prober,
+    endpoint: &Endpoint,
+    own: MemberId,
+    list: &[ListedMember],
+) -> Option<String> {
+    let members = list.iter().zip(own_endpoints(list));
+    let mut dials = Vec::new();
+    for (member, endpoints) in members.filter(|(member, _)| !member.is_learner && member.id != own)
+    {
+        dials.push(async move {
+            is_closed(prober, endpoints.first()?)
+                .await
+                .then_some(member.id)
+        });
+    }
+    let closed: Vec<_> = join_all(dials).await.into_iter().flatten().collect();
+    let voters = list.iter().filter(|member| !member.is_learner).count();
+    let sample = prober.sample(endpoint).await.ok()?;
+    let missing = missing_voters(&sample, own, &closed, voters)?;
+    Some(format!(
+        "{endpoint} has no leader and cannot elect one, because it has no connection to {missing} of the {voters} voters"
+    ))
+}
+
+/// A member that is starting accepts connections long before it answers.
+async fn is_closed(prober: &Prober, endpoint: &Endpoint) -> bool {
+    use ProbeErrorKind::{DialTimeout, NoRoute, Refused};
+    let error = prober.dialer.stream(endpoint, false).await.err();
+    matches!(
+        error.as_ref().map(EtcdError::class),
+        Some(Refused | NoRoute | DialTimeout)
+    )
+}
+
+/// Counts the `closed` voters to which the member has no connection, if the rest are no quorum.
+fn missing_voters(
+    sample: &MetricSample,
+    own: MemberId,
+    closed: &[MemberId],
+    voters: usize,
+) -> Option<usize> {
+    let prefix = format!("etcd_network_active_peers{{Local=\"{own}\",");
+    // A peer that never connected has no series. Without any series, the connections are unknown.
+    sample
+        .values
+        .keys()
+        .find(|name| name.starts_with(&prefix))?;
+    let is_missing = |peer: &&MemberId| {
+        let connections = sample.values.get(&format!("{prefix}Remote=\"{peer}\"}}"));
+        connections.is_none_or(|count| *count == 0.0)
+    };
+    let missing = closed.iter().filter(is_missing).count();
+    let is_leaderless = sample.values.get("etcd_server_has_leader") == Some(&0.0);
+    (is_leaderless && voters.saturating_sub(missing) < quorum_size(voters)).then_some(missing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `connections` are those of member 1 to the members 2, 3 and so on.
+    fn missing(has_leader: u8, connections: &[u8], closed: &[u64], voters: usize) -> Option<usize> {
+        let mut page = format!("etcd_server_has_leader {has_leader}\n");
+        for (peer, count) in (2..).zip(connections) {
+            page +=
+                &format!("etcd_network_active_peers{{Local=\"1\",Remote=\"{peer}\"}} {count}\n");
+        }
+        let sample = MetricSample {
+            values: etcd_api::parse_metrics(&page),
+            ..MetricSample::default()
+        };
+        let closed: Vec<_> = closed.iter().copied().map(MemberId).collect();
+        missing_voters(&sample, MemberId(1), &closed, voters)
+    }
+
+    #[test]
+    fn an_election_is_ruled_out_only_by_both_kinds_of_evidence() {
+        assert_eq!(missing(0, &[0, 0], &[2, 3], 3), Some(2));
+        assert_eq!(missing(0, &[0], &[2, 3], 3), Some(2));
+        assert_eq!(missing(0, &[0, 0, 1], &[2, 3], 4), Some(2));
+        assert_eq!(
+            missing(0, &[0, 0, 1, 1], &[2, 3], 5),
+            None,
+            "a majority is left"
+        );
+        assert_eq!(
+            missing(0, &[0, 1], &[2, 3], 3),
+            None,
+            "a firewall hides a voter"
+        );
+        assert_eq!(missing(0, &[0, 0], &[2], 3), None, "a voter is starting");
+        assert_eq!(
+            missing(1, &[0, 0], &[2, 3], 3),
+            None,
+            "it has a leader by now"
+        );
+        assert_eq!(
+            missing(0, &[], &[2, 3], 3),
+            None,
+            "its connections are unknown"
+        );
+    }
+}
