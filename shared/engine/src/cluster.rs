@@ -58,7 +58,7 @@ impl Cluster {
             backend,
             settings: Settings {
                 with_neighbours: true,
-                waits_for_silent_nodes: true,
+                is_repair: true,
                 ..settings
             },
             known: RefCell::new(None),

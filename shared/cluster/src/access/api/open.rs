@@ -74,15 +74,26 @@ pub async fn open(
         manifest_folders: Vec::new(),
         notes: Vec::new(),
     };
+    let etcdctl = PodEtcdctl::new(
+        Arc::clone(target),
+        &etcd.pods,
+        settings.dial_timeout,
+        settings.command_timeout,
+    );
     if settings.via == Some(Via::ApiExec) {
-        return with_etcdctl(settings, target, etcd, access);
+        return with_etcdctl(settings, etcdctl, access);
     }
     let plain = etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
     let mut has_certificate = access.tls.cert.is_some() || plain;
     let mut read_error = None;
     if !has_certificate && etcd.placement != Placement::External {
+        // If the image has no shell, this saves a round of execs. A repair would start a helper pod instead.
+        if settings.via.is_none() && settings.login.is_none() && !settings.is_repair {
+            etcdctl.start_probes();
+        }
         match read_certificate(settings, target, &etcd.pods).await {
             Ok((tls, pod)) => {
+                etcdctl.cancel_probes();
                 access.tls.ca = access.tls.ca.or(tls.ca);
                 access.tls.cert = tls.cert;
                 access.tls.key = tls.key;
@@ -117,7 +128,7 @@ pub async fn open(
     }
     if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
         access.notes.extend(read_error);
-        return with_etcdctl(settings, target, etcd, access);
+        return with_etcdctl(settings, etcdctl, access);
     }
     access.notes.extend(read_error);
     let mut access = note_missing_certificate(access, settings, false);
@@ -172,8 +183,7 @@ async fn with_helper_pod(
 
 fn with_etcdctl(
     settings: &Settings,
-    target: &Arc<KubeTarget>,
-    etcd: &EtcdDeployment,
+    etcdctl: PodEtcdctl,
     mut access: ApiAccess,
 ) -> Result<ApiAccess, ShownError> {
     if settings.login.is_some() {
@@ -184,12 +194,7 @@ fn with_etcdctl(
         .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-portforward`"));
     }
     access.via = Via::ApiExec;
-    access.etcdctl = Some(PodEtcdctl::new(
-        Arc::clone(target),
-        &etcd.pods,
-        settings.dial_timeout,
-        settings.command_timeout,
-    ));
+    access.etcdctl = Some(etcdctl);
     Ok(access)
 }
 

@@ -66,9 +66,9 @@ pub struct Settings {
     /// Whether to observe every etcd cluster on the nodes, because the member to replace may belong to
     /// any of them.
     pub with_neighbours: bool,
-    /// Whether to wait for the login to a node whose etcd ports do not respond. A change to the cluster
-    /// does that, and a check does not.
-    pub waits_for_silent_nodes: bool,
+    /// Whether the cluster may be changed. Unlike a check, a repair waits for every source, such as the
+    /// login to a node whose etcd ports do not respond.
+    pub is_repair: bool,
     /// Prints the name of a node that is slow to accept the ssh connection.
     pub progress: Option<Printer>,
 }
@@ -169,7 +169,7 @@ impl Settings {
             flags: args.to_flags(),
             disposable: None,
             with_neighbours: false,
-            waits_for_silent_nodes: false,
+            is_repair: false,
             progress: None,
         })
     }

@@ -2,7 +2,7 @@
 
 mod protobuf;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -16,6 +16,7 @@ use futures_util::future::join;
 use kubernetes::pods::{ExecOutput, exec};
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use tokio::sync::OnceCell;
+use tokio::task::JoinHandle;
 
 use super::command::{Etcdctl, conflicting_endpoints};
 use super::failure::failure;
@@ -47,6 +48,8 @@ struct Batch {
     hashes: OnceCell<(i64, String)>,
     /// The endpoints that have used the overview. A recheck needs new answers.
     served: Mutex<HashSet<String>>,
+    /// The probes that were started ahead, and whose answers have not been used.
+    started: Mutex<HashMap<Endpoint, JoinHandle<EtcdctlAnswers>>>,
 }
 
 /// What etcdctl reports about one endpoint.
@@ -116,8 +119,45 @@ impl PodEtcdctl {
         metrics_port::open(&self.target, pod, self.command_timeout).await
     }
 
+    /// Starts the first probe of every running member in the background.
+    pub(crate) fn start_probes(&self) {
+        let Ok(mut started) = self.batch.started.lock() else {
+            return;
+        };
+        for pod in &self.pods {
+            if let Some(endpoint) = endpoints_of(&pod.process.config).into_iter().next() {
+                let (etcdctl, key) = (self.clone(), endpoint.clone());
+                started.insert(
+                    key,
+                    tokio::spawn(async move { etcdctl.query_all(&endpoint).await }),
+                );
+            }
+        }
+    }
+
+    pub(crate) fn cancel_probes(&self) {
+        if let Ok(mut started) = self.batch.started.lock() {
+            started.drain().for_each(|(_, probe)| probe.abort());
+        }
+    }
+
     /// Runs all queries for one endpoint concurrently.
     pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
+        let started = self
+            .batch
+            .started
+            .lock()
+            .ok()
+            .and_then(|mut all| all.remove(endpoint));
+        if let Some(started) = started
+            && let Ok(answers) = started.await
+        {
+            return answers;
+        }
+        self.query_all(endpoint).await
+    }
+
+    async fn query_all(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
         let list = self.query(endpoint, &["member", "list"], json::parse_member_list);
         let ((status, linearizable_read, alarms), member_list) =
             tokio::join!(self.state(endpoint), list);

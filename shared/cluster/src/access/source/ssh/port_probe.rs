@@ -41,7 +41,7 @@ impl PortProbe {
 
     /// Completes only if both ports of `address` drop packets. A name could be an alias that only ssh knows.
     pub async fn silence(&self, settings: &Settings, address: &str) -> String {
-        let may_give_up = !settings.waits_for_silent_nodes && address.parse::<IpAddr>().is_ok();
+        let may_give_up = !settings.is_repair && address.parse::<IpAddr>().is_ok();
         if may_give_up && let Some(reason) = self.dial(settings, address).await {
             return reason;
         }
