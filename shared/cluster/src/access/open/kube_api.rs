@@ -142,6 +142,7 @@ impl Opener {
             let result = task.result().await.map_err(explain_api_failure)?;
             return Ok(NodeSource::Api(Box::new(result)));
         };
+        let timeout = timeout.min(task.max_wait);
         let result = match self.settings.kube.request_timeout {
             Some(_) => Some(task.result().await),
             None => task.result_within(timeout).await,

@@ -28,6 +28,8 @@ pub(super) struct KubeTask {
     /// The server's address.
     pub server: String,
     result: JoinHandle<Result<ApiResponse, KubeError>>,
+    /// An upper limit for every timeout, once the server is known to be without its etcd.
+    pub max_wait: Duration,
     /// The time from which timeouts are measured.
     started_at: watch::Receiver<Option<Instant>>,
 }
@@ -55,6 +57,7 @@ impl KubeTask {
         Self {
             server,
             result,
+            max_wait: Duration::MAX,
             started_at,
         }
     }
@@ -82,6 +85,17 @@ impl KubeTask {
         }
     }
 
+    /// Whether the query is still running `limit` after the login.
+    pub async fn takes_longer_than(&mut self, limit: Duration) -> bool {
+        let Some(began) = self.began().await else {
+            return false;
+        };
+        // The channel closes when the task ends.
+        timeout_at(began + limit, self.started_at.wait_for(|_| false))
+            .await
+            .is_err()
+    }
+
     async fn began(&mut self) -> Option<Instant> {
         let began = self.started_at.wait_for(Option::is_some).await;
         began.ok().and_then(|at| *at)
@@ -89,6 +103,7 @@ impl KubeTask {
 
     /// Sends the result through a channel. After `limit`, it cancels the query and sends a timeout.
     pub fn forward(mut self, limit: Duration) -> KubeReceiver {
+        let limit = limit.min(self.max_wait);
         let (sender, receiver) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             let result = self.result_within(limit).await.unwrap_or_else(|| {

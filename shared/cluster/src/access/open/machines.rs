@@ -99,6 +99,14 @@ impl Opener {
 
     pub(super) async fn ssh(mut self) -> Result<Access, ShownError> {
         let settings = Arc::clone(&self.settings);
+        let given = self.tls.clone();
+        let discovery = SshDiscovery {
+            settings: &settings,
+            tls: &given,
+            options: self.discovery_options(&[]),
+            connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
+        };
+        let early = self.visit_cached_nodes(&discovery).await;
         let known = match self.known_nodes(settings.has_ssh_pattern()).await {
             Err(error) if settings.ssh.iter().any(|ssh| !ssh.is_pattern()) => {
                 self.notes.push(error.message().to_owned());
@@ -106,13 +114,10 @@ impl Opener {
             }
             known => known?,
         };
-        let discovery = SshDiscovery {
-            settings: &settings,
-            tls: &self.tls,
-            options: self.discovery_options(&[]),
-            connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
+        let mut visits = match early.and_then(|early| early.of(&known.nodes)) {
+            Some(visits) => visits,
+            None => discovery.run(&known.nodes).await?,
         };
-        let mut visits = discovery.run(&known.nodes).await?;
         rule_out_wrong_ca_keys(&mut visits).await;
         let tls = client_tls(&visits, &self.tls)?;
         let (mut seeds, mut folders, mut arrivals) = (Vec::new(), Vec::new(), Vec::new());

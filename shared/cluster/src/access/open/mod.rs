@@ -6,6 +6,7 @@ mod access;
 mod choose;
 mod direct;
 mod dispatch;
+mod early_visits;
 mod kube_api;
 mod kube_task;
 mod machines;

@@ -7,4 +7,4 @@ mod discovery;
 mod port_probe;
 
 pub use ca_keys::rule_out_wrong_ca_keys;
-pub use discovery::{SshDiscovery, client_tls};
+pub use discovery::{NodeVisit, SshDiscovery, client_tls};

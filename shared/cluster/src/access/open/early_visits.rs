@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Visits the cached nodes while a slow API server is still listing the current ones.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use diagnosis::model::ProcessState;
+use diagnosis::view::quorum_size;
+use net::TlsMaterial;
+
+use super::opener::Opener;
+use crate::access::source::ssh::{NodeVisit, SshDiscovery};
+
+/// Most API servers answer within this time, which avoids a login to a node that has left the cluster.
+const HEAD_START: Duration = Duration::from_millis(300);
+/// An API server cannot list the nodes while its etcd has no quorum.
+const WAIT_WITHOUT_QUORUM: Duration = Duration::from_secs(1);
+
+pub(super) struct EarlyVisits {
+    nodes: Vec<(String, String)>,
+    visits: Vec<NodeVisit>,
+}
+
+impl EarlyVisits {
+    /// Returns the visits if they were to exactly these nodes.
+    pub fn of(self, nodes: &[(String, String)]) -> Option<Vec<NodeVisit>> {
+        (BTreeSet::from_iter(&self.nodes) == BTreeSet::from_iter(nodes)).then_some(self.visits)
+    }
+}
+
+impl Opener {
+    /// Also shortens the wait for the API server if too few members are running for a quorum.
+    pub(super) async fn visit_cached_nodes(
+        &mut self,
+        discovery: &SshDiscovery<'_>,
+    ) -> Option<EarlyVisits> {
+        let settings = discovery.settings;
+        if settings.is_repair
+            || !settings.has_ssh_pattern()
+            || settings.kube.request_timeout.is_some()
+        {
+            return None;
+        }
+        let cached = self.cached(&self.keys(&[], &TlsMaterial::default()))?;
+        let task = self.kube.as_mut()?;
+        if !task.takes_longer_than(HEAD_START).await {
+            return None;
+        }
+        let nodes = cached.node_addresses();
+        let visits = discovery.run(&nodes).await.ok()?;
+        let down = visits.iter().filter(|visit| is_down(visit)).count();
+        let voters = cached
+            .members
+            .iter()
+            .filter(|member| !member.is_learner)
+            .count();
+        if cached.members.len().saturating_sub(down) < quorum_size(voters) {
+            task.max_wait = WAIT_WITHOUT_QUORUM;
+        }
+        Some(EarlyVisits { nodes, visits })
+    }
+}
+
+fn is_down(visit: &NodeVisit) -> bool {
+    use ProcessState::{Exited, Restarting};
+    let mut processes = visit
+        .survey
+        .iter()
+        .flat_map(|survey| &survey.processes)
+        .peekable();
+    processes.peek().is_some()
+        && processes.all(|process| matches!(process.state, Exited | Restarting))
+}
