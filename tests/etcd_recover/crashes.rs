@@ -92,7 +92,14 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
     })
     .unwrap();
     files_are_copied_only_if_their_node_cannot_check_them(&outage);
-    let report = outage.user.recover(&[]);
+    // The snapshot is saved after the start, so the resumed run has to save it.
+    outage
+        .user
+        .kill_at(&["recover", "--yes"], &step("start", false));
+    let report = outage
+        .user
+        .expect(&["resume", "-ojson"], 0, "recover-report")
+        .json();
     let snapshot = report["snapshot"].as_str().unwrap();
     let mut restore = Command::new(etcdutl().strip_prefix("--etcdutl=").unwrap());
     // The restore verifies the checksum that the plugin has appended.

@@ -11,6 +11,7 @@ mod peers;
 use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::rc::Rc;
+use std::time::Duration;
 use std::time::Instant;
 
 use base::error::ShownError;
@@ -282,9 +283,13 @@ impl Context {
 
     /// Waits before another attempt, which is sent to another member.
     pub async fn pause(&self) -> Result<(), ShownError> {
+        self.pause_for(PAUSE).await
+    }
+
+    pub(crate) async fn pause_for(&self, duration: Duration) -> Result<(), ShownError> {
         self.check_stop()?;
         self.peers.rotate();
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(duration).await;
         self.check_stop()
     }
 

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use base::retry::Retry;
+use base::retry::{PAUSE, Retry};
 
 use crate::{Context, Failure, Operation};
 
@@ -48,7 +48,9 @@ impl Context {
                 }
                 Err(_) => {}
             }
-            self.pause().await?;
+            // Short waits are part of an outage, so they are not rounded up to a whole pause.
+            self.pause_for((began.elapsed() / 8).clamp(PAUSE / 8, PAUSE))
+                .await?;
         }
     }
 }

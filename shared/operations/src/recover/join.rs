@@ -5,6 +5,7 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::rc::Rc;
+use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::{AlarmKind, Observation, RefusalId};
@@ -23,17 +24,20 @@ use super::Recovery;
 use super::member::Member;
 use crate::replace::{Joiner, Replacement};
 
+/// After a shorter download, the next step ends the back-off. Doing it twice restarts the kubelet twice.
+const SHORT_DOWNLOAD: Duration = Duration::from_secs(2);
+
 impl Recovery {
     pub(crate) async fn start(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
-        let (node, workspace) = self.first().reached()?;
+        self.update_snapshot_path().await?;
+        let (node, _) = self.first().reached()?;
         if !self.has_new_data(node) {
             return Err(Failure::failed(format!(
                 "{} does not have the restored data",
                 node.view.place
             )));
         }
-        workspace.remove_scratch().await?;
         node.manager
             .write_start(&self.new_start(node), &self.record.stamp)
             .await?;
@@ -44,7 +48,6 @@ impl Recovery {
         let (client, header) = self
             .context
             .wait_for(&what, async || {
-                let view = node.manager.observe().await?;
                 let answer = async {
                     let client = self
                         .context
@@ -54,7 +57,12 @@ impl Recovery {
                     let header = client.read(false).await?.header;
                     Ok::<_, ShownError>((client, header))
                 };
-                answer.await.map_err(|error| match view.runtime {
+                let error = match answer.await {
+                    Ok(answer) => return Ok(answer),
+                    Err(error) => error,
+                };
+                let view = node.manager.observe().await?;
+                Err(match view.runtime {
                     RuntimeState::Running => error,
                     _ => ShownError::failed(format!(
                         "{}: {}",
@@ -83,6 +91,17 @@ impl Recovery {
         .await?;
         let name = self.first().name();
         self.context.note(&format!("{name} accepts writes again"));
+        // Waiting for the node ends its API server's back-off, which a long download must not delay.
+        let revive = async {
+            tokio::time::sleep(SHORT_DOWNLOAD).await;
+            node.manager.wait_ready(&self.context.stop).await;
+            pending::<Infallible>().await
+        };
+        tokio::select! {
+            biased;
+            saved = self.save_and_remove_scratch() => saved?,
+            never = revive => match never {},
+        }
         // This also replaces the cached topology, which would make the new cluster look like an accident.
         self.observe_new_cluster().await?;
         self.members[self.record.first].record.has_joined = true;
@@ -93,6 +112,8 @@ impl Recovery {
     async fn enable_writes(&self, client: &EtcdClient, revision: i64) -> Result<(), ShownError> {
         let alarms = client.alarms().await?;
         if alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) {
+            // The defragmentation needs the space of the scratch directory.
+            self.save_and_remove_scratch().await?;
             let _progress = self.context.progress("defragmenting the database", None);
             // The restore has scheduled this compaction. etcd waits for it, and then rejects the repeat.
             let _ = client.compact(revision).await;

@@ -178,8 +178,8 @@ impl Step<Recovery> for Stage {
             Self::Replay if recovery.restores_on_node() => {
                 format!("Replay the log on a copy of the database on the node of {first}, and verify the result.")
             }
-            Self::Restore if recovery.restores_on_node() => {
-                "Restore it with a new cluster id and a bumped, compacted revision, and save it as a snapshot on this machine.".to_owned()
+            Self::Start if recovery.restores_on_node() => {
+                format!("Start {first} alone. After its first write, there is no rollback. Then save the recovered data as a snapshot on this machine.")
             }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),
             Self::Restore => {

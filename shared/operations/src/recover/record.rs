@@ -66,7 +66,7 @@ pub(crate) struct MemberRecord {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RecoveredData {
     pub source: String,
-    /// A verified copy on this machine.
+    /// A verified copy on this machine. It may not exist until the step `start` is done.
     pub snapshot: PathBuf,
     /// Its revision before the bump.
     pub revision: i64,

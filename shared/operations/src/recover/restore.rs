@@ -136,7 +136,7 @@ impl Recovery {
         ))
     }
 
-    /// Restores the replayed database, and saves it as the snapshot `path` at the same time.
+    /// Restores the replayed database. Unless that fails, the snapshot `path` is saved after the start.
     async fn restore_replayed(
         &self,
         replayed: &DatabaseSummary,
@@ -165,10 +165,43 @@ impl Recovery {
                 )),
             }
         };
-        // If the restore fails, the snapshot is still worth having.
-        let save = self.save_database(workspace, &staged, replayed, path);
-        let (restored, saved) = tokio::join!(restore, save);
-        restored.and(saved)
+        let restored = restore.await;
+        if restored.is_err() {
+            // The user can restore this snapshot in another way. The first error is the one to report.
+            let _ = self.save_database(workspace, &staged, replayed, path).await;
+        }
+        restored
+    }
+
+    /// Removes the scratch directory. A replayed database in it is first saved as the snapshot, so its
+    /// presence tells a resumed run that the snapshot is still to be saved.
+    pub(super) async fn save_and_remove_scratch(&self) -> Result<(), ShownError> {
+        let (_, workspace) = self.first().reached()?;
+        let staged = workspace.scratch_path(STAGED_DATABASE);
+        if workspace.metadata(&staged).await?.is_some() {
+            let checked = match &self.replayed {
+                Some(checked) => checked,
+                None => &workspace.sound_database(&staged).await?,
+            };
+            self.save_database(workspace, &staged, checked, &self.data()?.snapshot)
+                .await?;
+        }
+        workspace.remove_scratch().await
+    }
+
+    /// A resumed run may have another `--snapshot-dir`, because the first one was full.
+    pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
+        let ((_, workspace), path) = (self.first().reached()?, self.snapshot_path(""));
+        let staged = workspace
+            .metadata(&workspace.scratch_path(STAGED_DATABASE))
+            .await?;
+        match &mut self.record.data {
+            Some(data) if staged.is_some() && data.snapshot != path => {
+                data.snapshot = path;
+                self.store()
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Bumps the revision on this machine, because the restore tools before etcd 3.4.27 and 3.5.10

@@ -109,10 +109,20 @@ impl Recovery {
         self.undo().await?;
         if self.has_started() {
             let name = self.first().name();
-            let snapshot = quote(&self.data()?.snapshot.to_string_lossy());
-            let command = format!("recover --snapshot {snapshot} --destroyed {}", quote(name));
+            let snapshot = &self.data()?.snapshot;
+            let (purpose, flags) = match snapshot.exists() {
+                true => (
+                    "To restore the recovered data on the other members",
+                    format!("--snapshot {}", quote(&snapshot.to_string_lossy())),
+                ),
+                false => (
+                    "This machine has no snapshot of the recovered data. To see what the other members' files hold",
+                    "--dry-run".to_owned(),
+                ),
+            };
+            let command = format!("recover {flags} --destroyed {}", quote(name));
             self.context.warn(&format!(
-                "any writes that {name} accepted after the restore are lost. To restore the recovered data on the other members, run:\n  {}",
+                "any writes that {name} accepted after the restore are lost. {purpose}, run:\n  {}",
                 self.context.options.command(&command)
             ));
         }
