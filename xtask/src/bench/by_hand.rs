@@ -57,13 +57,23 @@ pub fn replace(lab: &Lab) -> Result<(), ShownError> {
     Ok(())
 }
 
-/// Restores the first member's database, then joins the others as learners. All are stopped.
-pub(super) fn recover(lab: &Lab) -> Result<RecoveryTimes, ShownError> {
+fn rename(node: &Node, from: &str, to: &str) -> Result<(), ShownError> {
+    std::fs::rename(node.data_dir().join(from), node.data_dir().join(to))
+        .map_err(|error| ShownError::failed("cannot rename the data").caused_by(error))
+}
+
+/// Returns to the outage that [`restore`] has ended.
+pub(super) fn undo_restore(lab: &Lab) -> Result<(), ShownError> {
+    lab.node(0).stop_etcd()?;
+    rename(lab.node(0), "member", "new/member")?;
+    lab.members()
+        .iter()
+        .try_for_each(|node| rename(node, "old", "member"))
+}
+
+/// Restores the first member's database while all are stopped. Returns the time until writes work.
+pub(super) fn restore(lab: &Lab) -> Result<Duration, ShownError> {
     let (first, began) = (lab.node(0), Instant::now());
-    let rename = |node: &Node, from, to| {
-        std::fs::rename(node.data_dir().join(from), node.data_dir().join(to))
-            .map_err(|error| ShownError::failed("cannot rename the data").caused_by(error))
-    };
     for node in lab.members() {
         rename(node, "member", "old")?;
     }
@@ -98,7 +108,13 @@ pub(super) fn recover(lab: &Lab) -> Result<RecoveryTimes, ShownError> {
     rename(first, "new/member", "member")?;
     first.start_etcd()?;
     until(|| etcdctl(lab, &[first], &["put", "recovered", "yes"]))?;
-    let writable = began.elapsed();
+    Ok(began.elapsed())
+}
+
+/// Restores the first member's database, then joins the others as learners.
+pub(super) fn recover(lab: &Lab) -> Result<RecoveryTimes, ShownError> {
+    let (first, began) = (lab.node(0), Instant::now());
+    let writable = restore(lab)?;
     for node in &lab.members()[1..] {
         let name = node.member_name();
         until(|| {

@@ -264,3 +264,12 @@ pub(super) fn load_average() -> String {
     let one = text.split_whitespace().next().unwrap_or("unknown");
     format!("{one} on {cores} cores")
 }
+
+pub(super) fn compare(ours: Duration, peer: Duration, limit: f64, printer: Printer) -> bool {
+    let ratio = ours.div_duration_f64(peer);
+    printer.data(&format!(
+        "ratio {ratio:.2}, target at most {limit}: {}",
+        met(ratio <= limit)
+    ));
+    ratio <= limit
+}

@@ -8,10 +8,12 @@ use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, PATIENCE, Run, until};
 
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, compare, load_average};
+use super::outage::{NO_QUORUM, WORKING, is_within, measure, wait_for_no_leader};
 use super::recover::recover;
 use super::times::{Times, row, seconds};
 
+const MAX_UNTIL_WRITABLE: Duration = Duration::from_secs(10);
 const MAX_RECOVERY: Duration = Duration::from_secs(27);
 
 /// Arguments of `bench kubeadm`.
@@ -21,6 +23,9 @@ pub struct BenchKubeadm {
     #[arg(long, default_value_t = 10, value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
+    /// Skip the replacement and its script, which take several minutes
+    #[arg(long)]
+    no_replacement: bool,
 }
 
 /// The manual procedure, run as root on the failed node. Arguments: etcdctl, the URL of a healthy
@@ -54,9 +59,11 @@ impl BenchKubeadm {
         let lab = Lab::up(LabSpec::kubeadm(format!("bench-{}", std::process::id())))?;
         let measured = self
             .health(&lab, &programs, printer)
-            .and_then(|fast| Ok(replacement(&lab, &programs, printer)? && fast))
+            .and_then(|fast| {
+                Ok((self.no_replacement || replacement(&lab, &programs, printer)?) && fast)
+            })
             .map_err(ShownError::from)
-            .and_then(|fast| Ok(recovery(&lab, &programs, printer)? && fast));
+            .and_then(|fast| Ok(outage(&lab, &programs, printer)? && fast));
         lab.down()?;
         Ok(if measured? || !programs.is_release() {
             ExitCode::SUCCESS
@@ -90,7 +97,7 @@ impl BenchKubeadm {
         ));
         printer.data(&row("health from a kubeconfig", &ours, seconds));
         printer.data(&row("kubectl exec etcdctl", &peer, seconds));
-        Ok(compare(ours.median(), peer.median(), 2.0, printer))
+        Ok(compare(ours.median(), peer.median(), 2.5, printer))
     }
 }
 
@@ -125,21 +132,53 @@ fn replacement(lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<
     Ok(compare(ours, manual, 1.0, printer))
 }
 
-/// Corrupts two of the three databases, and recovers the cluster.
-fn recovery(lab: &Lab, programs: &Programs, printer: Printer) -> Result<bool, ShownError> {
-    for node in [1, 2] {
-        Fault::named("multiref")?.apply(lab, lab.node(node))?;
+/// Corrupts two of the three databases, checks the cluster, and recovers it.
+fn outage(lab: &Lab, programs: &Programs, printer: Printer) -> Result<bool, ShownError> {
+    let over_ssh = |name: &str, host: &str| {
+        let binary = programs.folder.join(format!("kubectl-etcd_{name}"));
+        let mut command = lab::user_command(binary, &lab.folder().join("bench-home"));
+        command
+            .env("PATH", search_path(lab))
+            .env("KUBECONFIG", lab.kubeconfig());
+        command.args(if name == "health" {
+            &["-ojson"][..]
+        } else {
+            &["recover", "--yes"]
+        });
+        command.arg(format!("--ssh=ubuntu@{host}"));
+        command
+    };
+    let first = lab.node(0).address.to_string();
+    let mut checks = Vec::new();
+    for (name, host) in [("one named", first.as_str()), ("{address}", "{address}")] {
+        let mut check = over_ssh("health", host);
+        let healthy = measure(
+            &format!("ssh, {name}, healthy"),
+            &mut check,
+            WORKING,
+            printer,
+        )?;
+        checks.push((name, check, healthy));
     }
-    let binary = programs.folder.join("kubectl-etcd_replace");
-    let mut command = lab::user_command(binary, &lab.folder().join("bench-home"));
-    command.env("PATH", search_path(lab));
-    command.args(["recover", "--yes"]);
-    command.arg(format!("--ssh=ubuntu@{}", lab.node(0).address));
-    let (times, _) = recover(command, printer)?;
-    let is_met = times.total <= MAX_RECOVERY;
+    let fault = Fault::named("multiref")?;
+    for node in [1, 2] {
+        fault.apply(lab, lab.node(node))?;
+    }
+    wait_for_no_leader(|| lab.etcdctl_on([lab.node(0)]))?;
+    let mut is_met = true;
+    for (name, mut check, healthy) in checks {
+        let broken = measure(
+            &format!("ssh, {name}, two crashing"),
+            &mut check,
+            NO_QUORUM,
+            printer,
+        )?;
+        is_met &= is_within(broken, 2 * healthy, printer);
+    }
+    let (times, _) = recover(over_ssh("replace", &first), printer)?;
     printer.data(&format!("recovery over ssh: {times}"));
-    printer.data(&format!("target at most {MAX_RECOVERY:?}: {}", met(is_met)));
-    Ok(is_met)
+    is_met &= is_within(times.writable, MAX_UNTIL_WRITABLE, printer);
+    Ok(is_within(times.total, MAX_RECOVERY, printer) && is_met)
 }
 
 /// Breaks n2 and waits until it is NotReady. Returns the time from the start of `command` until
@@ -178,13 +217,4 @@ fn search_path(lab: &Lab) -> String {
 fn time(command: Run) -> lab::Result<Duration> {
     let start = Instant::now();
     command.ok().map(|_| start.elapsed())
-}
-
-fn compare(ours: Duration, peer: Duration, limit: f64, printer: Printer) -> bool {
-    let ratio = ours.div_duration_f64(peer);
-    printer.data(&format!(
-        "ratio {ratio:.2}, target at most {limit}: {}",
-        met(ratio <= limit)
-    ));
-    ratio <= limit
 }

@@ -12,6 +12,7 @@ mod kubeadm;
 mod logs;
 mod maintenance;
 mod memory;
+mod outage;
 mod recover;
 mod replace;
 mod salvage;
@@ -39,6 +40,8 @@ pub enum Bench {
     Health(health::BenchHealth),
     /// `kubectl etcd-health --ssh` beside one `ssh NODE sudo etcdctl endpoint status`
     Ssh,
+    /// `kubectl etcd-health` without a quorum and with a dead machine, beside the healthy check
+    Outage,
     /// `kubectl etcd-replace recover` beside `etcdutl snapshot restore` and two joins
     Recover(recover::BenchRecover),
     /// `kubectl etcd-replace salvage` beside `etcdutl defrag`
@@ -63,6 +66,7 @@ impl Bench {
             Self::Inspect(inspect) => inspect.run(printer),
             Self::Health(health) => health.run(printer),
             Self::Service(service) => service.run(printer),
+            Self::Outage => outage::run(printer),
             Self::Ssh => ssh::run(printer),
             Self::Recover(recover) => recover.run(printer),
             Self::Salvage(salvage) => salvage.run(printer),

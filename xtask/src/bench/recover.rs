@@ -10,12 +10,13 @@ use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec};
 
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, compare, load_average, met};
 use super::memory::peak_megabytes;
 use super::replace::{fresh, load};
 use super::{by_hand, filler};
 
 const MAX_RATIO: f64 = 1.5;
+const MAX_WRITABLE_RATIO: f64 = 2.0;
 const MAX_MEMORY_MB: u64 = 150;
 
 /// Arguments of `bench recover`.
@@ -24,6 +25,9 @@ pub struct BenchRecover {
     /// Size of the database
     #[arg(long, default_value = "1000", value_name = "MB")]
     megabytes: u64,
+    /// Compare only the times until writes work, which takes half as long
+    #[arg(long)]
+    no_scripted_joins: bool,
 }
 
 impl BenchRecover {
@@ -55,26 +59,42 @@ impl BenchRecover {
             for node in [1, 2] {
                 Fault::named("multiref")?.apply(&lab, lab.node(node))?;
             }
-            Ok(lab.members().iter().try_for_each(|node| node.stop_etcd())?)
+            lab.members().iter().try_for_each(|node| node.stop_etcd())?;
+            // Otherwise the first contender would wait for the writes of this set-up.
+            lab::Run::new("sync")
+                .arg("--file-system")
+                .arg(lab.folder())
+                .ok()?;
+            Ok(())
         };
         outage()?;
         let mut command = lab::user_command(plugin, &lab.folder().join("bench-home"));
         command.args(["recover", "--yes"]).args(lab.docker_flags());
+        let mut restored = None;
+        if self.no_scripted_joins {
+            restored = Some(by_hand::restore(&lab)?);
+            by_hand::undo_restore(&lab)?;
+        }
         let (ours, memory) = recover(command, printer)?;
-        outage()?;
-        let script = by_hand::recover(&lab)?;
-        let ratio = ours.total.div_duration_f64(script.total);
         printer.data(&format!("{} MB, recover: {ours}", self.megabytes));
-        printer.data(&format!("etcdutl and two joins: {script}"));
-        printer.data(&format!(
-            "ratio {ratio:.2}, target at most {MAX_RATIO}: {}",
-            met(ratio <= MAX_RATIO)
-        ));
+        let mut is_met = true;
+        let writable = match restored {
+            Some(writable) => writable,
+            None => {
+                outage()?;
+                let script = by_hand::recover(&lab)?;
+                printer.data(&format!("etcdutl and two joins: {script}"));
+                is_met = compare(ours.total, script.total, MAX_RATIO, printer);
+                script.writable
+            }
+        };
+        printer.data(&format!("etcdutl until writes work: {writable:.1?}"));
+        is_met &= compare(ours.writable, writable, MAX_WRITABLE_RATIO, printer);
         printer.data(&format!(
             "peak memory {memory} MB, target under {MAX_MEMORY_MB}: {}",
             met(memory < MAX_MEMORY_MB)
         ));
-        Ok(ratio <= MAX_RATIO && memory < MAX_MEMORY_MB)
+        Ok(is_met && memory < MAX_MEMORY_MB)
     }
 }
 
