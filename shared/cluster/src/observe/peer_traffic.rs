@@ -11,7 +11,7 @@ use diagnosis::model::{MemberId, MemberObservation, MetricSample};
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::http_listener::HttpListeners;
+use super::http_listener::{HttpListeners, is_from};
 
 /// A member that has no contact with the leader starts an election within 2 s by default.
 const WATCH: Duration = Duration::from_secs(3);
@@ -48,15 +48,14 @@ async fn is_heard(
     peers
         .iter()
         .find(|peer| peer.status.value().map(|status| status.leader) == peer.id())?;
-    let first: Option<Vec<_>> = peers
-        .iter()
-        .map(|peer| Some(received(&peer.metrics.value()?.now, id)))
-        .collect();
     // The first samples were taken before the wait for the silent member, so that time counts too.
-    let samples = peers.iter().map(|peer| peer.metrics.value()?.now.taken_at);
+    let earliest = peers.iter().map(|peer| earliest_sample(listeners, peer));
+    let earliest = earliest.collect::<Option<Vec<_>>>()?;
+    let first = Vec::from_iter(earliest.iter().map(|sample| received(sample, id)));
+    let samples = earliest.iter().map(|sample| sample.taken_at);
     let sampled = samples.collect::<Option<Vec<_>>>()?.into_iter().max()?;
     let age = Duration::try_from(Timestamp::now().duration_since(sampled)).unwrap_or_default();
-    let (first, end) = (first?, Instant::now() + WATCH.saturating_sub(age));
+    let end = Instant::now() + WATCH.saturating_sub(age);
     loop {
         let is_last = Instant::now() >= end;
         let again = peers.iter().map(|peer| listeners.metrics_again(peer));
@@ -71,8 +70,23 @@ async fn is_heard(
         if is_last {
             return Some(false);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(PAUSE.min(end.saturating_duration_since(Instant::now()))).await;
     }
+}
+
+fn earliest_sample(
+    listeners: &HttpListeners<'_>,
+    peer: &MemberObservation,
+) -> Option<MetricSample> {
+    let (id, own) = (peer.id()?, &peer.metrics.value()?.now);
+    let early = listeners.nodes.early_samples();
+    Some(
+        early
+            .iter()
+            .find(|sample| is_from(sample, id))
+            .unwrap_or(own)
+            .clone(),
+    )
 }
 
 /// Returns the number of bytes that a peer had received from a member.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use diagnosis::model::MetricSample;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use machine::{Machine, Socket};
 
@@ -42,6 +43,7 @@ pub struct DiscoveredNodes {
     nodes: Arc<Mutex<Vec<DiscoveredNode>>>,
     /// The endpoints whose dial timed out during the discovery, so that a check waits for them only once.
     failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
+    early_samples: Arc<Mutex<Vec<MetricSample>>>,
 }
 
 impl DiscoveredNodes {
@@ -81,6 +83,14 @@ impl DiscoveredNodes {
 
     pub(crate) fn forget_failures(&self) {
         self.failures().clear();
+        self.early_samples().clear();
+    }
+
+    /// The metrics that the other members had when the wait for a silent node began.
+    pub(crate) fn early_samples(&self) -> MutexGuard<'_, Vec<MetricSample>> {
+        self.early_samples
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn failures(&self) -> MutexGuard<'_, Vec<(Endpoint, EtcdError)>> {

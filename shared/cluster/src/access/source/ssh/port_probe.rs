@@ -5,67 +5,146 @@
 //! ssh may take three times as long to connect as etcd. While it tries, a node that was reached dials the
 //! etcd ports of that machine, which the check would otherwise do afterwards.
 
+use std::collections::BTreeSet;
+use std::future::pending;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use etcd_api::{Endpoint, EtcdError};
+use diagnosis::model::{EtcdConfig, MetricSample};
+use etcd_api::{Dialer, Endpoint, EtcdError, HttpConnection, parse_metrics};
 use futures_util::future::join_all;
-use machine::{Machine, Socket};
+use jiff::Timestamp;
+use machine::Socket;
+use net::{TlsMaterial, client_config};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::discovery::NodeVisit;
+use crate::access::nodes::{DiscoveredNode, DiscoveredNodes};
 use crate::access::settings::Settings;
 
-/// A machine, and the client and peer endpoint of its own member.
-type ReachedNode = (Arc<dyn Machine>, Vec<Endpoint>);
+/// A dial between two working nodes ends within this time, so a healthy check takes no early samples.
+const USUAL_DIAL: Duration = Duration::from_millis(100);
+
+#[derive(Clone)]
+struct ReachedNode {
+    node: DiscoveredNode,
+    config: EtcdConfig,
+    tls: Option<TlsMaterial>,
+    /// The client and the peer endpoint of its member.
+    own: [Endpoint; 2],
+}
+
+impl ReachedNode {
+    /// A name counts only if it is that of a member. Any other could be an alias that only ssh knows.
+    fn address_of(&self, host: &str) -> Option<String> {
+        if host.parse::<IpAddr>().is_ok() {
+            return Some(host.to_owned());
+        }
+        let mut members = self.config.get("initial-cluster")?.split(',');
+        let url = members.find_map(|entry| entry.strip_prefix(host)?.strip_prefix('='))?;
+        let address = Endpoint::parse(url, false).ok()?.host;
+        address.parse::<IpAddr>().is_ok().then_some(address)
+    }
+
+    /// Whether the peers still hear from a silent member takes seconds to show. With this sample, those
+    /// seconds pass during the dial.
+    async fn sample(&self, settings: &Settings, host: String) -> Option<()> {
+        let tunnel = DiscoveredNodes::default();
+        tunnel.set(vec![self.node.clone()]);
+        let tls = Arc::new(client_config(self.tls.as_ref()?).ok()?);
+        let dialer = Dialer::new(tls, settings.dial_timeout).over(Arc::new(tunnel));
+        let endpoint = Endpoint {
+            host,
+            ..self.own[0].clone()
+        };
+        let mut connection = HttpConnection::open(&dialer, &endpoint).await.ok()?;
+        let page = connection
+            .get("/metrics", settings.command_timeout)
+            .await
+            .ok()?;
+        settings.nodes.early_samples().push(MetricSample {
+            taken_at: Some(Timestamp::now()),
+            values: parse_metrics(&page.body),
+            ..MetricSample::default()
+        });
+        Some(())
+    }
+}
 
 /// Dials other machines from the first node that was reached.
 #[derive(Default)]
-pub(super) struct PortProbe(watch::Sender<Option<ReachedNode>>);
+pub(super) struct PortProbe {
+    first: watch::Sender<Option<ReachedNode>>,
+    /// The hosts of all logins.
+    hosts: watch::Sender<Vec<String>>,
+}
 
 impl PortProbe {
     pub fn offer(&self, visit: &NodeVisit) {
         let found = || {
-            let config = &visit.survey.as_ref()?.processes.first()?.config;
-            let own = ["advertise-client-urls", "initial-advertise-peer-urls"].into_iter();
-            let own = own.map(|flag| Endpoint::parse(config.urls(flag).first()?, false).ok());
-            Some((
-                visit.node.machine.clone().ok()?,
-                own.collect::<Option<_>>()?,
-            ))
+            let survey = visit.survey.as_ref()?;
+            let config = &survey.processes.first()?.config;
+            let own = |flag| Endpoint::parse(config.urls(flag).first()?, false).ok();
+            Some(ReachedNode {
+                node: visit.node.clone(),
+                config: config.clone(),
+                tls: survey.tls.clone().ok(),
+                own: [
+                    own("advertise-client-urls")?,
+                    own("initial-advertise-peer-urls")?,
+                ],
+            })
         };
-        self.0
+        self.first
             .send_modify(|first| *first = first.take().or_else(found));
     }
 
-    /// Completes only if both ports of `address` drop packets. A name could be an alias that only ssh knows.
-    pub async fn silence(&self, settings: &Settings, address: &str) -> String {
-        let may_give_up = !settings.is_repair && address.parse::<IpAddr>().is_ok();
-        if may_give_up && let Some(reason) = self.dial(settings, address).await {
+    /// Completes only if both etcd ports of `host` drop packets.
+    pub async fn silence(&self, settings: &Settings, host: &str) -> String {
+        self.hosts.send_modify(|hosts| hosts.push(host.to_owned()));
+        if !settings.is_repair
+            && let Some(reason) = self.dial(settings, host).await
+        {
             return reason;
         }
-        std::future::pending().await
+        pending().await
     }
 
-    async fn dial(&self, settings: &Settings, address: &str) -> Option<String> {
-        let (machine, own) = self
-            .0
+    async fn dial(&self, settings: &Settings, host: &str) -> Option<String> {
+        let first = self
+            .first
             .subscribe()
             .wait_for(Option::is_some)
             .await
             .ok()?
             .clone()?;
-        let limit = settings.dial_timeout;
+        let (machine, address) = (first.node.machine.clone().ok()?, first.address_of(host)?);
+        let (limit, own) = (settings.dial_timeout, first.own.clone());
         let dials = own
             .iter()
-            .map(|own| timeout(limit, machine.connect(Socket::Tcp(address, own.port))));
-        if join_all(dials).await.iter().any(Result::is_ok) {
+            .map(|own| timeout(limit, machine.connect(Socket::Tcp(&address, own.port))));
+        let sample_others = async {
+            sleep(USUAL_DIAL).await;
+            let hosts = self.hosts.borrow().clone();
+            let mut others =
+                BTreeSet::from_iter(hosts.iter().filter_map(|host| first.address_of(host)));
+            others.insert(first.own[0].host.clone());
+            others.remove(&address);
+            join_all(others.into_iter().map(|host| first.sample(settings, host))).await;
+            pending::<bool>().await
+        };
+        let has_answered = tokio::select! {
+            dials = join_all(dials) => dials.iter().any(Result::is_ok),
+            never = sample_others => never,
+        };
+        if has_answered {
             return None;
         }
         for own in own {
             let endpoint = Endpoint {
-                host: address.to_owned(),
+                host: address.clone(),
                 ..own
             };
             let error = EtcdError::DialTimeout {
