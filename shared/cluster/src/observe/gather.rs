@@ -56,10 +56,7 @@ enum TaskResult {
 /// new endpoint is probed as soon as it is found, so a failed member delays no other.
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
-    let prober = Prober {
-        sample: options.sample,
-        ..Prober::new(&access)?
-    };
+    let prober = Prober::new(&access)?;
     let (notify, response_receiver) = mpsc::unbounded_channel();
     let mut collector = Collector {
         prober,
@@ -385,7 +382,7 @@ impl Collector {
                 .iter_mut()
                 .find(|a| a.endpoint == answer.endpoint);
             if let Some(old) = old {
-                // Keep the first metrics, which have both samples.
+                // Keep the first metrics, from which the traffic of a silent member is measured.
                 let metrics = std::mem::take(&mut old.metrics);
                 *old = EndpointProbes { metrics, ..answer };
             }

@@ -6,7 +6,7 @@ use diagnosis::model::{Metrics, Probe};
 use etcd_api::{Endpoint, HttpConnection};
 
 use super::http_listener::is_from;
-use super::probe::listed;
+use super::probe::{listed, metrics_probe};
 use super::{EndpointProbes, FirstResponse, Prober};
 use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 
@@ -46,11 +46,7 @@ impl Prober {
             Ok(mut connection) => self.scrape(&mut connection, &listener).await,
             Err(error) => Err(error),
         };
-        let mut metrics = self.metrics(first, endpoint).await;
-        if let Probe::Answered { value, .. } = &mut metrics {
-            value.url = format!("{listener}/metrics");
-        }
-        metrics
+        metrics_probe(first, &listener)
     }
 }
 

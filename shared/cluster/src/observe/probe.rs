@@ -131,8 +131,6 @@ pub struct Prober {
     pub skips_verification: bool,
     pub call_timeout: Duration,
     pub login: Option<SharedLogin>,
-    /// The interval before a second metrics sample, if one is wanted.
-    pub sample: Option<Duration>,
 }
 
 impl Prober {
@@ -156,7 +154,6 @@ impl Prober {
             skips_verification: access.tls.insecure,
             call_timeout: access.settings.command_timeout,
             login: access.login.clone().map(SharedLogin::new),
-            sample: None,
         })
     }
 
@@ -354,7 +351,7 @@ impl Prober {
         drop(idle.map(|connection| offer.send(connection)));
         Pages {
             client_tls,
-            metrics: self.metrics(first, endpoint).await,
+            metrics: metrics_probe(first, endpoint),
             health,
         }
     }
@@ -394,41 +391,6 @@ impl Prober {
         let began = Instant::now();
         let page = connection.get(path, self.call_timeout).await?;
         Ok((page, began.elapsed()))
-    }
-
-    /// Completes the metrics with a second sample, if one is wanted.
-    pub(super) async fn metrics(
-        &self,
-        first: Result<MetricSample, EtcdError>,
-        endpoint: &Endpoint,
-    ) -> Probe<Metrics> {
-        let url = format!("{endpoint}/metrics");
-        let first = match first {
-            Ok(sample) => sample,
-            Err(error) => return failed(&error),
-        };
-        let Some(pause) = self.sample else {
-            let metrics = Metrics {
-                url,
-                now: first,
-                before: None,
-                earlier: None,
-            };
-            return Probe::answered(metrics, Duration::ZERO);
-        };
-        tokio::time::sleep(pause).await;
-        match self.sample(endpoint).await {
-            Ok(now) => Probe::answered(
-                Metrics {
-                    url,
-                    now,
-                    before: Some(first),
-                    earlier: None,
-                },
-                Duration::ZERO,
-            ),
-            Err(error) => failed(&error),
-        }
     }
 
     pub(super) async fn scrape(
@@ -538,6 +500,25 @@ struct Pages {
     client_tls: Probe<TlsObservation>,
     metrics: Probe<Metrics>,
     health: Result<(HttpPage, Duration), EtcdError>,
+}
+
+pub(super) fn metrics_probe(
+    sample: Result<MetricSample, EtcdError>,
+    listener: &Endpoint,
+) -> Probe<Metrics> {
+    let url = format!("{listener}/metrics");
+    match sample {
+        Ok(now) => Probe::answered(
+            Metrics {
+                url,
+                now,
+                before: None,
+                earlier: None,
+            },
+            Duration::ZERO,
+        ),
+        Err(error) => failed(&error),
+    }
 }
 
 fn plain() -> Probe<TlsObservation> {

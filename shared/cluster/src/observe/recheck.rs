@@ -88,10 +88,6 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
             )),
         };
     }
-    let prober = Prober {
-        sample: None,
-        ..prober.clone()
-    };
     let again: FuturesUnordered<_> = answering
         .iter()
         .map(|probes| prober.probe(probes.endpoint.clone()))
