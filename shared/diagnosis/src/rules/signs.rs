@@ -10,7 +10,11 @@ use super::{ClusterView, MemberView, rank};
 use crate::model::{MemberId, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::view::process_state;
 
-const SIGNS: &[fn(&ClusterView<'_>) -> bool] = &[has_lagging_member, has_slow_metrics];
+const SIGNS: &[fn(&ClusterView<'_>) -> bool] = &[
+    has_lagging_member,
+    has_slow_metrics,
+    super::family::growth::may_be_growing,
+];
 
 /// The log signatures of slowness.
 const SLOW_LINES: &[&str] = &[
