@@ -2,7 +2,6 @@
 
 //! Counts the revisions in a database file or snapshot.
 
-use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -11,14 +10,14 @@ use base::error::ShownError;
 use base::shell::quote;
 use etcd_files::format::{
     BranchElement, BucketHeader, KeyValue, LeafElement, PageHeader, PageKind, Revision, Window,
-    find_files, misplaced_element, read_metas, value_digest,
+    find_files, misplaced_element, read_metas,
 };
 use etcd_files::{FileSource, Source as _};
 
-use crate::keys::shortened;
 use crate::metadata::Metadata;
 use crate::report::Report;
-use crate::tally::{Stored, Tally};
+use crate::revisions;
+use crate::tally::Tally;
 
 /// No real tree is this deep, but a damaged one can contain a cycle.
 const MAX_DEPTH: usize = 32;
@@ -44,52 +43,6 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
     })
 }
 
-struct Key {
-    /// Its position in the buffer of all names.
-    name: Range<usize>,
-    /// The position in the file of the newest record that has a value.
-    record: Range<u64>,
-    stored: Stored,
-}
-
-#[derive(Default)]
-struct Keys {
-    by_digest: HashMap<u64, usize>,
-    names: Vec<u8>,
-    list: Vec<Key>,
-}
-
-impl Keys {
-    /// Revisions must be added in ascending order.
-    fn add(&mut self, pair: &KeyValue<'_>, is_deletion: bool, record: Range<u64>) {
-        let index = *self
-            .by_digest
-            .entry(value_digest(pair.key))
-            .or_insert_with(|| {
-                let start = self.names.len();
-                self.names.extend_from_slice(shortened(pair.key));
-                self.list.push(Key {
-                    name: start..self.names.len(),
-                    record: 0..0,
-                    stored: Stored::default(),
-                });
-                self.list.len() - 1
-            });
-        let (key, bytes) = (
-            &mut self.list[index],
-            pair.key.len() as u64 + pair.value_bytes,
-        );
-        key.stored.old_revisions +=
-            u64::from(key.stored.current_bytes > 0) + u64::from(is_deletion);
-        key.stored.history_bytes += std::mem::take(&mut key.stored.current_bytes);
-        if is_deletion {
-            key.stored.history_bytes += bytes;
-        } else {
-            (key.stored.current_bytes, key.record) = (bytes, record);
-        }
-    }
-}
-
 fn count(path: &Path, mut report: Report) -> io::Result<Report> {
     let file = FileSource::open(path)?;
     let meta = read_metas(&file)
@@ -113,24 +66,27 @@ fn count(path: &Path, mut report: Report) -> io::Result<Report> {
     if !buckets.iter().any(|(name, ..)| name == b"key") {
         return Err(io::Error::other("it has no bucket named key"));
     }
-    let (mut tally, mut keys) = (Tally::default(), Keys::default());
+    let mut tally = Tally::default();
     let (mut newest, mut compacted) = (Revision::first_of(0), 0);
-    for (name, bucket, at) in &buckets {
-        walk.bucket(bucket, *at, &mut |key, value, at| {
-            if name == b"key" {
-                newest = Revision::parse(key).filter(|revision| *revision > newest)?;
-                let pair = KeyValue::parse(value, value.len() as u64)?;
-                // `etcdutl snapshot restore --bump-revision` writes a record without a key.
-                if !pair.key.is_empty() {
-                    tally.roots.learn(pair.key, pair.value);
-                    keys.add(&pair, newest.is_tombstone, at..at + value.len() as u64);
+    let keys = revisions::by_key(&mut |keys| {
+        for (name, bucket, at) in &buckets {
+            walk.bucket(bucket, *at, &mut |key, value, at| {
+                if name == b"key" {
+                    newest = Revision::parse(key).filter(|revision| *revision > newest)?;
+                    let pair = KeyValue::parse(value, value.len() as u64)?;
+                    // `etcdutl snapshot restore --bump-revision` writes a record without a key.
+                    if !pair.key.is_empty() {
+                        tally.roots.learn(pair.key, pair.value);
+                        keys.add(&pair, newest.is_tombstone, at..at + value.len() as u64);
+                    }
+                } else if name == b"meta" && key == b"finishedCompactRev" {
+                    compacted = Revision::parse_main(value)?;
                 }
-            } else if name == b"meta" && key == b"finishedCompactRev" {
-                compacted = Revision::parse_main(value)?;
-            }
-            Some(())
-        })?;
-    }
+                Some(())
+            })?;
+        }
+        Ok(())
+    })?;
     for key in &keys.list {
         let decode = || metadata_at(&file, &key.record).unwrap_or_default();
         tally.add_lazily(&keys.names[key.name.clone()], key.stored, &decode);

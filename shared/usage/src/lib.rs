@@ -13,6 +13,7 @@ mod kubectl;
 mod metadata;
 mod pager;
 mod report;
+mod revisions;
 mod table;
 mod tally;
 #[cfg(test)]

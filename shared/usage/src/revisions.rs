@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Groups a file's revisions by key. That takes as long as reading them, so it has its own thread.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::{io, mem, thread};
+
+use etcd_files::format::{KeyValue, value_digest};
+
+use crate::keys::shortened;
+use crate::tally::Stored;
+
+const BATCH_BYTES: usize = 128 << 10;
+
+#[derive(Default)]
+pub(crate) struct Keys {
+    pub names: Vec<u8>,
+    pub list: Vec<Key>,
+}
+
+pub(crate) struct Key {
+    /// Its position in [`Keys::names`].
+    pub name: Range<usize>,
+    /// The position in the file of the newest record that has a value.
+    pub record: Range<u64>,
+    pub stored: Stored,
+}
+
+impl Keys {
+    fn push(&mut self, name: &[u8], record: Range<u64>, stored: Stored) -> usize {
+        let start = self.names.len();
+        self.names.extend_from_slice(name);
+        self.list.push(Key {
+            name: start..self.names.len(),
+            record,
+            stored,
+        });
+        self.list.len() - 1
+    }
+}
+
+pub(crate) struct Revisions {
+    /// Has one entry for each revision.
+    batch: Keys,
+    sender: SyncSender<Keys>,
+}
+
+impl Revisions {
+    /// Revisions must be added in ascending order.
+    pub fn add(&mut self, pair: &KeyValue<'_>, is_deletion: bool, record: Range<u64>) {
+        let bytes = pair.key.len() as u64 + pair.value_bytes;
+        let stored = match is_deletion {
+            true => Stored {
+                current_bytes: 0,
+                history_bytes: bytes,
+                old_revisions: 1,
+            },
+            false => Stored {
+                current_bytes: bytes,
+                ..Stored::default()
+            },
+        };
+        self.batch.push(pair.key, record, stored);
+        if self.batch.names.len() >= BATCH_BYTES {
+            self.flush();
+        }
+    }
+
+    fn flush(&mut self) {
+        // If the thread has ended, joining it reports that.
+        let _ = self.sender.send(mem::take(&mut self.batch));
+    }
+}
+
+pub(crate) fn by_key(read: &mut dyn FnMut(&mut Revisions) -> io::Result<()>) -> io::Result<Keys> {
+    let (sender, receiver) = sync_channel(16);
+    let grouping = thread::Builder::new().spawn(move || group(receiver.into_iter()))?;
+    let mut revisions = Revisions {
+        batch: Keys::default(),
+        sender,
+    };
+    read(&mut revisions)?;
+    revisions.flush();
+    drop(revisions);
+    grouping
+        .join()
+        .map_err(|_| io::Error::other("the keys could not be grouped"))
+}
+
+fn group(batches: impl Iterator<Item = Keys>) -> Keys {
+    let (mut keys, mut by_digest) = (Keys::default(), HashMap::new());
+    for batch in batches {
+        for new in batch.list {
+            let name = &batch.names[new.name];
+            let index = *by_digest
+                .entry(value_digest(name))
+                .or_insert_with(|| keys.push(shortened(name), 0..0, Stored::default()));
+            let Key { stored, record, .. } = &mut keys.list[index];
+            stored.old_revisions += u64::from(stored.current_bytes > 0) + new.stored.old_revisions;
+            stored.history_bytes += stored.current_bytes + new.stored.history_bytes;
+            stored.current_bytes = new.stored.current_bytes;
+            if stored.current_bytes > 0 {
+                *record = new.record;
+            }
+        }
+    }
+    keys
+}
