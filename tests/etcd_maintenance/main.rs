@@ -9,6 +9,7 @@
 mod backups;
 mod data;
 mod docker;
+mod filling;
 mod kubeadm;
 mod leader;
 mod passwords;
@@ -16,6 +17,7 @@ mod pauses;
 mod plain;
 mod quota;
 mod systemd;
+mod top;
 mod user;
 
 use lab::setup::EtcdRelease;
@@ -29,6 +31,7 @@ fn a_full_database_is_cleared() {
     for name in selection.split(',') {
         let scenario = match name {
             "kubeadm" => kubeadm::only_a_kubeconfig,
+            "filling" => filling::until_the_quota_is_full,
             "fragmented" => docker::fragmented,
             "archives" => backups::resumed_and_rehearsed,
             "k3s" => backups::k3s,

@@ -20,6 +20,7 @@ mod service;
 mod ssh;
 mod startup;
 mod times;
+mod top;
 
 use base::error::ShownError;
 use clap::Subcommand;
@@ -30,6 +31,8 @@ use cli::output::Printer;
 pub enum Bench {
     /// Checking a database, beside `etcdutl snapshot status`
     Db(db::BenchDb),
+    /// `kubectl etcd-health top` beside `etcdctl snapshot save` and `etcdutl snapshot status`
+    Top(top::BenchTop),
     /// Diagnosing a saved log, beside ripgrep
     Logs(logs::BenchLogs),
     /// `kubectl etcd-replace snapshot` and `defrag` beside etcdctl's commands
@@ -61,6 +64,7 @@ impl Bench {
     pub fn run(self, printer: Printer) -> Result<std::process::ExitCode, ShownError> {
         match self {
             Self::Db(db) => db.run(printer),
+            Self::Top(top) => top.run(printer),
             Self::Logs(logs) => logs.run(printer),
             Self::Maintenance(maintenance) => maintenance.run(printer),
             Self::Inspect(inspect) => inspect.run(printer),

@@ -370,6 +370,12 @@ pub const ENTRIES: &[Entry] = &[
         )],
     },
     Entry {
+        name: "full-quota",
+        what: "two controllers fill a kubeadm cluster, health warns, and top names them with only a kubeconfig",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "filling")],
+    },
+    Entry {
         name: "maintenance-pauses",
         what: "defrag with passwords and a learner on etcd 3.4, on a process without a unit, during a long election, and with a pause that outlasts the lock",
         cargo: MAINTENANCE,

@@ -111,6 +111,14 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
+        Test("etcd_maintenance/filling.rs", "fill_until_warned"),
+        &[
+            "kubectl delete --all",
+            "kubectl get -o name",
+            "xargs -r kubectl delete",
+        ],
+    ),
+    (
         Test("etcd_kubeadm/node_gone.rs", "is_removed_and_rebuilt"),
         &[
             "kubeadm init phase upload-certs",
