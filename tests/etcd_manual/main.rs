@@ -87,9 +87,7 @@ fn run(site: &Site, case: &Case, transcript: &Path) -> String {
         }
         writes.record(step);
     }
-    operator.wait_until_settled();
-    writes.write_to_each_node(site);
-    let rounds = operator.follow_reports();
+    let rounds = operator.follow_reports(|| writes.write_to_each_node(site));
     assert!(
         !rounds.is_empty() || !case.name.starts_with("host/"),
         "the fault was not reported"

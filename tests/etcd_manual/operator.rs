@@ -115,24 +115,28 @@ impl<'a> Operator<'a> {
         })
     }
 
-    /// Waits until two checks in a row give the same advice.
-    pub fn wait_until_settled(&self) {
+    /// Waits until two checks in a row give the same advice, or one is `is_final`.
+    fn steady_report(&self, is_final: impl Fn(&Report) -> bool) -> Report {
         let mut previous = None;
-        let settled = until("a steady report", PATIENCE, || {
-            let advice = self.report()?.advice();
-            (previous.replace(advice.clone()).as_ref() == Some(&advice))
-                .then_some(())
+        let steady = until("a steady report", PATIENCE, || {
+            let report = self.report()?;
+            let advice = report.advice();
+            let is_repeated = previous.replace(advice.clone()).as_ref() == Some(&advice);
+            (is_repeated || is_final(&report))
+                .then_some(report)
                 .ok_or(advice)
         });
-        settled.unwrap();
+        steady.unwrap()
     }
 
-    /// Returns the findings that were followed until the cluster was healthy.
-    pub fn follow_reports(&mut self) -> Vec<String> {
+    /// Returns the findings that were followed until the cluster was healthy. `write` runs once the
+    /// state is steady, and returns whether it changed any data.
+    pub fn follow_reports(&mut self, write: impl FnOnce() -> bool) -> Vec<String> {
         let (mut seen, mut followed) = (Vec::new(), Vec::new());
+        let mut latest = Some(self.steady_report(|_| false)).filter(|_| !write());
         loop {
             let report = until("a healthy report or new advice", EFFECT, || {
-                let report = self.report()?;
+                let report = latest.take().map_or_else(|| self.report(), Ok)?;
                 let has_advice = report
                     .findings
                     .first()
@@ -169,7 +173,7 @@ impl<'a> Operator<'a> {
             }
             followed.push(first["id"].as_str().unwrap().to_owned());
             seen.push(report.advice());
-            self.wait_until_settled();
+            latest = Some(self.steady_report(|report| report.is_healthy));
         }
     }
 

@@ -45,8 +45,8 @@ impl Writes {
         }
     }
 
-    /// Clients keep writing to whatever accepts their requests.
-    pub fn write_to_each_node(&mut self, site: &Site) {
+    /// Clients keep writing to whatever accepts their requests. Returns whether anything did.
+    pub fn write_to_each_node(&mut self, site: &Site) -> bool {
         for node in NODES.map(|index| site.node(index)) {
             let key = format!("/later-on-{}", node.name);
             let put = site
@@ -56,6 +56,7 @@ impl Writes {
                 self.later.push(key);
             }
         }
+        !self.later.is_empty()
     }
 
     /// Returns the keys that were given up with consent.
