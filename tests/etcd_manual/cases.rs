@@ -5,7 +5,7 @@
 use crate::site::NODES;
 use crate::steps::Action::{
     Add, Alter, CatchUp, Chown, Configure, FillDisk, GiveToRoot, Grow, Promote, Remove, Restore,
-    Start, Stop, Wipe,
+    RunAlone, Start, Stop, Wipe,
 };
 use crate::steps::{Action, Step};
 
@@ -49,7 +49,7 @@ pub fn all() -> Vec<Case> {
             steps: [1, LAST]
                 .into_iter()
                 .flat_map(|node| [Add, Configure, Start, CatchUp, Promote].map(|it| it.on(node)))
-                .chain([Stop, Wipe, Start].map(|it| it.on(0)))
+                .chain([Stop, Wipe, RunAlone, Start].map(|it| it.on(0)))
                 .collect(),
             ..on_last("replace/wiped-first-member", &[])
         },

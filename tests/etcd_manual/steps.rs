@@ -7,6 +7,7 @@ use std::time::Duration;
 use lab::{PATIENCE, Result, until};
 
 use crate::site::{DATA, NODES, OWNER, Site, VOLUME};
+use crate::writes::{WRITTEN_ALONE, retry};
 
 /// How long an operator repeats a promotion before concluding that the learner has failed.
 const PROMOTION: Duration = Duration::from_secs(8);
@@ -29,6 +30,8 @@ pub enum Action {
     Grow,
     /// Changes the values in a stopped member's database.
     Alter,
+    /// Runs the member where no peer reaches it, until it has accepted a write.
+    RunAlone,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -112,6 +115,18 @@ impl Step {
                 node,
                 &format!("LC_ALL=C sed -i s/value/VALUE/g {DATA}/member/snap/db"),
             ),
+            Action::RunAlone => {
+                let listen = |url: String| {
+                    site.configure(node, |settings| {
+                        settings.insert("listen-peer-urls".to_owned(), url);
+                    })
+                };
+                listen("https://127.0.0.1:2380".to_owned())?;
+                site.start(node)?;
+                retry(|| site.etcdctl(node).args(["put", WRITTEN_ALONE, "value"]));
+                site.stop(node)?;
+                listen(site.node(node).peer_url())
+            }
             Action::Wipe => site.shell(node, &format!("mv {DATA} {DATA}.old")),
             Action::Chown => site.shell(node, &format!("chown -R {OWNER} {VOLUME}")),
             Action::GiveToRoot => {

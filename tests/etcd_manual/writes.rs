@@ -10,12 +10,13 @@ use crate::site::{NODES, Site};
 use crate::steps::{Action, Step};
 
 const KEYS: [&str; 2] = ["/before-the-snapshot", "/after-the-snapshot"];
+pub const WRITTEN_ALONE: &str = "/written-alone";
 
 pub struct Writes {
     /// How many of [`KEYS`] each data directory still has. The operator has discarded the others.
     held: [usize; 3],
     is_restore: bool,
-    /// The writes that were acknowledged after the procedure.
+    /// The writes that were acknowledged during or after the procedure.
     later: Vec<String>,
 }
 
@@ -41,6 +42,7 @@ impl Writes {
             Action::Restore if step.flags.contains(&"data-dir") => {
                 (self.held[step.node], self.is_restore) = (1, true);
             }
+            Action::RunAlone => self.later.push(WRITTEN_ALONE.to_owned()),
             _ => {}
         }
     }
@@ -85,7 +87,7 @@ impl Writes {
     }
 }
 
-fn retry(command: impl Fn() -> Run) -> String {
+pub fn retry(command: impl Fn() -> Run) -> String {
     until("etcdctl", PATIENCE, || {
         command().ok().map_err(|error| error.to_string())
     })

@@ -4,7 +4,7 @@
 
 use std::rc::Rc;
 
-use diagnosis::view::Responder;
+use diagnosis::view::{InitialPeers, Responder};
 use engine::Context;
 use engine::target::Located;
 use node::MemberManager;
@@ -19,8 +19,13 @@ impl ReplacementState {
         // Only its files show whether a stopped member was restored from a later backup.
         let is_stopped_member =
             self.node.runtime == RuntimeState::Stopped && self.data_is_the_entrys();
-        let may_differ =
-            is_stopped_member || self.view().responder(&self.target) == Responder::OtherCluster;
+        // A wiped first member serves clients alone, and panics once the leader reaches it.
+        let may_have_run_alone = self.node.runtime == RuntimeState::CrashLooping
+            && self.data_is_the_entrys()
+            && self.view().initial_peers(&self.node.settings) == InitialPeers::None;
+        let may_differ = is_stopped_member
+            || may_have_run_alone
+            || self.view().responder(&self.target) == Responder::OtherCluster;
         let identity = self.node.data.identity.filter(|identity| {
             may_differ
                 || Some(identity.cluster) != self.observation.cluster_id
