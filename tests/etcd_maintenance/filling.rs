@@ -22,6 +22,7 @@ pub const QUOTA_BYTES: u64 = 64 << 20;
 pub fn until_the_quota_is_full() {
     let lab = Lab::temporary(LabSpec::kubeadm("filling")).unwrap();
     fill_until_warned(&lab);
+    crate::full_quota::follow_printed_commands(&lab);
 }
 
 pub fn fill_until_warned(lab: &Lab) {

@@ -10,6 +10,7 @@ mod backups;
 mod data;
 mod docker;
 mod filling;
+mod full_quota;
 mod kubeadm;
 mod leader;
 mod passwords;

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Custom resources fill the quota of a kubeadm cluster, and the user runs only printed commands.
+
+use std::fs;
+use std::time::Duration;
+
+use lab::{Lab, PATIENCE, until};
+
+use crate::data::Data;
+use crate::filling::{NAMESPACE, QUOTA_BYTES, RESOURCE, create_scans};
+use crate::quota::{RESUME, kill_when};
+use crate::user::{User, printed};
+
+pub fn follow_printed_commands(lab: &Lab) {
+    let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
+    // With the earlier history in it, a plain defragmentation would clear the alarm.
+    let read: serde_json::Value = data
+        .etcdctl(&["put", "mark", "1", "-wjson"])
+        .parse()
+        .unwrap();
+    data.etcdctl(&[
+        "compact",
+        "--physical",
+        &read["header"]["revision"].to_string(),
+    ]);
+    let creators = [(); 4].map(|()| create_scans(lab, Duration::ZERO));
+    until("the alarm", 5 * PATIENCE, || {
+        data.has_alarm().then_some(()).ok_or_else(String::new)
+    })
+    .unwrap();
+    drop(creators);
+
+    let config = format!("--kubeconfig {}", lab.kubeconfig().display());
+    let user = User::new(config.clone(), &lab.ssh().wrapper_folder);
+    let report = until("the advice", PATIENCE, || {
+        let text = user.run(&user.health("")).stdout;
+        text.contains("defrag --quota 128MiB")
+            .then(|| text.clone())
+            .ok_or(text)
+    })
+    .unwrap();
+    let refusal = user.expect(
+        &user.replace("defrag --yes"),
+        3,
+        &["(over-quota)", "scan-operator"],
+    );
+    let raise = printed(&refusal, "defrag --quota").unwrap();
+    assert_eq!(printed(&report, "defrag").unwrap(), raise);
+
+    let manifests = || {
+        [0, 1, 2].map(|node| {
+            fs::read_to_string(
+                lab.node(node)
+                    .host_path("/etc/kubernetes/manifests/etcd.yaml"),
+            )
+            .unwrap()
+        })
+    };
+    let before = manifests();
+    kill_when(&user, &raise, || manifests() != before);
+    let result = user.expect(RESUME, 0, &["etcd accepts writes", "kubeadm-config"]);
+    let [old, new] = [QUOTA_BYTES, 2 * QUOTA_BYTES].map(|bytes| bytes.to_string());
+    assert_eq!(manifests(), before.map(|text| text.replace(&old, &new)));
+
+    let mut commands = result
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("$ "));
+    let delete = commands.find(|it| it.contains(" delete ")).unwrap();
+    assert!(report.contains(delete) && refusal.contains(delete));
+    user.expect(&format!("{delete} > deleted"), 0, &[]);
+    user.expect(
+        &format!("kubectl {config} get {RESOURCE} -n {NAMESPACE}"),
+        0,
+        &["No resources found"],
+    );
+    user.expect(
+        &format!("kubectl {config} create configmap afterwards"),
+        0,
+        &["created"],
+    );
+    let follower = &lab.node((lab.leader().unwrap() + 1) % 3).name;
+    user.expect(
+        &user.replace(&format!("move-leader {follower} --yes")),
+        0,
+        &["moved the leadership"],
+    );
+}
