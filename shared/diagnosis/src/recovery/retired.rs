@@ -4,7 +4,7 @@
 
 use etcd_files::{BOOTSTRAP_TERM, ChangeKind};
 
-use super::survey::{MemberFacts, Survey};
+use super::survey::{DatabaseFacts, MemberFacts, Survey};
 use crate::model::MemberId;
 
 impl Survey<'_> {
@@ -32,25 +32,24 @@ impl Survey<'_> {
         !removed.is_empty() && others.iter().all(is_only_configured)
     }
 
-    /// A database alone does not show whether a quorum or a forced start removed a member.
     fn was_removed(&self, id: MemberId) -> bool {
-        self.members.iter().any(|witness| {
-            let Some(log) = witness.log else {
-                return false;
-            };
-            let find = |kind: ChangeKind| {
-                let mut changes = log.history.member_changes().iter();
-                changes.find(|change| change.kind == kind && change.member_id == id.0)
-            };
-            let is_stored = witness
-                .sound_database()
-                .is_some_and(|db| db.removed.contains(&id));
-            find(ChangeKind::Remove)
-                .is_some_and(|it| it.position.index <= log.history.commit().index)
-                || is_stored
-                    && log.ending.is_whole()
-                    && witness.has_log_of_database()
-                    && find(ChangeKind::ForcedRemove).is_none()
-        })
+        let mut logs = self.members.iter().filter_map(MemberFacts::history);
+        let is_logged = logs.any(|log| {
+            log.member_changes().iter().any(|change| {
+                (change.kind, change.member_id) == (ChangeKind::Remove, id.0)
+                    && change.position.index <= log.commit().index
+            })
+        });
+        let lists = |db: &DatabaseFacts, id: MemberId| db.members.iter().any(|it| it.id == id);
+        let databases = self.members.iter().filter_map(MemberFacts::sound_database);
+        let mut later = databases.clone().filter(|db| db.removed.contains(&id));
+        // A database also records forced removals, but those leave only one of the earlier members.
+        is_logged
+            || later.any(|later| {
+                databases.clone().any(|earlier| {
+                    let remaining = earlier.members.iter().filter(|it| lists(later, it.id));
+                    lists(earlier, id) && remaining.count() > 1
+                })
+            })
     }
 }
