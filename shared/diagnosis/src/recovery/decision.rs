@@ -264,7 +264,16 @@ impl Evidence {
             }
             (None, _) => false,
         };
+        // Once there are several histories, only a shared log entry makes two indexes comparable.
+        let chosen = self.requested.map(|at| &self.candidates[at]);
+        let chosen = chosen.filter(|_| self.is_split() && self.salvage.is_none());
+        let is_incomparable = |member: &Candidate| {
+            chosen.is_some_and(|it| {
+                it.name != member.name && [it.history, member.history] != [Lineage::Same; 2]
+            })
+        };
         self.names(|member| match end {
+            _ if member.has_own_writes && is_incomparable(member) => true,
             _ if is_different(member) != is_source_different => member.has_own_writes,
             _ if member.has_other_database && member.has_own_writes && self.requested.is_some() => {
                 true
