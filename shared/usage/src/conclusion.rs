@@ -75,7 +75,10 @@ impl Report {
             rates.new_objects_per_second.unwrap_or(0.0) * self.sample_seconds.unwrap_or(0.0);
         rates
             .new_bytes_per_second
-            .filter(|_| objects >= MIN_NEW_OBJECTS)
+            .filter(|bytes| {
+                objects >= MIN_NEW_OBJECTS
+                    || objects >= MIN_WRITES && bytes * 3600.0 > self.quota() as f64
+            })
             .unwrap_or(0.0)
     }
 

@@ -116,7 +116,12 @@ fn shorten(name: &str, width: usize) -> String {
     if length <= width {
         return name.to_owned();
     }
-    let tail = width / 3;
+    // The API group at the end of a resource matters least.
+    let tail = if name.contains('.') && !name.contains(['/', ' ']) {
+        0
+    } else {
+        width / 3
+    };
     name.chars()
         .take(width - tail - 1)
         .chain(['…'])

@@ -239,7 +239,7 @@ impl Screen<'_> {
         let (report, name) = (self.report, &self.report.source_name);
         let mut text = match report.source {
             Source::File => format!("Read from {name}. A file shows neither rates nor the quota."),
-            Source::Member => format!("Read from {name}. History is estimated."),
+            Source::Member => format!("Read from member {name}. History is estimated."),
             Source::ApiServer => format!("Read from the metrics of {name}."),
         };
         text.extend(

@@ -28,6 +28,9 @@ const FORECAST_SECONDS: f64 = 4.0 * HOUR;
 /// An API server removes a revision after five to ten minutes. The rest is a margin.
 const HISTORY_SECONDS: f64 = 900.0;
 const MIB: f64 = 1024.0 * 1024.0;
+const MIN_GROWTH_BYTES: f64 = MIB / 16.0;
+/// Roughly what etcd stores beside a value.
+const RECORD_BYTES: f64 = 150.0;
 const TOP: &str = "kubectl etcd-health top";
 
 const GROWING: Rule = Rule {
@@ -98,14 +101,15 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let change = |name| Some(value(now, name)? - value(before, name)?);
     let (quota, used) = (member.reported_quota_bytes()? as f64, value(now, USED)?);
-    // A compaction hides the writes. A long read, such as a snapshot, keeps old pages in use without them.
-    let grown = match (change(USED)?, change(PUT_BYTES)) {
-        (..0.0, Some(written)) if seconds < HISTORY_SECONDS => written,
-        (grown, Some(written)) => grown.min(written * 3.0),
-        (grown, None) => grown,
-    };
     let puts = change(PUTS)?;
-    if seconds <= 0.0 || puts < 3.0 || grown < MIB / 2.0 {
+    // Over a short time, the size in use also follows compactions and long reads, which keep old pages.
+    let grown = match (change(USED)?, change(PUT_BYTES)) {
+        (grown, Some(written)) if seconds < HISTORY_SECONDS => {
+            grown.max(written).min(written * 1.5 + puts * RECORD_BYTES)
+        }
+        (grown, _) => grown,
+    };
+    if seconds <= 0.0 || puts < 3.0 || grown < MIN_GROWTH_BYTES {
         return None;
     }
     let (room, rate) = ((quota - used).max(0.0), grown / seconds);
@@ -117,7 +121,12 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     {
         rate
     } else {
-        rate * (change(KEYS).filter(|keys| *keys >= 10.0)? / puts).min(1.0)
+        let keys = change(KEYS)?;
+        let created = rate * (keys / puts).min(1.0);
+        // A few new keys may be one deployment, so they count only if they are very large.
+        let is_steady = keys >= 10.0 || keys >= 3.0 && created * HOUR > room;
+        let trend = trend(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
+        trend.min(rate).max(if is_steady { created } else { 0.0 })
     };
     let left = Some(room / lasting).filter(|left| *left < FORECAST_SECONDS)?;
     let bytes = |bytes: f64| human_bytes(bytes as i64);
@@ -138,6 +147,14 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
             .finding(Subject::Cluster, cause)
             .shown_by(format!("metrics of {}", member.label()), evidence),
     ))
+}
+
+/// The growth per second since an old sample, without what may be history that awaits its compaction.
+fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
+    let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
+    let rate = |name| Some((value(now, name)? - value(before, name)?) / seconds);
+    Some(rate(USED)? - rate(PUT_BYTES)? * HISTORY_SECONDS / seconds)
+        .filter(|it| seconds > HISTORY_SECONDS && *it > 0.0)
 }
 
 fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
@@ -174,7 +191,14 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
 /// Whether a first look suggests growth, so that the check should measure it.
 pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
     let suggests = |member: &MemberView<'_>| {
-        let now = &member.seen.metrics.value()?.now;
+        let metrics = member.seen.metrics.value()?;
+        let now = &metrics.now;
+        let written_before = metrics.before.as_ref().and_then(|it| value(it, PUT_BYTES));
+        if value(now, PUT_BYTES)
+            .is_some_and(|it| it - written_before.unwrap_or(0.0) < MIN_GROWTH_BYTES)
+        {
+            return Some(false);
+        }
         let (quota, used) = (member.reported_quota_bytes()? as f64, value(now, USED)?);
         // A file grows only when it has no free pages, and regular compactions leave some.
         let is_packed = value(now, FILE)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
@@ -262,6 +286,33 @@ mod tests {
                     .iter()
                     .all(|text| found.iter().any(|it| it.cause.ends_with(text))),
                 "{found:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_old_sample_shows_growth_without_new_keys() {
+        for (grown, is_warned) in [(30.0, false), (290.0, true)] {
+            let mut observation = observed(MIB / 4.0, 0.0, 200.0);
+            let mut metrics = observation.members[0].metrics.value().unwrap().clone();
+            metrics
+                .now
+                .values
+                .insert("etcd_server_quota_backend_bytes".to_owned(), 1024.0 * MIB);
+            metrics.now.values.insert(PUT_BYTES.to_owned(), 300.0 * MIB);
+            metrics.earlier = Some(MetricSample {
+                taken_at: Some(now() - jiff::SignedDuration::from_mins(30)),
+                values: [
+                    (USED.to_owned(), (300.0 - grown) * MIB),
+                    (PUT_BYTES.to_owned(), 0.0),
+                ]
+                .into(),
+                ..metrics.now.clone()
+            });
+            observation.members[0].metrics = answered(metrics);
+            assert_eq!(
+                findings(observation).iter().any(|it| it.id.0 == GROWING.id),
+                is_warned
             );
         }
     }
