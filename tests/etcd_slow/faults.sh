@@ -47,8 +47,19 @@ mtu)
     ;;
 loss) peer_rule -m statistic --mode random --probability 0.25 -j DROP ;;
 lists)
-    for key in $(seq 60); do printf %1000000s x | $etcdctl put "/large/$key"; done
-    background sh -c "for client in 1 2 3; do while :; do $etcdctl get /large/ --prefix --sort-by=VALUE; done >/dev/null & done; wait"
+    python3 - "$ETCD_TRUSTED_CA_FILE" "$ETCD_CERT_FILE" "$ETCD_KEY_FILE" <<'END'
+import base64, http.client, json, ssl, sys
+tls = ssl.create_default_context(cafile=sys.argv[1])
+tls.verify_flags = ssl.VERIFY_DEFAULT
+tls.load_cert_chain(*sys.argv[2:])
+etcd = http.client.HTTPSConnection("127.0.0.1", 2379, context=tls)
+for batch in range(800):
+    keys = (base64.b64encode(b"/large/%03d/%03d" % (batch, key)).decode() for key in range(125))
+    puts = [{"request_put": {"key": key, "value": "eHh4" * 100}} for key in keys]
+    etcd.request("POST", "/v3/kv/txn", json.dumps({"success": puts}))
+    assert b"succeeded" in etcd.getresponse().read()
+END
+    background sh -c "while :; do $etcdctl get /large/ --prefix -w protobuf; done >/dev/null"
     ;;
 busy) background sh -c "for loop in $(seq -s ' ' $((2 * $(nproc)))); do while :; do :; done & done; wait" ;;
 heal)

@@ -19,14 +19,10 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("slow-sync", "disk-slow", "ruled out: a CPU limit"),
     ("writer", "disk-contended", "unit fault.service"),
     ("cpu-limit", "cpu-limit", "1% of a core"),
-    ("refuse", "peer-refused", "from n1 to n3 and from n2 to n3"),
-    ("block", "peer-blocked", "from n1 to n3 and from n2 to n3"),
-    ("mtu", "peer-mtu", "from n1 to n3 and from n2 to n3"),
-    (
-        "loss",
-        "peer-packet-loss",
-        "from n1 to n3 and from n2 to n3",
-    ),
+    ("refuse", "peer-refused", "from n1 to n3, n2 to n3"),
+    ("block", "peer-blocked", "from n1 to n3, n2 to n3"),
+    ("mtu", "peer-mtu", "from n1 to n3, n2 to n3"),
+    ("loss", "peer-packet-loss", "from n1 to n3, n2 to n3"),
     ("lists", "expensive-requests", "/large/"),
 ];
 

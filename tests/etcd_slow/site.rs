@@ -34,7 +34,8 @@ impl Site {
             directory.file_name().unwrap().display(),
             include_str!("faults.sh")
         );
-        self.lab.shell(FAULTY, &script).unwrap();
+        let run = self.lab.node(FAULTY).run(["sh", "-c", &script]).unwrap();
+        run.within(2 * PATIENCE).ok().unwrap();
     }
 
     pub fn inject(&self, fault: &str) {

@@ -48,3 +48,35 @@ async fn only_address(machine: &dyn Machine, host: &str) -> Option<IpAddr> {
     let addresses = machine.resolve(host).await.ok()?;
     addresses.first().copied().filter(|_| addresses.len() == 1)
 }
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use diagnosis::model::LinkResult;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_link_is_sound_even_if_the_server_never_reads() {
+        let machine = machine::local(&node_helper::HelperSource::default()).unwrap();
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let peer = ListedMember {
+            peer_urls: vec![format!("https://{}", socket.local_addr().unwrap())],
+            ..ListedMember::default()
+        };
+        let test = async || test_one(machine.as_ref(), &peer).await.unwrap().result;
+        assert_eq!(test().await, LinkResult::Refused);
+        let _listener = socket.listen(1).unwrap();
+        let result = test().await;
+        let is_sound = matches!(
+            result,
+            LinkResult::Connected {
+                lost_packets: None | Some(0..4),
+                carries_large_packets: Some(true),
+                ..
+            }
+        );
+        assert!(is_sound, "{result:?}");
+    }
+}

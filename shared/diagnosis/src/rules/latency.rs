@@ -185,7 +185,8 @@ pub(super) fn age_seconds(
 
 pub(super) fn duration(seconds: f64) -> String {
     match seconds {
-        ..0.01 => format!("{:.1} ms", seconds * 1000.0),
+        ..0.001 => format!("{:.2} ms", seconds * 1000.0),
+        0.001..0.01 => format!("{:.1} ms", seconds * 1000.0),
         0.01..1.0 => format!("{:.0} ms", seconds * 1000.0),
         _ => format!("{seconds:.1} s"),
     }

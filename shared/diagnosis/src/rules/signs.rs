@@ -86,7 +86,10 @@ fn is_explained(view: &ClusterView<'_>) -> bool {
     ];
     explain(view, view.check_all()).iter().any(|it| {
         let id = it.id.as_str();
+        // Any client can cause a line about a rejected connection.
+        let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
         it.rank >= rank::CAUSE
+            && signature.is_none_or(|it| it.origin != etcd_logs::Origin::Connection)
             && it.severity >= Severity::Degraded
             && id != quorum_loss::LOST.id
             && !open.contains(&id)

@@ -2,6 +2,7 @@
 
 //! Relates one member's latency to the figures of its node. `slowness` reports these findings.
 
+use base::human::counted;
 use base::shell::quote;
 use etcd_logs::sanitize;
 
@@ -51,8 +52,8 @@ pub(super) const CONTENDED: Rule = Rule {
 pub(super) const EXPENSIVE: Rule = Rule {
     id: "expensive-requests",
     title: "a client makes expensive requests",
-    condition: "at least 3 requests, and one in every two seconds, take over 100 ms, while the \
-                member sends 5 MiB/s and 1 MiB for each of them, or its traces show expensive reads",
+    condition: "requests take over 100 ms, and two of these hold: they are frequent, the member \
+                sends 5 MiB/s, and its traces show repeated expensive reads",
     meaning: "Reading a large range takes CPU time and memory, and delays other requests.",
     remedy: "Make the client use a watch, or read less at a time. On Kubernetes, the API server's \
              audit log shows who makes these LIST requests.",
@@ -229,19 +230,22 @@ fn describe(writer: &DiskWriter) -> String {
 }
 
 fn expensive(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
-    let slow = it
-        .slow_requests()
-        .filter(|count| *count >= (it.seconds / 2.0).max(3.0))?;
+    let slow = it.slow_requests().filter(|count| *count > 0.0)?;
     let sent = it.sent_bytes_per_second()?;
     let lines = logged_within(view, it.member, it.seconds + 5.0);
     let trace = lines
         .iter()
         .find(|it| it.id == "expensive-read" && it.count >= 3);
-    if trace.is_none() && (sent < 5.0 * MIB || sent * it.seconds < slow * MIB) {
+    let is_frequent = slow >= (it.seconds / 2.0).max(3.0);
+    let is_large = sent >= 5.0 * MIB && sent * it.seconds >= slow * MIB;
+    // One large list is normal, and so are slow requests that only waited.
+    let signs = [is_frequent, is_large, trace.is_some()];
+    if signs.iter().filter(|it| **it).count() < 2 {
         return None;
     }
     let mut cause = format!(
-        "{slow:.0} requests in {} took over 100 ms, and the member sent {} to clients",
+        "{} in {} took over 100 ms, and the member sent {} to clients",
+        counted(slow as u64, "request"),
         duration(it.seconds),
         throughput(sent)
     );

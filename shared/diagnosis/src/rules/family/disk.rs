@@ -111,7 +111,12 @@ fn slow(member: &MemberView<'_>, metrics: &Metrics, steps: &Steps) -> Option<Fin
         .rule
         .finding(
             member.subject(),
-            "disk latency is above etcd's recommended limit",
+            match window {
+                Window::Seconds(_) => "disk latency is above etcd's recommended limit",
+                Window::Lifetime => {
+                    "disk latency has been above etcd's recommended limit at times since it started"
+                }
+            },
         )
         .rated(*severity)
         .shown_by(

@@ -173,7 +173,7 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         let names = Vec::from_iter(faulty.iter().map(|it| it.name()));
         let finding = rule.finding(
             member.subject(),
-            format!("{what} from {}", names.join(" and from ")),
+            format!("{what} from {}", names.join(", ")),
         );
         let shown = faulty
             .iter()

@@ -168,15 +168,15 @@ fn peers(
             .listed()
             .find(|(l, _)| l.id.to_string() == to)
             .map_or(to, |(_, m)| m.label());
-        let severity = match window {
-            Window::Seconds(_) => Severity::Warning,
-            Window::Lifetime => Severity::Info,
+        let (severity, state) = match window {
+            Window::Seconds(_) => (Severity::Warning, "is slow"),
+            Window::Lifetime => (Severity::Info, "has been slow at times since etcd started"),
         };
         findings.push(
             PEER_SLOW
                 .finding(
                     member.subject(),
-                    format!("the round trip to {name} is slow"),
+                    format!("the round trip to {name} {state}"),
                 )
                 .rated(severity)
                 .shown_by(
