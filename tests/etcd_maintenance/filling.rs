@@ -80,6 +80,7 @@ pub fn fill_until_warned(lab: &Lab) {
     );
 
     std::fs::write(user.file("dump"), "x".repeat(900_000)).unwrap();
+    kubectl("create configmap dump-settings --field-manager helm");
     for number in 0..8 {
         kubectl(&format!("create configmap dump-{number} --from-file dump"));
     }
@@ -90,7 +91,9 @@ pub fn fill_until_warned(lab: &Lab) {
     );
     user.expect(commands(&text).last().unwrap(), 0, &["deleted"]);
     let left = kubectl("get configmaps");
-    assert!(left.contains("routes") && !left.contains("dump-"));
+    assert!(left.contains("routes") && left.contains("dump-settings"));
+    assert_eq!(left.matches("dump-").count(), 1);
+    kubectl("delete events -n default --all --wait=false");
     let compact = || {
         data.etcdctl(&[
             "compact",
@@ -129,9 +132,14 @@ pub fn fill_until_warned(lab: &Lab) {
             "env -u NO_COLOR CLICOLOR_FORCE=1 COLUMNS=110 KUBECONFIG={} {command}",
             config.display()
         ));
+        // A picture does not wrap long lines as a terminal does.
+        let folded = screen
+            .stdout
+            .replace(" | xargs", " |\n      xargs")
+            .replace(" -o jsonpath='{.items", " \\\n      -o jsonpath='{.items");
         std::fs::write(
             path,
-            anstyle_svg::Term::new().render_svg(&format!("$ {command}\n{}", screen.stdout)),
+            anstyle_svg::Term::new().render_svg(&format!("$ {command}\n{}", folded)),
         )
         .unwrap();
     }

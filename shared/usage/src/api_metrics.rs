@@ -123,7 +123,7 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
         true => "Rates cover one API server.",
         false => "Rates need two samples of the same API server's counters.",
     };
-    report.notes.push(format!("The metrics show no namespaces, objects, writers, history, free pages or quota. {sizes} {rates}"));
+    report.notes.push(format!("The metrics can be minutes old, and show no namespaces, objects, writers, history, free pages or quota. {sizes} {rates}"));
     report.conclude(&[], true);
     (!report.resources.is_empty()).then_some(report)
 }

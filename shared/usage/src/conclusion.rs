@@ -47,6 +47,9 @@ impl Report {
         });
         self.conclusion = found.next().unwrap_or_else(|| self.nothing_unusual());
         self.other_conclusions = found.collect();
+        if self.has_alarm && self.conclusion.kind != Cause::FreePages {
+            self.conclusion.commands.push(DEFRAG.to_owned());
+        }
     }
 
     fn quota(&self) -> u64 {
@@ -119,8 +122,8 @@ impl Report {
         };
         let (space, namespace) = narrow(resource, &weight);
         let mut text = format!(
-            "etcd holds {} of {}",
-            counted(space.objects, "object"),
+            "etcd holds {} {}",
+            space.objects,
             describe(resource, namespace)
         );
         text.extend(
@@ -134,7 +137,7 @@ impl Report {
                 size(self.growth(space) as u64)
             );
         }
-        text += &format!(".{}", writer(space.writer.as_deref()));
+        text += &format!(".{}", writer(space.creator.as_deref()));
         text.extend(
             space
                 .owner
@@ -147,7 +150,7 @@ impl Report {
         if resource.is_kubernetes && self.source != Source::ApiServer {
             let parts = resource.namespaces.iter().filter(|it| match namespace {
                 Some(namespace) => it.name == namespace,
-                None => weight(it) >= weight(space) / 100,
+                None => it.creator == space.creator && weight(it) >= weight(space) / 100,
             });
             found.delete.extend(
                 parts
@@ -176,16 +179,16 @@ impl Report {
         let what = match object.rates {
             Some(rates) => format!("is rewritten {}", frequency(rates)),
             None => format!(
-                "has {} of history in {}",
+                "has about {} of history in {}",
                 size(history),
                 counted(object.old_revisions.unwrap_or(0), "old revision")
             ),
         };
-        let text = format!(
-            "The object {} {what}.{}",
-            object.label(),
-            writer(object.writer.as_deref())
-        );
+        let who = match (&object.writer, object.rates) {
+            (Some(name), None) => format!(" Its last writer was {name}."),
+            (name, _) => writer(name.as_deref()),
+        };
+        let text = format!("The object {} {what}.{}", object.label(), who);
         Some((
             history.max(self.expected_history(object.rates)),
             conclusion(Cause::Rewrites, &text, kubectl::managers(object)),
@@ -211,10 +214,10 @@ impl Report {
             .filter(|_| self.expected_history(space.rates) > bytes / 10)
         {
             Some(rates) => format!("are written {}", frequency(rates)),
-            None => format!("have {} of history", size(space.history_bytes?)),
+            None => format!("have about {} of history", size(space.history_bytes?)),
         };
         let text = format!(
-            "The objects of {} {what}.{}",
+            "The {} {what}.{}",
             describe(resource, namespace),
             writer(space.writer.as_deref())
         );
@@ -281,12 +284,12 @@ impl Report {
             .other_bytes
             .filter(|it| *it >= self.notable_bytes().max(self.used_bytes() / 4 * 3))?;
         let text = format!(
-            "Existing objects do not explain {}, which is probably the history of deleted ones. A compaction \
+            "Existing objects do not explain {}, which is probably the history of deleted or shrunken ones. A compaction \
              frees it. To see those objects, save a snapshot and pass it to this command.",
             size(other)
         );
         let command = "kubectl etcd-replace snapshot".to_owned();
-        (self.uncounted_revisions > 0)
+        (self.source == Source::Member && self.revision > self.compact_revision)
             .then(|| (other, conclusion(Cause::Rewrites, &text, Some(command))))
     }
 
@@ -337,7 +340,8 @@ fn describe(resource: &Resource, namespace: Option<&str>) -> String {
     match (resource.is_kubernetes, namespace, resource.namespaces.len()) {
         (true, Some(namespace), _) => format!("{name} in namespace {namespace}"),
         (true, None, count @ 2..) => format!("{name} in {count} namespaces"),
-        (false, Some(segment), _) => format!("{name}{segment}/"),
+        (false, Some(segment), _) => format!("keys in {name}{segment}/"),
+        (false, None, _) => format!("keys in {name}"),
         _ => name.clone(),
     }
 }

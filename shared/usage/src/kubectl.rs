@@ -6,7 +6,7 @@ use diagnosis::rules::kubectl_with;
 
 use crate::report::{Conclusion, Object, Report, Space};
 
-/// Built-in resources that pile up beside objects that are needed, so they are selected by name.
+/// Built-in resources that pile up beside objects that are needed, so their names must match too.
 const DELETED_BY_NAME: [&str; 4] = [
     "certificatesigningrequests",
     "configmaps",
@@ -56,14 +56,27 @@ pub(crate) fn delete(resource: &str, namespace: Option<&str>, space: &Space) -> 
         .name_prefix
         .as_ref()
         .filter(|it| is_name(it) && !it.starts_with("sh.helm."));
-    if is_custom || resource == "events" {
-        return Some(format!(
-            "kubectl delete {resource}{flag} --all --wait=false"
-        ));
-    }
-    let prefix = prefix.filter(|_| DELETED_BY_NAME.contains(&resource))?;
+    let by_name = match resource {
+        // Events expire anyway, and their names can contain what xargs would split.
+        "events" => return Some(format!("kubectl delete events{flag} --all --wait=false")),
+        _ if is_custom => String::new(),
+        _ if DELETED_BY_NAME.contains(&resource) => {
+            format!(" | grep '^{}'", prefix?.replace('.', "[.]"))
+        }
+        _ => return None,
+    };
+    // Only a sample was decoded, so the command itself must spare the objects of other writers.
+    let creator = space
+        .creator
+        .as_ref()
+        .filter(|it| is_name(&it.replace(['_', '/'], "-")))?;
+    let items = format!(r#".items[?(@.metadata.managedFields[0].manager=="{creator}")]"#);
+    let names = match by_name.is_empty() {
+        true => format!("{{{items}.metadata.name}}"),
+        false => format!(r#"{{range {items}}}{{.metadata.name}}{{"\n"}}{{end}}"#),
+    };
     Some(format!(
-        "kubectl get {resource}{flag} -o name | grep -F /{prefix}{XARGS}kubectl delete{flag} --wait=false"
+        "kubectl get {resource}{flag} -o jsonpath='{names}'{by_name}{XARGS}kubectl delete {resource}{flag} --wait=false"
     ))
 }
 

@@ -15,6 +15,8 @@ const MAX_NAME_CHARS: usize = 128;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Metadata {
     pub writer: Option<String>,
+    /// The first manager. The API server sorts them by operation, and then by time.
+    pub creator: Option<String>,
     /// `Kind/name`.
     pub owner: Option<String>,
     pub is_encrypted: bool,
@@ -108,6 +110,11 @@ impl Metadata {
                 .owner_references
                 .first()
                 .map(|it| short(format!("{}/{}", it.kind, it.name))),
+            creator: meta
+                .managed_fields
+                .first()
+                .map(|it| short(it.manager.clone()))
+                .filter(|it| !it.is_empty()),
             is_encrypted: value.starts_with(ENCRYPTED),
         }
     }

@@ -24,9 +24,8 @@ pub struct Report {
     pub compact_revision: Option<i64>,
     /// How far back the history reaches, judging by the API servers' leases.
     pub history_seconds: Option<u64>,
-    /// The revisions since the last compaction that belong to no key that was counted.
-    #[serde(skip)]
-    pub uncounted_revisions: u64,
+    /// Whether a member reported the NOSPACE alarm.
+    pub has_alarm: bool,
     pub sample_seconds: Option<f64>,
     /// The largest comes first.
     pub resources: Vec<Resource>,
@@ -83,6 +82,7 @@ pub struct Space {
     pub history_bytes: Option<u64>,
     pub rates: Option<Rates>,
     pub writer: Option<String>,
+    pub creator: Option<String>,
     pub owner: Option<String>,
     /// How most of the names begin.
     pub name_prefix: Option<String>,

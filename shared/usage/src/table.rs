@@ -6,6 +6,7 @@ use base::terminal::printable;
 use cli::output::Style;
 
 const GAP: &str = "  ";
+const MAX_COLUMNS: usize = 200;
 const MIN_NAME_COLUMNS: usize = 10;
 /// The symbols differ, so that a bar can be read without colour.
 pub(crate) const PARTS: [(&str, Style); 4] = [
@@ -57,7 +58,7 @@ pub(crate) fn table(
         ) {
             (_, None | Some(0)) => 0,
             (Column::Bar(width), _) => *width,
-            (_, Some(widest)) => widest.max(title.len()),
+            (_, Some(widest)) => widest.clamp(title.len(), MAX_COLUMNS),
         }
     }));
     let total = |widths: &[usize]| {

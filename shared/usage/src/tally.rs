@@ -64,6 +64,7 @@ struct Sums {
     /// The bytes since the last value that was decoded.
     undecoded_bytes: u64,
     writers: Votes,
+    creators: Votes,
     owners: Votes,
     name_prefixes: Votes,
     writes: Writes,
@@ -101,6 +102,7 @@ impl Tally {
                 sums.name_prefixes
                     .add(end.map(|end| text(&place.name[..=end])).as_deref(), weight);
                 sums.writers.add(metadata.writer.as_deref(), weight);
+                sums.creators.add(metadata.creator.as_deref(), weight);
                 sums.owners.add(metadata.owner.as_deref(), weight);
                 is_encrypted = metadata.is_encrypted;
             }
@@ -290,6 +292,7 @@ impl Sums {
                 &self.writers
             }
             .majority(),
+            creator: self.creators.majority(),
             owner: self.owners.majority(),
             name_prefix: self.name_prefixes.majority(),
         }

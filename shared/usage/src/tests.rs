@@ -292,12 +292,9 @@ fn a_deletion_is_printed_only_for_objects_that_can_be_selected() {
     };
     assert_eq!(
         delete("a.io/scans/n/"),
-        "kubectl --context c delete scans.a.io -n n --all --wait=false"
+        r#"kubectl --context c get scans.a.io -n n -o jsonpath='{.items[?(@.metadata.managedFields[0].manager=="scanner")].metadata.name}' | xargs -r kubectl --context c delete scans.a.io -n n --wait=false"#
     );
-    assert_eq!(
-        delete("secrets/n/token-"),
-        "kubectl --context c get secrets -n n -o name | grep -F /token- | xargs -r kubectl --context c delete -n n --wait=false"
-    );
+    assert!(delete("secrets/n/token-").contains("| grep '^token-' | xargs"));
     for prefix in [
         "secrets/n/",
         "secrets/n/sh.helm.release.v1.a-",

@@ -16,7 +16,7 @@ use crate::table::{PARTS, bar, table};
 const SPACE_ROWS: usize = 6;
 const OBJECT_ROWS: usize = 3;
 
-/// `width` is that of the terminal. Without one, nothing is shortened.
+/// `width` is that of the terminal. Without one, only extreme names are shortened.
 pub fn render(report: &Report, width: Option<usize>, plain: bool) -> String {
     let screen = Screen {
         report,
@@ -71,6 +71,11 @@ impl Screen<'_> {
             );
         }
         let mut lines = vec![Style::Heading.paint(title + ".")];
+        lines.extend(
+            report
+                .has_alarm
+                .then(|| Style::Bad.paint("The NOSPACE alarm is active, so etcd rejects writes.")),
+        );
         let (Some(current), Some(history), Some(other), Some(free)) = (
             report.current_bytes,
             report.history_bytes,
@@ -127,7 +132,12 @@ impl Screen<'_> {
         let rows = Vec::from_iter(spaces.into_iter().map(|(resource, space)| {
             let parts = [space.current_bytes, space.history_bytes];
             let [current, history] = parts.map(|it| it.map(size).unwrap_or_default());
-            let writer = space.writer.or(space.owner.map(|it| format!("owner {it}")));
+            let creator = space
+                .creator
+                .filter(|_| space.current_bytes > space.history_bytes);
+            let writer = creator
+                .or(space.writer)
+                .or(space.owner.map(|it| format!("owner {it}")));
             let bar = bar(&parts.map(|it| it.unwrap_or(0)), whole, bar_width);
             vec![
                 resource,
@@ -226,10 +236,8 @@ impl Screen<'_> {
         let command = |it: &String| format!("{prompt} {}", Style::Heading.paint(it));
         lines.extend(conclusion.commands.iter().map(command));
         if !conclusion.delete.is_empty() {
-            lines.push(
-                "  If none of them is needed, save a snapshot, stop the writer and delete them:"
-                    .to_owned(),
-            );
+            let advice = "If this writer's objects are not needed, save a snapshot, stop it and delete them:";
+            lines.extend(self.wrap(advice, 2).iter().map(|line| format!("  {line}")));
             lines.extend(conclusion.delete.iter().map(command));
         }
         lines
@@ -238,7 +246,9 @@ impl Screen<'_> {
     fn notes(&self) -> Vec<String> {
         let (report, name) = (self.report, &self.report.source_name);
         let mut text = match report.source {
-            Source::File => format!("Read from {name}. A file shows neither rates nor the quota."),
+            Source::File => {
+                format!("Read from {name}. A file shows no rates, and a quota of 2 GiB is assumed.")
+            }
             Source::Member => format!("Read from member {name}. History is estimated."),
             Source::ApiServer => format!("Read from the metrics of {name}."),
         };

@@ -24,7 +24,7 @@ pub(super) async fn keys(
     let mut compacted = member.compact_revision().await?;
     let used = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
     let mut pager = Pager::new(member.limits(), used);
-    let (mut keys, mut revisions, mut has_failed) = (0, 0, false);
+    let (mut keys, mut has_failed) = (0, false);
     while let Some(page) = pager.page().cloned() {
         let response = match member.range(&page, None).await {
             Err(_) if !has_failed && pager.reduce() => {
@@ -48,7 +48,13 @@ pub(super) async fn keys(
         for pair in &response.kvs {
             let current_bytes = (pair.key.len() + pair.value.len()) as u64;
             let old_revisions = old_revisions(pair, &earlier, compacted);
-            let history_bytes = current_bytes.saturating_mul(old_revisions).min(used);
+            let estimate = current_bytes.saturating_mul(old_revisions);
+            // An impossible estimate means that the value has grown. Its history then counts as other space.
+            let history_bytes = if estimate / 2 > used {
+                0
+            } else {
+                estimate.min(used)
+            };
             tally.add(
                 &pair.key,
                 &pair.value,
@@ -58,7 +64,6 @@ pub(super) async fn keys(
                     old_revisions,
                 },
             );
-            revisions += old_revisions + u64::from(pair.create_revision > compacted);
             sizes.push((&pair.key[..], current_bytes));
         }
         let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |it| it.0));
@@ -72,8 +77,6 @@ pub(super) async fn keys(
         progress(keys);
     }
     report.compact_revision = Some(compacted);
-    let retained = u64::try_from(report.revision.unwrap_or(0) - compacted.max(1));
-    report.uncounted_revisions = retained.unwrap_or(0).saturating_sub(revisions);
     Ok(())
 }
 

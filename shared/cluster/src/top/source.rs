@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use base::error::{Kind, ShownError};
-use diagnosis::model::Observation;
+use diagnosis::model::{AlarmKind, Observation, Via};
 use diagnosis::view::ClusterView;
 use etcd_api::{Endpoint, EtcdClient};
 use futures_util::future::{LocalBoxFuture, try_join};
@@ -63,7 +63,7 @@ async fn from_member(
     is_by_kubeconfig: &mut bool,
 ) -> Result<Report, ShownError> {
     let access = open(settings.clone()).await?;
-    *is_by_kubeconfig &= access.report.via != diagnosis::model::Via::Local;
+    *is_by_kubeconfig &= access.report.via != Via::Local;
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
     let observation = observe(
         access,
@@ -148,6 +148,7 @@ fn choose(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
         source: Source::Member,
         source_name: member.label().to_owned(),
         quota_bytes,
+        has_alarm: view.alarms().iter().any(|it| it.kind == AlarmKind::NoSpace),
         file_bytes: Some(file),
         free_bytes: (used > 0).then(|| file.saturating_sub(used)),
         revision: Some(status.header.revision),

@@ -114,7 +114,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         Test("etcd_maintenance/filling.rs", "fill_until_warned"),
         &[
             "kubectl delete --all",
-            "kubectl get -o name",
+            "kubectl get -o jsonpath",
             "xargs -r kubectl delete",
         ],
     ),
