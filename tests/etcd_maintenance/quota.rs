@@ -99,6 +99,11 @@ pub fn systemd() {
         shell(2, "echo ETCD_HEARTBEAT_INTERVAL=never >> /etc/default/etcd");
         user.expect(&raise, 1, &["To resume it", "To roll it back"]);
         assert!(data.has_alarm());
+        user.expect(
+            &user.replace("defrag --yes"),
+            REFUSED,
+            &["an unfinished run"],
+        );
         user.expect(&raise_to("3GiB"), REFUSED, &["an unfinished run"]);
         shell(2, "sed -i '$d' /etc/default/etcd");
         let is_back = || {

@@ -92,7 +92,7 @@ impl Defrag {
         let (cluster, observation) = connect(&environment, run.old_id.is_some(), false).await?;
         run.check_cluster(&observation)?;
         let context = environment.context(cluster, run.clone());
-        Self::new(context, observation, None).await
+        Self::new(context, observation, Some(QuotaRecord::of(run)?.bytes)).await
     }
 
     async fn new(

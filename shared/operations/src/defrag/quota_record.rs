@@ -6,6 +6,7 @@ use base::error::ShownError;
 use diagnosis::model::MemberId;
 use diagnosis::view::{ClusterView, Target};
 use engine::Context;
+use engine::journal::Run;
 use node::quota::QuotaChange;
 use serde::{Deserialize, Serialize};
 
@@ -39,21 +40,23 @@ pub(super) struct Change {
 }
 
 impl QuotaRecord {
-    /// Continues the record of an unfinished run, or plans a quota of `wanted` bytes.
+    /// The record of a run, which is empty if it has none.
+    pub(super) fn of(run: &Run) -> Result<Self, ShownError> {
+        match run.begun_at.is_some() && run.folder.join(FILE).exists() {
+            true => Ok(run.read_json(FILE)?),
+            false => Ok(Self::default()),
+        }
+    }
+
+    /// Continues the record of an unfinished run, or plans a quota of `wanted` bytes. A command without
+    /// `--quota` may come from cron, so it never continues the restarts.
     pub(super) fn open(
         context: &Context,
         view: &ClusterView<'_>,
         wanted: Option<u64>,
     ) -> Result<Self, ShownError> {
-        let run = context.run();
-        let stored: Option<Self> = match context.has_begun() && run.folder.join(FILE).exists() {
-            true => Some(run.read_json(FILE)?),
-            false => None,
-        };
-        let Some(bytes) = wanted.or(stored.as_ref().map(|it| it.bytes)) else {
-            return Ok(Self::default());
-        };
-        match stored.filter(|it| !it.changes.is_empty()) {
+        let bytes = wanted.unwrap_or(0);
+        match Some(Self::of(&context.run())?).filter(|it| !it.changes.is_empty()) {
             Some(stored) if stored.bytes == bytes => Ok(stored),
             Some(stored) => Err(ShownError::refused(format!(
                 "an unfinished run is raising the quota to {}",
@@ -64,6 +67,7 @@ impl QuotaRecord {
                 context.resume_command(),
                 context.rollback_command()
             ))),
+            None if bytes == 0 => Ok(Self::default()),
             None => {
                 let mut voters = Vec::from_iter(
                     view.voters()
@@ -85,7 +89,7 @@ impl QuotaRecord {
 
     pub(super) fn save(&self, context: &Context) -> Result<(), ShownError> {
         match self.bytes {
-            0 => Ok(()),
+            0 if !context.run().folder.join(FILE).exists() => Ok(()),
             _ => Ok(context.journal()?.keep_json(FILE, self)?),
         }
     }
