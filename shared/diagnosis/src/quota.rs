@@ -209,9 +209,17 @@ impl ClusterView<'_> {
 
     /// How to keep the new quota from filling up too.
     pub fn after_raising_quota(&self, contents: Option<&Contents>) -> Remedy {
+        let check = match self.observation.access.via {
+            Via::Endpoints | Via::Docker | Via::Local | Via::Ssh => {
+                " Check first that kubectl points at this cluster."
+            }
+            _ => "",
+        };
         match contents.filter(|it| !it.delete.is_empty()) {
             Some(contents) => Remedy::new(
-                "Next, stop whatever creates those objects. Delete them only if you need none of them.",
+                format!(
+                    "Next, stop whatever creates those objects. Delete them only if you need none of them.{check}"
+                ),
                 contents.delete.clone(),
             ),
             None => Remedy::new(

@@ -21,7 +21,7 @@ Examples:
 // These shared flags have no effect on a transfer.
 #[command(mut_arg("snapshot_dir", |it| it.hide(true)), mut_arg("wait", |it| it.hide(true)))]
 pub struct MoveLeaderArgs {
-    /// The new leader: its node name, or its name, id or address [default: the fastest healthy voter]
+    /// The new leader: its node name, or its name, id or address [default: the fastest healthy follower]
     pub name: Option<String>,
     #[command(flatten)]
     pub mode: ModeArgs,

@@ -122,7 +122,10 @@ impl Defrag {
     }
 
     pub(super) async fn roll_back_quota(&mut self) -> Result<(Outcome, String), Failure> {
-        while !self.quota.changes.is_empty() {
+        while let Some(change) = self.quota.changes.last() {
+            let (name, quota) = (&change.member.target.name, size(change.old_bytes));
+            self.context
+                .note(&format!("restarting {name} with a quota of {quota}"));
             self.repeat_last_change(Direction::Undo).await?;
         }
         let mut sentence = "rolled back: every member has its previous quota".to_owned();
@@ -161,18 +164,16 @@ impl Defrag {
         change: &Change,
         direction: Direction,
     ) -> Result<(), Failure> {
-        let (Voter { id, target }, bytes) = (&change.member, self.wanted_quota(change, direction));
-        let seems_done = self.running_quota(*id) == Some(bytes);
+        let (id, bytes) = (change.member.id, self.wanted_quota(change, direction));
+        let seems_done = self.running_quota(id) == Some(bytes);
         let is_pod = node.manager.pod_image().await?.is_some();
         self.quota.is_restarting = true;
         self.quota.save(&self.context)?;
-        let _progress = self
-            .context
-            .progress(&format!("waiting for {} to restart", target.name), None);
         match node.manager.change_quota(&change.change, direction).await {
             // The operator has finished this member by hand.
             Err(node::NodeError::Refused(_)) if seems_done => {}
-            other => other?,
+            Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
+            other => other.map_err(|error| self.failed_restart(error.shown()))?,
         }
         // The kubelet may still act on a manifest that an interrupted process wrote.
         let delay = if seems_done && is_pod {
@@ -182,6 +183,9 @@ impl Defrag {
         };
         self.wait_for_quota(node, &change.member, bytes, delay)
             .await?;
+        let _progress = self
+            .context
+            .progress("waiting for the node's API server", None);
         // Otherwise the next restart could take down the last API server that works.
         if let Some(Err(warning)) = node.manager.wait_ready(&self.context.stop).await {
             self.context.check_stop()?;
@@ -226,11 +230,16 @@ impl Defrag {
             voter.target.name,
             size(bytes)
         ));
-        let hint = format!(
-            "No further member was restarted. Check this one:\n  {}",
-            self.context.options.health_command()
-        );
-        Err(error.caused_by(cause).hinted(hint).into())
+        Err(self.failed_restart(error.caused_by(cause)))
+    }
+
+    fn failed_restart(&self, error: ShownError) -> Failure {
+        let health = self.context.options.health_command();
+        error
+            .hinted(format!(
+                "No further member was restarted. Check this one:\n  {health}"
+            ))
+            .into()
     }
 
     async fn end_restart(&mut self, direction: Direction) -> Result<(), Failure> {

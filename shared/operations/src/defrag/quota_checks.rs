@@ -87,7 +87,7 @@ impl Defrag {
         } else if has_own_data {
             return Ok(seen);
         } else if let Some(obstacle) = seen.obstacles.first() {
-            obstacle.sentence.clone()
+            obstacle.sentence.replace(" cannot be replaced safely", "")
         } else {
             format!(
                 "its write-ahead log was not found in \"{}\"",
@@ -138,7 +138,7 @@ impl Defrag {
             .iter()
             .find(|it| !IRRELEVANT.contains(&it.refusal))
         {
-            return self.cannot_raise(&obstacle.sentence.replace("be replaced", "be changed"));
+            return self.cannot_raise(&obstacle.sentence.replace(" cannot be replaced safely", ""));
         }
         let running = member.and_then(MemberView::reported_quota);
         let Some(old_bytes) = running.filter(|_| running == configured(&seen.settings)) else {

@@ -72,7 +72,7 @@ impl Defrag {
         let refusals = self.refusals();
         let notes = [
             (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
-            among(&|_| view.quorum.voters < 3).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
+            among(&|_| view.quorum.voters < 3 && self.quota.members.is_empty()).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
             among(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
             among(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
                 "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
@@ -162,7 +162,7 @@ impl Defrag {
         }
         report
             .facts
-            .extend(self.contents.iter().map(|it| ("cause", it.text.clone())));
+            .extend(self.contents.iter().map(|it| ("before", it.text.clone())));
         if !self.quota.changes.is_empty() {
             self.describe_quota(&mut report);
         }
@@ -194,7 +194,7 @@ impl Defrag {
         let unread = labels(unread.filter_map(|it| view.member(it.change.member.id)));
         let learners = labels(view.members.iter().filter(|it| it.seen.is_learner()));
         let notes = [
-            (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each restart.".to_owned()),
+            (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each pause or restart.".to_owned()),
             (bytes > SUGGESTED_MAX_BYTES).then(|| "etcd recommends at most 8 GiB. A larger database takes longer to start, to copy and to defragment.".to_owned()),
             (!unread.is_empty()).then(|| format!("The available memory of {unread} could not be read.")),
             (!learners.is_empty()).then(|| format!("The quota of a learner is not changed. Repeat this command after the promotion of {learners}.")),
