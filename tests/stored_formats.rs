@@ -121,3 +121,17 @@ fn the_journal_of_a_promotion_is_read() {
     assert_eq!(runs[0].operation, engine::Kind::Promote);
     assert_eq!(runs[0].outcome, Some(Outcome::Promoted));
 }
+
+/// First written by commit 0f8f6239. The container's inspect data and script were shortened.
+#[test]
+fn the_records_of_a_raised_quota_are_read() {
+    let runs = load_all(&fixture("../format-quota")).unwrap();
+    assert_eq!(runs.len(), 2);
+    for run in runs {
+        for line in read(run.folder.join(JOURNAL)).lines() {
+            parse_whole::<Entry>(line);
+        }
+        parse_whole::<operations::defrag::QuotaRecord>(&read(run.folder.join("quota.json")));
+        assert_eq!(run.outcome, Some(Outcome::Raised));
+    }
+}

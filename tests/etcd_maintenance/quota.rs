@@ -164,7 +164,20 @@ pub fn docker() {
     data.assert_repairs("/registry/", || {
         kill_when(&user, &raise, || changed() == 1);
         let report = user.expect(RESUME, 0, &["raised the quota", "hold the same data"]);
-        user.expect(&printed(&report, "cleanup").unwrap(), 0, &["etcd-before-"]);
+        let list = [
+            "ps",
+            "-a",
+            "--filter=name=etcd-before-",
+            "--format={{.Names}}",
+        ];
+        let kept = || lab.node(0).docker(list).ok().unwrap();
+        let cleanup = printed(&report, "cleanup etcd-n1").unwrap();
+        user.expect(
+            &cleanup.replace("--yes", &format!("--confirm {}", kept().trim())),
+            0,
+            &[],
+        );
+        assert_eq!(kept().trim(), "");
     });
 
     // Without an alarm, no acknowledged write may be lost.
