@@ -123,6 +123,7 @@ pub(super) fn recover(
     let failed = |error: io::Error| ShownError::failed("the recovery failed").caused_by(error);
     let (progress, stderr) = io::pipe().map_err(failed)?;
     command.stderr(stderr);
+    printer.note("seconds since the start; the time before `lock` is spent on the plan");
     let (began, mut writable) = (Instant::now(), None);
     let memory = std::thread::scope(|scope| {
         scope.spawn(|| {

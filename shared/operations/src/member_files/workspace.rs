@@ -207,19 +207,24 @@ impl Workspace {
         to: &str,
         progress: &ProgressBar,
     ) -> Result<(), ShownError> {
-        for offset in (0..size).step_by(COPY_BYTES as usize) {
-            let length = COPY_BYTES.min(size - offset);
-            self.helper(&[
-                "copy-part",
-                from,
-                to,
-                &offset.to_string(),
-                &length.to_string(),
-            ])
-            .await?;
-            progress.inc(length);
-        }
-        Ok(())
+        // One half is copied while the other waits for its sync.
+        let every_other_part = async |start: u64| {
+            for offset in (start..size).step_by(2 * COPY_BYTES as usize) {
+                let length = COPY_BYTES.min(size - offset);
+                self.helper(&[
+                    "copy-part",
+                    from,
+                    to,
+                    &offset.to_string(),
+                    &length.to_string(),
+                ])
+                .await?;
+                progress.inc(length);
+            }
+            Ok::<_, ShownError>(())
+        };
+        let (even, odd) = tokio::join!(every_other_part(0), every_other_part(COPY_BYTES));
+        even.and(odd)
     }
 }
 

@@ -13,6 +13,7 @@ use engine::refuse;
 use machine::{CommandOutput, HELPER_INPUT};
 use node::{fatal_line, log_message};
 use salvage::MinorVersion;
+use tokio::sync::Mutex;
 
 use super::member::Member;
 use super::record::Choices;
@@ -30,6 +31,8 @@ const DIRECTORIES: [&str; 7] = [
 /// etcd's release binaries are about 25 MB each.
 const MAX_BINARY_BYTES: u64 = 100 << 20;
 const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
+/// The searches for the two programs take turns at the mount point.
+static MOUNT_TURN: Mutex<()> = Mutex::const_new(());
 
 /// Finding the programs changes nothing on the node, so they are known to run before anything is stopped.
 #[derive(Default)]
@@ -127,19 +130,29 @@ impl Program {
 
 impl Programs {
     pub async fn find(member: &Member, choices: &Choices, needs: Needs) -> Result<Self, Failure> {
-        let (restore, can_bump) = restore_tool(member, choices).await?;
-        let mut programs = Self {
-            restore,
-            ..Self::default()
-        };
-        if needs.replays {
+        let for_replay = async {
+            if !needs.replays {
+                return Ok(Self::default());
+            }
             let (node, workspace) = member.reached()?;
-            programs.restores_alone = can_bump && workspace.can_inspect().await?;
-            programs.etcd = server(member, choices, needs).await?;
-            let help = programs.etcd.ask(workspace, &["--help"]).await?;
-            programs.etcd_flags = replay_flags(&help, &node.view.settings);
-        }
-        Ok(programs)
+            let (etcd, can_inspect) =
+                tokio::join!(server(member, choices, needs), workspace.can_inspect());
+            let etcd = etcd?;
+            let help = etcd.ask(workspace, &["--help"]).await?;
+            Ok::<_, Failure>(Self {
+                etcd,
+                restore: Program::default(),
+                restores_alone: can_inspect?,
+                etcd_flags: replay_flags(&help, &node.view.settings),
+            })
+        };
+        let (restore, for_replay) = tokio::join!(restore_tool(member, choices), for_replay);
+        let ((restore, can_bump), for_replay) = (restore?, for_replay?);
+        Ok(Self {
+            restore,
+            restores_alone: can_bump && for_replay.restores_alone,
+            ..for_replay
+        })
     }
 }
 
@@ -318,6 +331,7 @@ async fn candidates(
     let (node, workspace) = member.reached()?;
     let mut programs = Vec::new();
     if let Some(image) = node.manager.pod_image().await? {
+        let _turn = MOUNT_TURN.lock().await;
         let found = in_time(from_image(workspace, &image, names)).await;
         programs.extend(found.map_err(|error| workspace.error("read etcd's image", error))?);
     }
