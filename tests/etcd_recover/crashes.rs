@@ -96,11 +96,11 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
     outage
         .user
         .kill_at(&["recover", "--yes"], &step("start", false));
-    let report = outage
-        .user
-        .expect(&["resume", "-ojson"], 0, "recover-report")
-        .json();
+    let output = outage.user.expect(&["resume"], 0, NO_LOSS);
+    let record = fs::read(outage.user.run_directory().unwrap().join("recovery.json")).unwrap();
+    let report = &serde_json::from_slice::<serde_json::Value>(&record).unwrap()["data"];
     let snapshot = report["snapshot"].as_str().unwrap();
+    assert!(output.stdout.contains(snapshot), "{output:?}");
     let mut restore = Command::new(etcdutl().strip_prefix("--etcdutl=").unwrap());
     // The restore verifies the checksum that the plugin has appended.
     restore.args(["snapshot", "restore", snapshot, "--data-dir"]);
@@ -155,6 +155,21 @@ fn with_raft_snapshots(release: &str) -> LabSpec {
         .flags
         .push(("snapshot-count".to_owned(), "100".to_owned()));
     spec
+}
+
+/// The first member is destroyed before its data was saved as a snapshot.
+pub fn first_member_lost_before_the_snapshot() {
+    let outage = Outage::of(with_raft_snapshots("3.5.16"));
+    let (user, first) = (&outage.user, outage.name(0));
+    outage.crash(ALL);
+    outage.corrupt(&[1, 2]);
+    user.kill_at(&["recover", "--yes"], &step("start", false));
+    outage.power_off(&[0]);
+    let rollback = ["rollback", "--yes", "--destroyed", &first];
+    let text = user.expect(&rollback, 0, "has no snapshot").stderr;
+    let command = text.lines().find(|line| line.contains("--dry-run"));
+    let plan = user.paste(command.unwrap().trim(), &[]);
+    assert!(plan.stdout.contains("log only"), "{plan:?}");
 }
 
 /// Somebody repairs a second member after the plan was made.

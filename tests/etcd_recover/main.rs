@@ -49,6 +49,11 @@ const SCENARIOS: &[(&str, bool, fn())] = &[
     ("authentication", false, scenarios::authentication),
     ("lost-midway", false, scenarios::machine_lost_midway),
     ("lost-first", false, scenarios::first_member_lost),
+    (
+        "lost-first-early",
+        false,
+        crashes::first_member_lost_before_the_snapshot,
+    ),
     ("lost-second", false, mistakes::second_voter_lost),
     ("missing-segment", false, mistakes::missing_segment),
     ("foreign-snapshot", false, mistakes::foreign_snapshot),
