@@ -74,8 +74,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
                 (world, 3),
                 (full, 3),
                 at_quota(3, true),
-                at_quota(3, false),
-                at_quota(1, true),
+                at_quota(1, false),
             ]
         }
         Kind::MoveLeader => vec![(world, 3)],
