@@ -70,12 +70,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
                 member_id: full.leader,
                 kind: AlarmKind::NoSpace,
             });
-            vec![
-                (world, 3),
-                (full, 3),
-                at_quota(3, true),
-                at_quota(1, false),
-            ]
+            vec![(world, 3), (full, 3), at_quota(3, true), at_quota(1, false)]
         }
         Kind::MoveLeader => vec![(world, 3)],
         Kind::Promote => {
