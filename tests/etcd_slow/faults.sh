@@ -61,7 +61,11 @@ for batch in range(800):
 END
     background sh -c "while :; do $etcdctl get /large/ --prefix -w protobuf; done >/dev/null"
     ;;
-busy) background sh -c "for loop in $(seq -s ' ' $((2 * $(nproc)))); do while :; do :; done & done; wait" ;;
+busy)
+    # Fills the machine up to four runnable tasks for each core.
+    loops=$((4 * $(nproc) - $(cut -d. -f1 /proc/loadavg)))
+    background sh -c "for loop in $(seq -s ' ' 1 $loops); do while :; do :; done & done; wait"
+    ;;
 heal)
     iptables -F INPUT
     echo -1 >/run/cpu/cpu.cfs_quota_us

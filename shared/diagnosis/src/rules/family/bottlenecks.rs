@@ -232,14 +232,15 @@ fn describe(writer: &DiskWriter) -> String {
 fn expensive(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
     let slow = it.slow_requests().filter(|count| *count > 0.0)?;
     let sent = it.sent_bytes_per_second()?;
-    let lines = logged_within(view, it.member, it.seconds + 5.0);
+    // The log was read before the first look, and a large list takes seconds.
+    let lines = logged_within(view, it.member, it.seconds + 15.0);
     let trace = lines
         .iter()
-        .find(|it| it.id == "expensive-read" && it.count >= 3);
+        .find(|it| it.id == "expensive-read");
     let is_frequent = slow >= (it.seconds / 2.0).max(3.0);
     let is_large = sent >= 5.0 * MIB && sent * it.seconds >= slow * MIB;
     // One large list is normal, and so are slow requests that only waited.
-    let signs = [is_frequent, is_large, trace.is_some()];
+    let signs = [is_frequent, is_large, trace.is_some_and(|it| it.count >= 3)];
     if signs.iter().filter(|it| **it).count() < 2 {
         return None;
     }
