@@ -234,9 +234,7 @@ fn expensive(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
     let sent = it.sent_bytes_per_second()?;
     // The log was read before the first look, and a large list takes seconds.
     let lines = logged_within(view, it.member, it.seconds + 15.0);
-    let trace = lines
-        .iter()
-        .find(|it| it.id == "expensive-read");
+    let trace = lines.iter().find(|it| it.id == "expensive-read");
     let is_frequent = slow >= (it.seconds / 2.0).max(3.0);
     let is_large = sent >= 5.0 * MIB && sent * it.seconds >= slow * MIB;
     // One large list is normal, and so are slow requests that only waited.
