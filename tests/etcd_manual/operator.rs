@@ -231,7 +231,8 @@ impl<'a> Operator<'a> {
             Some(REFUSED) => first_choice(&output.stderr),
             code => panic!("`{command}` exited with {code:?}"),
         };
-        let may_refer = is_dry_run || next.iter().any(|it| gives_consent(it));
+        let leads_back = next.iter().all(|it| it.starts_with("kubectl etcd-health"));
+        let may_refer = (is_dry_run && !leads_back) || next.iter().any(|it| gives_consent(it));
         assert!(
             may_refer && referrals > 0 && !next.is_empty(),
             "`{command}` was refused"

@@ -7,8 +7,8 @@ use base::shell::join;
 
 use super::family::disk::NO_ROOM;
 use super::family::quorum_loss::LOST;
-use crate::model::{FileSystem, Finding, Ownership, ProcessState, StorageFacts, Via};
-use crate::view::{ClusterView, MemberView};
+use crate::model::{FileSystem, Finding, Ownership, ProcessState, Remedy, StorageFacts, Via};
+use crate::view::{ClusterView, MemberView, labels, process_state};
 
 /// At its start, etcd can allocate two log segments of 64 MB.
 const NEEDED_BYTES: u64 = 128 << 20;
@@ -186,6 +186,7 @@ pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
 
 /// A member that has not run since its owner changed has logged no error, but no repair can start it.
 pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    postpone_recovery(view, findings);
     for member in view.members.iter().filter(|it| it.is_down()) {
         let Some(storage) = member.storage().filter(|it| it.is_closed()) else {
             continue;
@@ -203,13 +204,6 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
         let repair = denied(view, member, blank, &storage.data_dir, ownership);
         finding.evidence.extend(repair.evidence);
         let remedy = &mut finding.remedy;
-        // Once it has access, it starts by itself, and that can bring the quorum back.
-        if member.process_state() == ProcessState::Restarting && finding.id == LOST.id {
-            for command in remedy.commands.iter_mut().filter(|it| is_recovery(it)) {
-                *command = view.commands().health_command();
-                remedy.text = "A member that keeps restarting needs no start command, so check again after its next restart.".to_owned();
-            }
-        }
         remedy.text += &format!(
             " First give the data directory of {} to user {}.",
             member.label(),
@@ -219,6 +213,24 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
             choice.commands.splice(..0, repair.remedy.commands.clone());
         }
         remedy.commands.splice(..0, repair.remedy.commands);
+    }
+}
+
+/// A recovery refuses until the member has restarted with access, and that can bring the quorum back.
+fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
+    let names = labels(view.members.iter().filter(|member| {
+        let is_denied = |it: &Finding| it.id == "perm" && it.subject == member.subject();
+        process_state(member.seen) == Some(ProcessState::Restarting)
+            && (findings.iter().any(is_denied)
+                || member.storage().is_some_and(StorageFacts::is_closed))
+    }));
+    let lost = findings.iter_mut().find(|it| it.id == LOST.id);
+    if let Some(lost) = lost.filter(|_| !names.is_empty()) {
+        let text = format!(
+            "etcd keeps restarting on {names}. Once it has access to its data, wait for the next \
+             restart and check again. Do not remove, replace or wipe any member."
+        );
+        lost.remedy = Remedy::new(text, [view.commands().health_command()]);
     }
 }
 

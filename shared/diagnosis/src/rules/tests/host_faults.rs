@@ -136,3 +136,20 @@ fn an_old_log_does_not_block_a_recovery_after_the_owner_was_corrected() {
         assert_eq!(would_fail(&view, &view.members[2]).is_some(), is_blocked);
     }
 }
+
+#[test]
+fn no_recovery_is_advised_while_members_restart_without_access() {
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: permission denied";
+    let mut observation = cluster(3);
+    for index in 1..=3 {
+        crash_loop(at(&mut observation, index), &[line]);
+    }
+    let first = findings(observation).remove(0);
+    assert_eq!(first.id, "quorum-lost");
+    assert!(
+        first
+            .remedy
+            .all_commands()
+            .all(|it| !it.contains("recover"))
+    );
+}
