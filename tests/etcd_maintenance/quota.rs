@@ -77,6 +77,7 @@ pub fn systemd() {
         &["(no-room)", "(no-memory)"],
     );
     for (setting, phrase) in [
+        ("KEY_FILE=/etc/etcd/missing.pem", "do not restart it"),
         ("FORCE_NEW_CLUSTER=true", "remove all other members"),
         (
             "DATA_DIR=/var/lib/etcd/other",
@@ -88,6 +89,13 @@ pub fn systemd() {
         user.expect(&raise, REFUSED, &["(cannot-raise-quota)", phrase]);
         shell(2, "sed -i '$d' /etc/default/etcd");
     }
+    let forced = "[Service]\\nEnvironment=ETCD_FORCE_NEW_CLUSTER=true\\n";
+    shell(
+        2,
+        &format!("mkdir {unit}.d; printf '{forced}' > {unit}.d/forced.conf"),
+    );
+    user.expect(&raise, REFUSED, &["not restart it"]);
+    shell(2, &format!("rm -r {unit}.d"));
     assert_eq!((user.count("event"), &files()), (0, &before));
 
     kill_when(&user, &raise, || changed() == 3);

@@ -5,6 +5,7 @@
 
 use std::io::ErrorKind;
 
+use diagnosis::model::RefusalId;
 use diagnosis::quota::FLAG;
 
 use super::drop_ins::{self, NewFile};
@@ -14,6 +15,7 @@ use crate::quota::{
     Direction, FileEdit, QuotaChange, QuotaPlan, VARIABLE, edit_config, replace_number, unsupported,
 };
 use crate::transport::HelperRunner as _;
+use crate::view::Obstacle;
 
 const DROP_IN: &str = "kubectl-etcd-quota.conf";
 
@@ -26,6 +28,7 @@ impl ServiceManager {
                 "it still has a drop-in of an earlier run",
             ));
         }
+        self.check_drop_ins(&service).await?;
         let edit = self.quota_edit(&service, bytes).await?;
         let edit = edit.ok_or_else(|| {
             unsupported(
@@ -38,6 +41,35 @@ impl ServiceManager {
         Ok(QuotaPlan {
             change: QuotaChange::File(edit),
             memory_limit_bytes: limits.into_iter().flatten().min(),
+        })
+    }
+
+    /// systemd does not ask for a reload if a drop-in directory is new, but a reload would activate it.
+    async fn check_drop_ins(&self, service: &Service) -> Result<(), NodeError> {
+        for root in ["/etc", "/run", "/usr/lib"] {
+            let directory = format!("{root}/systemd/system/{}.d", self.control.name);
+            let names = self
+                .control
+                .machine()
+                .list(&directory)
+                .await
+                .unwrap_or_default();
+            let is_read = |name: &&String| name.ends_with(".conf") && !name.starts_with('.');
+            let mut others = names.iter().filter(is_read).filter(|name| *name != DROP_IN);
+            if let Some(name) = others.find(|name| !service.unit.has_drop_in(name)) {
+                return Err(
+                    self.unchecked(&format!("systemd has not loaded \"{directory}/{name}\""))
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn unchecked(&self, why: &str) -> NodeError {
+        self.refuse(Obstacle {
+            refusal: RefusalId::UnitNotUnderstood,
+            sentence: format!("{} would restart with settings that were not checked: {why}", self.control.runner.place),
+            remedy: "Review its files, remove what must not take effect, and run `systemctl daemon-reload`. Do not restart it until then.".to_owned(),
         })
     }
 
@@ -116,6 +148,8 @@ impl ServiceManager {
         direction: Direction,
     ) -> Result<(), NodeError> {
         let (control, path) = (&self.control, edit.path.clone());
+        let checked = self.load().await?;
+        self.check_drop_ins(&checked).await?;
         let current = self.read_file(&path).await?;
         match edit.content(direction, current.as_deref(), &control.runner.place)? {
             Some(text) => {
@@ -130,6 +164,13 @@ impl ServiceManager {
                 control.reload().await?;
             }
             None => control.remove(&[path]).await?,
+        }
+        let [before, after] = [checked, self.load().await?].map(|mut service| {
+            service.config.flags.remove(FLAG);
+            service.config.flags
+        });
+        if before != after {
+            return Err(self.unchecked("reloading systemd changed more than the quota"));
         }
         // This clears the start rate limit. It fails if the unit is not loaded, which needs no reset.
         let _ = control

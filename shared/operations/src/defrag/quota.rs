@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::MemberId;
+use diagnosis::model::{MemberId, RefusalId};
 use engine::journal::Outcome;
 use engine::{Failure, Step, StepId, StepText, refuse};
 use node::quota::Direction;
@@ -171,7 +171,8 @@ impl Defrag {
         self.quota.save(&self.context)?;
         match node.manager.change_quota(&change.change, direction).await {
             // The operator has finished this member by hand.
-            Err(node::NodeError::Refused(_)) if seems_done => {}
+            Err(node::NodeError::Refused(it))
+                if seems_done && it.id == RefusalId::CannotRaiseQuota => {}
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
             other => other.map_err(|error| self.failed_restart(error.shown()))?,
         }

@@ -17,6 +17,14 @@ use crate::nodes::{self, ReachedNode};
 
 /// These obstacles only concern moving the data.
 const IRRELEVANT: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
+/// With these, the operator can still change the setting and restart the member.
+const ONLY_BY_HAND: [RefusalId; 5] = [
+    RefusalId::ComposeProject,
+    RefusalId::ConfigFile,
+    RefusalId::HeldByAService,
+    RefusalId::NotOursToChange,
+    RefusalId::ReferringContainers,
+];
 
 /// A change that is possible, unless the node has too little room.
 pub(super) struct Checked {
@@ -133,12 +141,16 @@ impl Defrag {
                 &format!("it runs etcd {running}, but would start with {installed}"),
             );
         }
-        if let Some(obstacle) = seen
+        let obstacles = seen
             .obstacles
             .iter()
-            .find(|it| !IRRELEVANT.contains(&it.refusal))
-        {
-            return self.cannot_raise(&obstacle.sentence.replace(" cannot be replaced safely", ""));
+            .filter(|it| !IRRELEVANT.contains(&it.refusal));
+        if let Some(obstacle) = obstacles.min_by_key(|it| ONLY_BY_HAND.contains(&it.refusal)) {
+            let why = obstacle.sentence.replace(" cannot be replaced safely", "");
+            return match ONLY_BY_HAND.contains(&obstacle.refusal) {
+                true => self.cannot_raise(&why),
+                false => self.unsafe_restart(voter, &why),
+            };
         }
         let running = member.and_then(MemberView::reported_quota);
         let Some(old_bytes) = running.filter(|_| running == configured(&seen.settings)) else {
@@ -148,7 +160,9 @@ impl Defrag {
             ));
         };
         let plan = match node.manager.plan_quota(self.quota.bytes).await {
-            Err(NodeError::Refused(refusal)) => return self.cannot_raise(&refusal.sentence),
+            Err(NodeError::Refused(refusal)) if refusal.id == RefusalId::CannotRaiseQuota => {
+                return self.cannot_raise(&refusal.sentence);
+            }
             other => other?,
         };
         Ok(Checked {
