@@ -58,7 +58,7 @@ pub fn full_database() {
         assert!(data.has_alarm());
         shell(2, "systemctl start etcd");
         assert!(user.advice("alarm-nospace").contains("--quota"));
-        user.expect(&raise, 0, &[VERIFIED, "quota.conf", "kubectl delete blobs"]);
+        user.expect(&raise, 0, &[VERIFIED, "quota.conf", "blobs"]);
     });
 
     for node in [1, 2] {

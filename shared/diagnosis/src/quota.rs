@@ -17,6 +17,8 @@ const GIB: u64 = 1 << 30;
 pub(crate) const DEFAULT_BYTES: u64 = 2 * GIB;
 /// etcd warns about a larger quota (server/storage/quota.go, MaxQuotaBytes).
 pub const SUGGESTED_MAX_BYTES: u64 = 8 * GIB;
+/// With large values, the first commits after a defragmentation can add several megabytes.
+const SUGGESTED_MIN_BYTES: u64 = 32 * MIB;
 /// The space that must remain free beside the database, for the log and other files.
 pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
 /// During the alarm, only deletions add revisions, for example when a lease expires.
@@ -242,7 +244,12 @@ impl ClusterView<'_> {
             bytes = bytes.saturating_mul(2);
         }
         let limit = SUGGESTED_MAX_BYTES.max((used + used / 4).next_multiple_of(GIB));
-        quotas().fold(bytes.min(limit).next_multiple_of(MIB), u64::max)
+        quotas().fold(
+            bytes
+                .clamp(SUGGESTED_MIN_BYTES, limit)
+                .next_multiple_of(MIB),
+            u64::max,
+        )
     }
 
     fn reaches_nodes(&self) -> bool {

@@ -6,7 +6,7 @@ use base::human::{counted, human_bytes};
 use diagnosis::quota::SUGGESTED_MAX_BYTES;
 use diagnosis::view::{MemberView, labels};
 use engine::journal::Outcome;
-use engine::{Report, Summary, Table};
+use engine::{Report, StepId, Summary, Table};
 use node::quota::QuotaChange;
 use serde_json::json;
 
@@ -205,6 +205,15 @@ impl Defrag {
     fn describe_quota(&self, report: &mut Report) {
         let (view, bytes) = (self.view(), self.quota.bytes);
         report.outcome = Outcome::Raised;
+        if self
+            .context
+            .run()
+            .done
+            .iter()
+            .all(|it| it.0 != StepId::Defragment)
+        {
+            report.facts.retain(|(label, _)| *label != "size");
+        }
         report.subject = format!("the quota to {}", size(bytes));
         let (mut permanent, mut cleanups, mut has_drop_in) =
             (view.permanent_quota(bytes), Vec::new(), false);
