@@ -126,6 +126,14 @@ pub fn systemd() {
         before.map(|text| text.replace(QUOTA, new))[..2]
     );
     user.expect(&raise, 0, &["already has a quota"]);
+
+    // No unit file shows a variable of systemd itself, so only the member list reveals its effect.
+    shell(2, "systemctl set-environment ETCD_FORCE_NEW_CLUSTER=true");
+    user.expect(
+        &raise_to("2300MB --even-if-no-memory --wait 60s"),
+        1,
+        &["left the cluster"],
+    );
 }
 
 fn containers(name: &str, members: usize) -> (Lab, User) {

@@ -32,6 +32,8 @@ pub struct Defrag {
     pub(super) had_alarm: bool,
     /// Why the members' data was not compared at the end, if it was not.
     pub(super) not_compared: Option<String>,
+    /// The voters when this process began, if a quorum confirmed them.
+    voters: Vec<(MemberId, String)>,
     /// What filled the database before the compaction.
     pub(super) contents: Option<Contents>,
     pub(super) quota: QuotaRecord,
@@ -131,6 +133,11 @@ impl Defrag {
             None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
         let mut defrag = Self {
+            voters: view
+                .voters()
+                .filter(|_| observation.has_current_list())
+                .map(|it| (it.id(), it.label().to_owned()))
+                .collect(),
             contents: None,
             checked: Vec::new(),
             quota_refusals: Vec::new(),
@@ -157,6 +164,22 @@ impl Defrag {
 
     pub(super) fn has_work(&self) -> bool {
         !self.members.is_empty() || !self.quota.members.is_empty() || self.context.has_begun()
+    }
+
+    /// A member that starts with `force-new-cluster` looks healthy, but has removed all others.
+    pub(super) fn check_voters_remain(&self) -> Result<(), Failure> {
+        let gone = self.voters.iter().filter(|(id, _)| self.was_removed(*id));
+        let names = Vec::from_iter(gone.map(|(_, name)| name.as_str())).join(", ");
+        if names.is_empty() {
+            return Ok(());
+        }
+        let health = self.context.options.health_command();
+        let error = ShownError::failed(format!(
+            "these members have left the cluster during the run: {names}"
+        ));
+        Err(error
+            .hinted(format!("Check the cluster before you resume:\n  {health}"))
+            .into())
     }
 
     /// Whether the member gets a larger quota, and a defragmentation would not be worth its pause.

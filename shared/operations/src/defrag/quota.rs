@@ -101,7 +101,7 @@ impl Defrag {
             .reported_quota()
     }
 
-    fn was_removed(&self, id: MemberId) -> bool {
+    pub(super) fn was_removed(&self, id: MemberId) -> bool {
         self.observation.has_current_list() && self.view().member(id).is_none()
     }
 
@@ -205,6 +205,7 @@ impl Defrag {
         let (began, mut asked) = (Instant::now(), Instant::now());
         let cause = loop {
             self.observe(false).await?;
+            self.check_voters_remain()?;
             match self.running_quota(voter.id) {
                 Some(quota) if quota == bytes && began.elapsed() >= delay => return Ok(()),
                 Some(quota) if began.elapsed() > RESTART_DEADLINE => {

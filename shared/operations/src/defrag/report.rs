@@ -205,6 +205,17 @@ impl Defrag {
     fn describe_quota(&self, report: &mut Report) {
         let (view, bytes) = (self.view(), self.quota.bytes);
         report.outcome = Outcome::Raised;
+        let gone = self
+            .quota
+            .members
+            .iter()
+            .filter(|it| self.was_removed(it.id));
+        report.warnings.extend(gone.map(|it| {
+            format!(
+                "{} has left the cluster since the run began",
+                it.target.name
+            )
+        }));
         if self
             .context
             .run()

@@ -278,6 +278,7 @@ impl Step<Defrag> for Verify {
             }
             defrag.context.pause().await?;
         }
+        defrag.check_voters_remain()?;
         let (candidate, health) = (defrag.candidate(), defrag.context.options.health_command());
         let hashes = candidate.survivor_hashes();
         let problem = match candidate
