@@ -180,7 +180,7 @@ impl ClusterView<'_> {
             false => "will soon return",
         };
         let sentence = format!(
-            "after the compaction and defragmentation, {} still has {} of data with a quota of {}, so the alarm {alarm}",
+            "after the compaction and defragmentation, the database of {} still takes {} with a quota of {}, so the alarm {alarm}",
             member.label(),
             size(member.database_bytes()),
             size(member.quota_bytes()?)
@@ -193,7 +193,7 @@ impl ClusterView<'_> {
         let bytes = self.suggested_quota();
         let (raise, command) = match self.quota_owner() {
             None => (
-                "Raise the quota, which restarts one member at a time and clears the alarm."
+                "Raise the quota, which restarts one member at a time and clears any alarm."
                     .to_owned(),
                 self.quota_command(bytes),
             ),
@@ -203,7 +203,7 @@ impl ClusterView<'_> {
         let Remedy { text, commands, .. } = self.after_raising_quota(contents);
         Remedy::new(
             format!(
-                "{reason}{cause}\n{raise} Until then, Kubernetes can neither scale a workload down nor delete an object that has a finalizer.\n{text}"
+                "{reason}{cause}\n{raise} During the alarm, Kubernetes can neither scale a workload down nor delete an object that has a finalizer.\n{text}"
             ),
             [command].into_iter().chain(commands),
         )

@@ -4,7 +4,7 @@
 
 use diagnosis::model::Contents;
 
-use crate::{Report, Source};
+use crate::{Cause, Report, Source};
 
 impl Report {
     /// `flags` are the user's access flags.
@@ -13,6 +13,8 @@ impl Report {
             [&self.conclusion]
                 .into_iter()
                 .chain(&self.other_conclusions)
+                // The text is also shown after a defragmentation has removed those pages.
+                .filter(|it| it.kind != Cause::FreePages || self.other_conclusions.is_empty())
         };
         // A running member does not show the history of deleted keys, which a compaction also discards.
         let may_hide_history = self.source != Source::File

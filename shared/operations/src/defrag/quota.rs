@@ -124,8 +124,9 @@ impl Defrag {
     pub(super) async fn roll_back_quota(&mut self) -> Result<(Outcome, String), Failure> {
         while let Some(change) = self.quota.changes.last() {
             let (name, quota) = (&change.member.target.name, size(change.old_bytes));
-            self.context
-                .note(&format!("restarting {name} with a quota of {quota}"));
+            self.context.note(&format!(
+                "the next member to roll back is {name}, to a quota of {quota}"
+            ));
             self.repeat_last_change(Direction::Undo).await?;
         }
         let mut sentence = "rolled back: every member has its previous quota".to_owned();

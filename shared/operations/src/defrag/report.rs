@@ -39,6 +39,7 @@ impl Defrag {
             } else {
                 ("", "about")
             };
+            let restarts = self.quota.members.iter().any(|it| it.id == member.id());
             let pause = selected(member)
                 .map(|_| format!("{less} {} s", member.expected_defrag_pause().as_secs()));
             vec![
@@ -46,7 +47,7 @@ impl Defrag {
                 size(member.database_bytes()),
                 member.quota_bytes().map_or_else(|| "-".to_owned(), size),
                 format!("{more}{}", size(gain(member))),
-                pause.unwrap_or_else(|| "skipped".to_owned()),
+                pause.unwrap_or_else(|| if restarts { "a restart" } else { "skipped" }.to_owned()),
             ]
         };
         let detail = |member: &MemberView<'_>| {
