@@ -10,7 +10,7 @@ use cluster::access::{Settings, TopologyCache, open};
 use cluster::observe::{ObserveOptions, SampleCache, observe};
 use cluster::postmortem::{PostmortemOptions, add_evidence};
 use diagnosis::model::{Assessment, Verdict};
-use diagnosis::rules::assess;
+use diagnosis::rules::{assess, second_look};
 use health_report::ReportOptions;
 use kubernetes::helper_pod::remove_all;
 use tokio::sync::Notify;
@@ -33,7 +33,7 @@ pub async fn once(
         .then(|| spin("checking the members"))
         .flatten();
     let measuring = Arc::new(Notify::new());
-    let access = open(settings).await?;
+    let access = open(settings.clone()).await?;
     let nodes = access.settings.nodes.clone();
     let keys = access.cache_keys.clone();
     let options = ObserveOptions {
@@ -44,7 +44,7 @@ pub async fn once(
         investigate: args.upgrade_to.is_none().then(|| Arc::clone(&measuring)),
     };
     let mut observing = std::pin::pin!(observe(access, &options));
-    let observation = loop {
+    let mut observation = loop {
         tokio::select! {
             observation = &mut observing => break observation?,
             () = measuring.notified() => {
@@ -53,6 +53,14 @@ pub async fn once(
             }
         }
     };
+    if second_look::is_needed(&observation) {
+        let options = ObserveOptions {
+            without_hash: !hash,
+            ..ObserveOptions::default()
+        };
+        let later = observe(open(settings).await?, &options).await?;
+        observation = second_look::combine(&observation, later);
+    }
     // Cache only a member list that a quorum confirmed, and never overwrite that of a larger cluster.
     if observation.has_current_list()
         && observation.access.seen_before().is_none()

@@ -16,6 +16,7 @@ mod joins;
 mod latency;
 mod outage;
 mod rule;
+pub mod second_look;
 pub mod signs;
 mod skipped;
 mod summary;

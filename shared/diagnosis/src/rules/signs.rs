@@ -5,7 +5,9 @@
 use super::explain::explain;
 use super::family::{consistency, disk, learners, links, load, quorum_loss};
 use super::histogram::{Window, growth, p99, timing, window};
-use super::latency::{FSYNC, Latency, ROUND_TRIP, SLOW_FSYNC_SECONDS, SLOW_SECONDS, logged_within};
+use super::latency::{
+    FSYNC, Latency, ROUND_TRIP, SLOW_FSYNC_SECONDS, SLOW_SECONDS, age_seconds, logged_within,
+};
 use super::{ClusterView, MemberView, rank};
 use crate::model::{MemberId, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::view::process_state;
@@ -27,6 +29,8 @@ const SLOW_LINES: &[&str] = &[
     "overload",
 ];
 const RECENT_SECONDS: f64 = 15.0;
+/// etcd logs an unreachable peer every five seconds, and the first look takes some more.
+const PROBE_SECONDS: f64 = 8.0;
 
 pub fn needs_window(view: &ClusterView<'_>) -> bool {
     SIGNS.iter().any(|sign| sign(view)) && !is_explained(view)
@@ -58,7 +62,7 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
 }
 
 /// Whether the cluster has a fault that no measurement would explain better, such as a stopped member.
-fn is_explained(view: &ClusterView<'_>) -> bool {
+pub(super) fn is_explained(view: &ClusterView<'_>) -> bool {
     let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
     let can_measure = |member: &MemberView<'_>| {
         let hangs =
@@ -100,9 +104,9 @@ fn is_explained(view: &ClusterView<'_>) -> bool {
 fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     let has_logged = |member: &MemberView<'_>| {
         let lines = logged_within(view, member, RECENT_SECONDS);
-        lines
-            .iter()
-            .any(|it| SLOW_LINES.contains(&it.id.as_str()) && it.count >= 3)
+        lines.iter().any(|it| {
+            (SLOW_LINES.contains(&it.id.as_str()) || it.id == "peer-unhealthy") && it.count >= 3
+        })
     };
     let is_far = |member: &MemberView<'_>| {
         let mut trips = view.listed().filter_map(|(peer, _)| {
@@ -124,6 +128,18 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
         consistency::NO_LEADER.id,
         load::PEER_CUT.id,
     ];
+    // A link that fails in one direction keeps losing and regaining its connection.
+    let is_flapping = |member: &MemberView<'_>| {
+        let mut ended = member
+            .log()
+            .into_iter()
+            .flat_map(|log| &log.diagnosis.earlier);
+        ended.any(|it| {
+            it.id == "peer-unhealthy"
+                && it.count >= 3
+                && age_seconds(view, member, it).is_some_and(|age| age <= PROBE_SECONDS)
+        })
+    };
     findings.iter().any(|it| lags.contains(&it.id.as_str()))
         || view.listed().any(|(_, it)| {
             !it.health.is_healthy()
@@ -131,6 +147,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
                 || has_waited(view, it)
                 || is_far(it)
                 || has_logged(it)
+                || is_flapping(it)
         })
 }
 

@@ -77,16 +77,25 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     };
     let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
     let subjects = Vec::from_iter(causes.iter().map(|it| it.subject.clone()));
-    for cause in causes.iter_mut().filter(|it| it.id != UNDETERMINED.id) {
+    for (index, cause) in causes
+        .iter_mut()
+        .enumerate()
+        .filter(|(_, it)| it.id != UNDETERMINED.id)
+    {
         let Some(own) = all.iter().find(|it| it.member.subject() == cause.subject) else {
             continue;
         };
         place(cause, own.member, clients_time_out);
+        // A second cause on one member must not be merged into the first.
+        if subjects[..index].contains(&cause.subject) {
+            cause.rank = rank::OWN + 9;
+        }
         let symptoms = findings.extract_if(.., |it| {
             let id = it.id.as_str();
             SYMPTOMS.contains(&id)
                 || (has_link_fault && LINK_SYMPTOMS.contains(&id))
-                || (it.subject == cause.subject && OWN_SYMPTOMS.contains(&id))
+                || ((it.subject == cause.subject || it.severity == Severity::Info)
+                    && OWN_SYMPTOMS.contains(&id))
         });
         cause
             .echoes

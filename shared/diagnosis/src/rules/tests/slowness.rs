@@ -7,7 +7,7 @@ use crate::model::{
     Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, Probe, ProbeErrorKind,
     Severity, Via,
 };
-use crate::rules::{ClusterView, signs};
+use crate::rules::{ClusterView, second_look, signs};
 use crate::testing::*;
 
 fn recorded(name: &str) -> Observation {
@@ -241,4 +241,58 @@ fn slowness_since_the_cached_sample_is_in_the_past_if_the_measurement_has_none()
         found.cause,
         "it sent heartbeats late as the leader between 2026-11-22T07:59:00Z and 2026-11-22T08:00:00Z"
     );
+}
+
+#[test]
+fn two_causes_on_one_member_are_both_reported() {
+    let mut observation = recorded("slow-sync");
+    let n3 = observation
+        .listed()
+        .find(|(it, _)| it.name == "n3")
+        .unwrap()
+        .0
+        .id;
+    let measurements = observation
+        .members
+        .iter_mut()
+        .flat_map(|it| &mut it.measurement);
+    measurements
+        .flat_map(|it| &mut it.links)
+        .find(|it| it.to == n3)
+        .unwrap()
+        .result = LinkResult::Silent;
+    assert_eq!(
+        Vec::from_iter(warnings(observation).into_iter().map(|it| it.id)),
+        ["peer-blocked", "disk-slow"]
+    );
+}
+
+#[test]
+fn a_change_during_the_measurement_leads_to_a_second_look() {
+    assert!(!second_look::is_needed(&cluster(3)));
+    let measured = recorded("slow-sync");
+    assert!(!second_look::is_needed(&measured));
+    assert!(second_look::is_needed(&edited("slow-sync", |it| it
+        .has_metrics =
+        false)));
+
+    let mut later = measured.clone();
+    for member in &mut later.members {
+        member.measurement = None;
+        if let Probe::Answered { value, .. } = &mut member.metrics {
+            value.before = None;
+        }
+    }
+    assert_eq!(second_look::combine(&measured, later.clone()), measured);
+    let mut restarted = later.clone();
+    if let Probe::Answered { value, .. } = &mut restarted.members[0].metrics {
+        value.now.process_start_seconds += 60.0;
+    }
+    silence(&mut later.members[0], ProbeErrorKind::Refused);
+    for later in [restarted, later] {
+        assert_eq!(
+            second_look::combine(&measured, later.clone()).members,
+            later.members
+        );
+    }
 }

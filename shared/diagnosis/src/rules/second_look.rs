@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The members' states are read before a measurement, and can be out of date at its end.
+
+use super::ClusterView;
+use super::histogram::{Window, window};
+use super::latency::{ELECTIONS, Latency};
+use super::signs::is_explained;
+use crate::model::{Metrics, Observation, Probe, ProbeErrorKind};
+
+/// Whether a member may have stopped, started or lost its leader during the measurement.
+pub fn is_needed(observation: &Observation) -> bool {
+    let view = ClusterView::new(observation);
+    let measured = Vec::from_iter(view.own().filter_map(Latency::of));
+    let has_stalled = view.quorum_holds() && measured.iter().all(Latency::is_still_waiting);
+    measured
+        .iter()
+        .any(|it| has_stalled || it.metrics.is_none_or(|metrics| has_changed(&view, metrics)))
+}
+
+fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
+    let differs = |name: &str| {
+        metrics.before.as_ref().and_then(|it| it.values.get(name)) != metrics.now.values.get(name)
+    };
+    let mut peers = metrics
+        .now
+        .values
+        .keys()
+        .filter(|it| it.starts_with("etcd_network_active_peers"));
+    // Only its peers can show that a silent member has returned.
+    let has_silent_member = view.listed().any(|(_, it)| !it.seen.answered());
+    differs(ELECTIONS)
+        || differs("etcd_server_has_leader")
+        || (has_silent_member && peers.any(|it| differs(it)))
+}
+
+/// Adds the measurement to a later observation, unless a stop or a restart has distorted it.
+pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
+    let mut combined = later.clone();
+    let mut is_valid = !is_explained(&ClusterView::new(&later));
+    for member in &mut combined.members {
+        let Some(old) = measured.members.iter().find(|it| it.id() == member.id()) else {
+            continue;
+        };
+        member.measurement.clone_from(&old.measurement);
+        let has_both_ends = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
+        if let (Probe::Answered { value, .. }, Some(old)) =
+            (&mut member.metrics, old.metrics.value())
+        {
+            (value.before, value.earlier) = match has_both_ends {
+                true => (old.before.clone(), old.earlier.clone()),
+                false => (Some(old.now.clone()), old.before.clone()),
+            };
+            is_valid &= window(value) != Window::Lifetime;
+            member
+                .measurement
+                .iter_mut()
+                .for_each(|it| it.has_metrics = true);
+        }
+        is_valid &= old
+            .status
+            .error()
+            .is_none_or(|it| it.kind != ProbeErrorKind::Refused);
+    }
+    if is_valid {
+        return combined;
+    }
+    let note = "the measurement was discarded, because a member failed or restarted; this is the state after it";
+    later.access.notes.push(note.to_owned());
+    later
+}
