@@ -44,7 +44,9 @@ fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
         missing(&seen.http_health, "/health"),
     );
     // One cause usually affects every HTTP endpoint.
-    let no_health = no_health.map(|own| no_metrics.clone().unwrap_or(own));
+    let has_own_reason = matches!(seen.http_health, Probe::Skipped { .. });
+    let shared = no_metrics.clone().filter(|_| !has_own_reason);
+    let no_health = no_health.map(|own| shared.unwrap_or(own));
     let no_process = seen.process.is_none();
     let no_process =
         no_process.then(|| "etcd's process is not visible without access to its node".to_owned());
