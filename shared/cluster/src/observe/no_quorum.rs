@@ -41,8 +41,12 @@ pub(super) async fn reason(
 
 /// A member that is starting accepts connections long before it answers.
 async fn is_closed(prober: &Prober, endpoint: &Endpoint) -> bool {
-    use ProbeErrorKind::{DialTimeout, NoRoute, Refused};
-    let error = prober.dialer.stream(endpoint, false).await.err();
+    use ProbeErrorKind::{DialTimeout, NoRoute, Other, Refused};
+    let mut error = prober.dialer.stream(endpoint, false).await.err();
+    // A member in a crash loop resets the connections that it accepted before it failed.
+    if error.as_ref().map(EtcdError::class) == Some(Other) {
+        error = prober.dialer.stream(endpoint, false).await.err();
+    }
     matches!(
         error.as_ref().map(EtcdError::class),
         Some(Refused | NoRoute | DialTimeout)
