@@ -9,7 +9,7 @@ use lab::fault::Fault;
 use lab::{Lab, LabSpec, PATIENCE, Run, until};
 
 use super::health::{Programs, compare, load_average};
-use super::outage::{NO_QUORUM, WORKING, is_within, measure, wait_for_no_leader};
+use super::outage::{NO_QUORUM, WORKING, is_within, measure, wait_for_calm, wait_for_no_leader};
 use super::recover::recover;
 use super::times::{Times, row, seconds};
 
@@ -79,6 +79,12 @@ impl BenchKubeadm {
             ("key", "server.key"),
         ];
         let flags = files.map(|(flag, file)| format!("--{flag}=/etc/kubernetes/pki/etcd/{file}"));
+        let binary = programs.folder.join("kubectl-etcd_health");
+        let mut check = lab::user_command(binary, &lab.folder().join("bench-home"));
+        wait_for_calm(
+            check.arg("-ojson").env("KUBECONFIG", lab.kubeconfig()),
+            printer,
+        );
         let (mut ours, mut peer) = (Times::default(), Times::default());
         for _ in 0..self.runs {
             ours.add(Some(time(
@@ -163,6 +169,9 @@ fn outage(lab: &Lab, programs: &Programs, printer: Printer) -> Result<bool, Show
     let fault = Fault::named("multiref")?;
     for node in [1, 2] {
         fault.apply(lab, lab.node(node))?;
+    }
+    for node in [1, 2] {
+        fault.wait_settled(lab, lab.node(node))?;
     }
     wait_for_no_leader(|| lab.etcdctl_on([lab.node(0)]))?;
     let mut is_met = true;

@@ -92,11 +92,15 @@ pub(super) fn measure(
     verdicts: &[&str],
     printer: Printer,
 ) -> Result<Duration, ShownError> {
-    let mut times = Times::default();
+    if verdicts == WORKING {
+        wait_for_calm(check, printer);
+    }
+    let (mut times, mut windows) = (Times::default(), 0);
     for _ in 0..RUNS {
         let start = Instant::now();
         let output = lab::Output::of(check);
         times.add(Some(start.elapsed()));
+        windows += u32::from(has_window(&output));
         let report: serde_json::Value = serde_json::from_str(&output.stdout).unwrap_or_default();
         let verdict = &report["verdict"];
         if !verdicts.iter().any(|expected| verdict == expected) {
@@ -107,7 +111,25 @@ pub(super) fn measure(
         }
     }
     printer.data(&row(name, &times, seconds));
+    if windows > 0 {
+        printer.warning(&format!(
+            "{windows} of these {RUNS} checks saw a sign of slowness, and measured it for seconds"
+        ));
+    }
     Ok(times.median())
+}
+
+fn has_window(output: &lab::Output) -> bool {
+    output.stdout.contains("\"measurement\":")
+}
+
+/// The start of a lab leaves slow requests in the logs, which make a check measure for a few seconds.
+pub(super) fn wait_for_calm(check: &mut Command, printer: Printer) {
+    if (0..RUNS).all(|_| has_window(&lab::Output::of(check))) {
+        printer.warning(
+            "the healthy cluster still shows signs of slowness, so the next times are too high",
+        );
+    }
 }
 
 pub(super) fn is_within(time: Duration, limit: Duration, printer: Printer) -> bool {
