@@ -41,7 +41,9 @@ pub fn ids() -> Vec<CompletionCandidate> {
 
 /// Lists the client URLs of all cached clusters, without using the network.
 pub fn endpoints() -> Vec<CompletionCandidate> {
-    let members = cached().into_iter().flat_map(|topology| topology.members);
+    let members = cached_topologies()
+        .into_iter()
+        .flat_map(|topology| topology.members);
     let urls: BTreeMap<String, String> = members
         .flat_map(|member| {
             let name = member.name;
@@ -51,13 +53,15 @@ pub fn endpoints() -> Vec<CompletionCandidate> {
                 .map(move |url| (url, name.clone()))
         })
         .collect();
-    described(urls)
+    with_descriptions(urls)
 }
 
 /// Lists `NODE=` for each cached node, with its address.
 pub fn docker_hosts() -> Vec<CompletionCandidate> {
-    let nodes = cached().into_iter().flat_map(|topology| topology.nodes);
-    described(
+    let nodes = cached_topologies()
+        .into_iter()
+        .flat_map(|topology| topology.nodes);
+    with_descriptions(
         nodes
             .map(|(name, address)| (format!("{name}="), address))
             .collect(),
@@ -72,7 +76,7 @@ pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
 /// Lists the cached member and node names. It adds the context's current nodes if the API server
 /// responds quickly and needs no interactive login.
 pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<CompletionCandidate> {
-    let known = cached();
+    let known = cached_topologies();
     let selection = KubeOptions {
         kubeconfig,
         context,
@@ -109,16 +113,16 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
             .entry(node)
             .or_insert_with(|| format!("node at {address}"));
     }
-    described(names)
+    with_descriptions(names)
 }
 
-fn cached() -> Vec<Topology> {
+fn cached_topologies() -> Vec<Topology> {
     TopologyCache::in_home()
         .map(|cache| cache.all())
         .unwrap_or_default()
 }
 
-fn described(values: BTreeMap<String, String>) -> Vec<CompletionCandidate> {
+fn with_descriptions(values: BTreeMap<String, String>) -> Vec<CompletionCandidate> {
     values
         .into_iter()
         .map(|(value, help)| CompletionCandidate::new(value).help(Some(help.into())))

@@ -40,7 +40,7 @@ const KUBECTL_FLAGS: &[(&str, &str)] = &[
 ];
 
 /// The location of a process that was found on the local machine.
-const HERE: &str = "this machine";
+const THIS_MACHINE: &str = "this machine";
 
 /// `kubectl …` with those of our access flags that it has.
 pub fn kubectl_with(flags: &[String], words: &str) -> String {
@@ -93,7 +93,7 @@ impl Commands<'_> {
     /// the same check would not reveal why a member is down.
     pub(crate) fn next_health_command(&self) -> String {
         let sees_processes = self.0.members.iter().any(|member| member.process.is_some());
-        let uses_docker = !self.given(&[("--docker-host", "-H")]).is_empty();
+        let uses_docker = !self.flags_for(&[("--docker-host", "-H")]).is_empty();
         match self.0.access.via {
             Via::Api | Via::Endpoints if !sees_processes && !uses_docker => {
                 self.over_ssh("kubectl etcd-health")
@@ -183,7 +183,7 @@ impl Commands<'_> {
 
     /// Whether the process was found in a node's files, not through the Kubernetes API.
     fn is_on_host(&self, process: &ProcessObservation) -> bool {
-        process.seen_on == HERE || self.ssh_host(process).is_some()
+        process.seen_on == THIS_MACHINE || self.ssh_host(process).is_some()
     }
 
     /// A command that runs as root on the machine of a process.
@@ -293,10 +293,10 @@ impl Commands<'_> {
     /// Like `etcdctl_command`, with extra options for `docker exec`.
     fn etcdctl_as(&self, member: &MemberObservation, options: &str, arguments: &str) -> String {
         // etcdctl prompts for the password.
-        let user = self.given(&[("--user", "ETCDCTL_USER")]);
+        let user = self.flags_for(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.clone());
-        let asks = if user.is_some() { "-it " } else { "" };
-        let command = match self.entered(member) {
+        let tty_flags = if user.is_some() { "-it " } else { "" };
+        let command = match self.exec_target(member) {
             Some(process) if process.kind == ProcessKind::DockerContainer => {
                 let settings = certificates(process).into_iter();
                 let settings = settings.map(|(name, _, path)| format!("--env {name}={path} "));
@@ -312,7 +312,7 @@ impl Commands<'_> {
                 let (settings, name) = (settings.concat(), quote(&process.name));
                 self.run_docker(
                     process,
-                    &format!("exec {asks}{options}{api}{settings}{name} etcdctl {arguments}"),
+                    &format!("exec {tty_flags}{options}{api}{settings}{name} etcdctl {arguments}"),
                 )
             }
             Some(process) if self.ssh_host(process).is_some() => {
@@ -330,7 +330,10 @@ impl Commands<'_> {
                     .collect();
                 self.on_host(
                     process,
-                    &format!("{enter}etcdctl {given}{}{arguments}", flags(process)),
+                    &format!(
+                        "{enter}etcdctl {given}{}{arguments}",
+                        certificate_flags(process)
+                    ),
                 )
             }
             Some(process) => {
@@ -344,17 +347,21 @@ impl Commands<'_> {
                         .to_owned()
                 } else {
                     let endpoint = own_endpoint(member).map(|url| format!("--endpoints={url} "));
-                    format!("etcdctl {}{}", endpoint.unwrap_or_default(), flags(process))
+                    format!(
+                        "etcdctl {}{}",
+                        endpoint.unwrap_or_default(),
+                        certificate_flags(process)
+                    )
                 };
                 self.kubectl(&format!(
-                    "exec {asks}--namespace {namespace} {pod} -- {etcdctl}{user}{arguments}"
+                    "exec {tty_flags}--namespace {namespace} {pod} -- {etcdctl}{user}{arguments}"
                 ))
             }
             None => self.etcdctl_from_here(member, arguments),
         };
         match command.strip_prefix("ssh ") {
             // Without a terminal on the node, the password would be shown as it is typed.
-            Some(rest) if !asks.is_empty() => format!("ssh -t {rest}"),
+            Some(rest) if !tty_flags.is_empty() => format!("ssh -t {rest}"),
             _ => command,
         }
     }
@@ -362,14 +369,14 @@ impl Commands<'_> {
     /// Returns an etcdctl command that runs on the local machine.
     fn etcdctl_from_here(&self, member: &MemberObservation, arguments: &str) -> String {
         let endpoint = member.endpoint.as_deref().unwrap_or("ENDPOINT");
-        let mut settings = self.given(ETCDCTL_VARIABLES);
+        let mut settings = self.flags_for(ETCDCTL_VARIABLES);
         if !settings.iter().any(|(name, _)| *name == "ETCDCTL_CERT") {
             // On a node, the local member's certificate works for all members. kubeadm mounts it at the
             // same path in the container as on the node.
             let mut here = self.0.members.iter().filter_map(|m| m.process.as_ref());
             let is_local = self.0.access.via == Via::Local;
             let own = here.find(|process| {
-                process.seen_on == HERE || is_local && process.is_kubelet_managed()
+                process.seen_on == THIS_MACHINE || is_local && process.is_kubelet_managed()
             });
             let own = own.map(certificates).unwrap_or_default();
             settings.extend(own.into_iter().map(|(variable, _, path)| (variable, path)));
@@ -411,12 +418,12 @@ impl Commands<'_> {
             .map(|folder| format!("mkdir -p -m 700 {folder}"))
             .into_iter()
             .collect();
-        let has_certificate = !self.given(&[("--cert", "--cert")]).is_empty();
-        match self.entered(member).filter(|_| !has_certificate) {
+        let has_certificate = !self.flags_for(&[("--cert", "--cert")]).is_empty();
+        match self.exec_target(member).filter(|_| !has_certificate) {
             Some(process) => {
-                let there = format!("{}/{file}", room_in(process));
-                commands.push(self.save(member, &there));
-                commands.extend(self.fetch(member, process, &there, &to));
+                let remote_path = format!("{}/{file}", writable_directory(process));
+                commands.push(self.save(member, &remote_path));
+                commands.extend(self.fetch(member, process, &remote_path, &to));
             }
             None => {
                 commands.push(self.etcdctl_from_here(member, &format!("snapshot save {to}")));
@@ -431,11 +438,11 @@ impl Commands<'_> {
         &self,
         member: &MemberObservation,
         process: &ProcessObservation,
-        there: &str,
+        remote_path: &str,
         to: &str,
     ) -> Vec<String> {
         if process.kind == ProcessKind::DockerContainer && self.ssh_host(process).is_some() {
-            let file = format!("{}:{there}", process.name);
+            let file = format!("{}:{remote_path}", process.name);
             let read = self.run_docker(process, &format!("cp {file} -"));
             let empty = self.run_docker(process, &format!("cp $(mktemp) {file}"));
             return vec![format!("(umask 077; {read} | tar -xOf - > {to})"), empty];
@@ -443,9 +450,9 @@ impl Commands<'_> {
         if process.kind == ProcessKind::DockerContainer {
             let (docker, name) = (self.docker_client(process), &process.name);
             return vec![
-                format!("{docker} cp {name}:{there} {to}"),
+                format!("{docker} cp {name}:{remote_path} {to}"),
                 format!(
-                    "empty=$(mktemp) && {docker} cp \"$empty\" {name}:{there} && rm \"$empty\""
+                    "empty=$(mktemp) && {docker} cp \"$empty\" {name}:{remote_path} && rm \"$empty\""
                 ),
             ];
         }
@@ -455,9 +462,9 @@ impl Commands<'_> {
             // It holds every Secret.
             format!(
                 "(umask 077; {} > {to})",
-                self.on_node(node, &format!("cat {there}"))
+                self.on_node(node, &format!("cat {remote_path}"))
             ),
-            self.on_node(node, &format!("rm {there}")),
+            self.on_node(node, &format!("rm {remote_path}")),
         ]
     }
 
@@ -477,17 +484,17 @@ impl Commands<'_> {
     }
 
     /// The member's container, where a command can run in it.
-    fn entered<'a>(&self, member: &'a MemberObservation) -> Option<&'a ProcessObservation> {
+    fn exec_target<'a>(&self, member: &'a MemberObservation) -> Option<&'a ProcessObservation> {
         let process = member.process.as_ref()?;
         // A process that was found only through local files cannot be entered.
-        let can_be = process.state == ProcessState::Running
-            && process.seen_on != HERE
+        let can_exec = process.state == ProcessState::Running
+            && process.seen_on != THIS_MACHINE
             && self.0.access.via != Via::Endpoints;
-        can_be.then_some(process)
+        can_exec.then_some(process)
     }
 
     /// Translates the access flags that another program supports to its names, with their values.
-    fn given<'k>(&self, known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
+    fn flags_for<'k>(&self, known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
         translate(&self.0.access.flags, known)
     }
 
@@ -505,8 +512,8 @@ impl Commands<'_> {
 
     /// Unlike an address, a context also provides the certificates.
     fn docker_client(&self, process: &ProcessObservation) -> String {
-        let context = self.given(&[("--docker-context", "--context")]);
-        let has_hosts = !self.given(&[("--docker-host", "-H")]).is_empty();
+        let context = self.flags_for(&[("--docker-context", "--context")]);
+        let has_hosts = !self.flags_for(&[("--docker-host", "-H")]).is_empty();
         match context.first() {
             Some((flag, name)) if !has_hosts => format!("docker {flag} {name}"),
             _ if process.seen_on.contains("://") => format!("docker -H {}", process.seen_on),
@@ -530,7 +537,7 @@ fn ssh(destination: &str, command: &str) -> String {
 
 /// Returns a writable directory in the container. In a pod, it is the data directory, because only that
 /// is on the node.
-fn room_in(process: &ProcessObservation) -> &str {
+fn writable_directory(process: &ProcessObservation) -> &str {
     if process.kind == ProcessKind::DockerContainer {
         return "";
     }
@@ -572,7 +579,7 @@ fn certificates(process: &ProcessObservation) -> Vec<(&'static str, &'static str
 }
 
 /// Returns the certificate paths as flags, each followed by a space.
-fn flags(process: &ProcessObservation) -> String {
+fn certificate_flags(process: &ProcessObservation) -> String {
     let flags = certificates(process).into_iter();
     let flags: Vec<String> = flags
         .map(|(_, flag, path)| format!("{flag}={path} "))

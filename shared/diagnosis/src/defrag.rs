@@ -13,15 +13,15 @@ use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, q
 use crate::view::{ClusterView, MemberView, Target, labels};
 
 /// The rate behind the expected pause, and that of a slow disk, in bytes per second.
-const USUAL_RATE: u64 = 50_000_000;
-const SLOW_RATE: u64 = 20_000_000;
+const USUAL_BYTES_PER_SECOND: u64 = 50_000_000;
+const SLOW_BYTES_PER_SECOND: u64 = 20_000_000;
 /// kubeadm's liveness probe allows 8 failures, 10 s apart, with a timeout of 15 s.
 const PROBE_SECONDS: u64 = 95;
 /// A Kubernetes controller exits if it cannot renew its lease in this time. k3s runs the controllers
 /// and etcd in one process (k3s#2615).
 const LEASE_SECONDS: u64 = 10;
 /// A leader sends a snapshot to a member that is 5,000 entries behind. This leaves a margin.
-const MAX_LAG: u64 = 1_000;
+const MAX_LAG_ENTRIES: u64 = 1_000;
 
 impl MemberView<'_> {
     /// The bytes in use. Directly after a compaction, etcd can report far too many.
@@ -74,7 +74,7 @@ impl MemberView<'_> {
     }
 
     pub fn expected_defrag_pause(&self) -> Duration {
-        Duration::from_secs(self.bytes_in_use() / USUAL_RATE + 1)
+        Duration::from_secs(self.bytes_in_use() / USUAL_BYTES_PER_SECOND + 1)
     }
 
     /// Whether any client is defragmenting it. Early releases of 3.4 and 3.5 lack this metric.
@@ -90,7 +90,7 @@ impl MemberView<'_> {
             .process
             .as_ref()
             .is_none_or(|process| process.is_kubelet_managed());
-        has_probe && self.bytes_in_use() / SLOW_RATE >= PROBE_SECONDS
+        has_probe && self.bytes_in_use() / SLOW_BYTES_PER_SECOND >= PROBE_SECONDS
     }
 }
 
@@ -106,13 +106,13 @@ impl ClusterView<'_> {
         let applied =
             |member: &MemberView<'_>| Some(member.seen.status.value()?.raft_applied_index);
         let newest = self.own().filter_map(applied).max().unwrap_or(0);
-        applied(member).is_none_or(|own| newest - own.min(newest) > MAX_LAG)
+        applied(member).is_none_or(|own| newest - own.min(newest) > MAX_LAG_ENTRIES)
     }
 
     /// Whether k3s could exit during the member's defragmentation on a slow disk.
     pub fn defrag_may_stop_k3s(&self, member: &MemberView<'_>) -> bool {
         self.observation.distribution() == Some(Distribution::K3s)
-            && member.bytes_in_use() / SLOW_RATE >= LEASE_SECONDS
+            && member.bytes_in_use() / SLOW_BYTES_PER_SECOND >= LEASE_SECONDS
     }
 
     /// Whether a learner would keep raising the alarm after the voters are defragmented.

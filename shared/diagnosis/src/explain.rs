@@ -26,7 +26,7 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
         return Ok(parts.join("\n"));
     }
     let mut error = ShownError::usage(format!("there is no finding or refusal with the id {id:?}"));
-    let near = nearest(id, &all_ids()?);
+    let near = similar_ids(id, &all_ids()?);
     if !near.is_empty() {
         error = error.caused_by(format!("similar ids: {}", near.join(", ")));
     }
@@ -100,7 +100,7 @@ fn rule_text((family, entry): (&str, &Rule)) -> String {
 }
 
 /// Ids that share a word with what was asked for, at most five.
-fn nearest(id: &str, all: &[String]) -> Vec<String> {
+fn similar_ids(id: &str, all: &[String]) -> Vec<String> {
     let words: Vec<&str> = id.split('-').filter(|word| word.len() > 1).collect();
     let mut near: Vec<(usize, &String)> = all
         .iter()

@@ -3,7 +3,7 @@
 use diagnosis::model::{Alarm, AlarmKind, MemberId, Status, Version};
 
 /// The first release whose status names the alarms.
-const SINCE: (u32, u32) = (3, 4);
+const ALARMS_IN_STATUS_SINCE: (u32, u32) = (3, 4);
 
 /// Extracts the alarms from a status. Returns `None` if they must be requested separately, because the
 /// release is too old or the format is unknown.
@@ -13,15 +13,15 @@ const SINCE: (u32, u32) = (3, 4);
 /// through raft instead, so it adds an entry to every member's log and fails without a quorum.
 pub fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
     let version: Version = status.version.parse().ok()?;
-    if (version.major, version.minor) < SINCE {
+    if (version.major, version.minor) < ALARMS_IN_STATUS_SINCE {
         return None;
     }
     let named = status.errors.iter().filter(|text| text.contains("alarm:"));
-    named.map(|text| alarm(text)).collect()
+    named.map(|text| parse_alarm(text)).collect()
 }
 
 /// Parses text such as `memberID:10501334649042878790 alarm:NOSPACE `.
-fn alarm(text: &str) -> Option<Alarm> {
+fn parse_alarm(text: &str) -> Option<Alarm> {
     let field = |name: &str| {
         text.split_whitespace()
             .find_map(|word| word.strip_prefix(name))

@@ -37,21 +37,21 @@ pub fn rows(assessment: &Assessment, wide: bool) -> Vec<Vec<String>> {
         .iter()
         .zip(&assessment.members);
     members
-        .map(|(seen, judged)| {
-            let mut row = narrow(seen, judged);
+        .map(|(seen, assessed)| {
+            let mut row = default_cells(seen, assessed);
             if wide {
-                row.extend(extra(seen));
+                row.extend(wide_cells(seen));
             }
             row
         })
         .collect()
 }
 
-fn narrow(seen: &MemberObservation, judged: &MemberAssessment) -> Vec<String> {
+fn default_cells(seen: &MemberObservation, assessed: &MemberAssessment) -> Vec<String> {
     let status = seen.status.value();
     vec![
         seen.label.clone(),
-        status_word(seen, judged),
+        status_word(seen, assessed),
         role(seen),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| s.version.clone()),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| human_bytes(s.db_size_bytes)),
@@ -61,8 +61,8 @@ fn narrow(seen: &MemberObservation, judged: &MemberAssessment) -> Vec<String> {
 }
 
 /// The status in a word or two, readable without colour.
-pub(crate) fn status_word(seen: &MemberObservation, judged: &MemberAssessment) -> String {
-    match (&judged.health, process_state(seen)) {
+pub(crate) fn status_word(seen: &MemberObservation, assessed: &MemberAssessment) -> String {
+    match (&assessed.health, process_state(seen)) {
         (MemberHealth::Healthy, _) => Style::Good.paint("healthy"),
         (MemberHealth::Unknown { .. }, _) => Style::Warning.paint("UNKNOWN"),
         (_, Some(ProcessState::Restarting)) => Style::Bad.paint("CRASH LOOP"),
@@ -94,7 +94,7 @@ fn role(seen: &MemberObservation) -> String {
     .to_owned()
 }
 
-fn extra(seen: &MemberObservation) -> Vec<String> {
+fn wide_cells(seen: &MemberObservation) -> Vec<String> {
     let status = seen.status.value();
     let unknown = || UNKNOWN.to_owned();
     let process = seen.process.as_ref();

@@ -17,8 +17,8 @@ pub(crate) fn to_json(assessment: &Assessment) -> Value {
 }
 
 /// The assessment without log lines and passwords.
-pub(crate) fn redacted(mut slim: Assessment) -> Assessment {
-    for member in &mut slim.observation.members {
+pub(crate) fn redacted(mut assessment: Assessment) -> Assessment {
+    for member in &mut assessment.observation.members {
         let Some(process) = &mut member.process else {
             continue;
         };
@@ -27,14 +27,14 @@ pub(crate) fn redacted(mut slim: Assessment) -> Assessment {
             value.lines = Vec::new();
         }
     }
-    for folder in &mut slim.observation.manifest_folders {
+    for folder in &mut assessment.observation.manifest_folders {
         let configs = folder
             .files
             .iter_mut()
             .filter_map(|file| file.config.as_mut());
         configs.for_each(hide_secrets);
     }
-    slim
+    assessment
 }
 
 /// Masks secrets, because the settings include every `ETCD_*` variable of the process.

@@ -52,12 +52,18 @@ pub fn plain(assessment: &Assessment, options: ReportOptions) -> String {
         let _ = writeln!(out, "Findings: {count}.");
     }
     for (number, group) in groups.iter().enumerate() {
-        one(&mut out, number + 1, count, group, options);
+        write_finding(&mut out, number + 1, count, group, options);
     }
     out
 }
 
-fn one(out: &mut String, number: usize, count: usize, group: &Group<'_>, options: ReportOptions) {
+fn write_finding(
+    out: &mut String,
+    number: usize,
+    count: usize,
+    group: &Group<'_>,
+    options: ReportOptions,
+) {
     let finding = group.merged();
     let _ = writeln!(
         out,

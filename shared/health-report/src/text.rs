@@ -22,10 +22,10 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
     let room = Room::of(options.columns);
     let mut out = String::new();
     if headers {
-        out.push_str(&head(assessment, room));
+        out.push_str(&verdict_header(assessment, room));
         out.push('\n');
     }
-    out.push_str(&members(assessment, wide, headers, room));
+    out.push_str(&member_table(assessment, wide, headers, room));
     // Informational findings must not push important ones off the screen.
     let (notable, minor): (Vec<_>, Vec<_>) = assessment
         .findings
@@ -42,14 +42,14 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         out.push('\n');
     }
     for sentence in &skipped {
-        dim(&mut out, sentence, room);
+        write_dim(&mut out, sentence, room);
     }
     let Some(top) = assessment.findings.first() else {
         return out;
     };
     if !minor.is_empty() {
         let ids: BTreeSet<_> = minor.iter().map(|finding| finding.id.as_str()).collect();
-        dim(
+        write_dim(
             &mut out,
             &format!("Informational findings: {}", Vec::from_iter(ids).join(", ")),
             room,
@@ -60,7 +60,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
     } else {
         "For all details, add `-o wide`. "
     };
-    dim(
+    write_dim(
         &mut out,
         &format!("{more}For background on a finding, run:"),
         room,
@@ -72,7 +72,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
 
 /// Renders the member table. A narrow terminal omits the least important columns, except with `-o
 /// wide`.
-fn members(assessment: &Assessment, wide: bool, headers: bool, room: Room) -> String {
+fn member_table(assessment: &Assessment, wide: bool, headers: bool, room: Room) -> String {
     let mut names = columns::NARROW.to_vec();
     if wide {
         names.extend(columns::WIDE);
@@ -104,17 +104,17 @@ pub(super) fn verdict_style(verdict: Verdict) -> Style {
     }
 }
 
-fn head(assessment: &Assessment, room: Room) -> String {
+fn verdict_header(assessment: &Assessment, room: Room) -> String {
     let verdict = assessment.verdict;
     let style = verdict_style(verdict);
     let word = verdict.to_string().to_uppercase();
-    let beside = word.chars().count() + 2;
-    let summary = room.lines(&assessment.summary, beside);
-    let summary = summary.join(&format!("\n{:beside$}", ""));
+    let indent = word.chars().count() + 2;
+    let summary = room.lines(&assessment.summary, indent);
+    let summary = summary.join(&format!("\n{:indent$}", ""));
     let mut out = format!("{}  {summary}\n", style.paint(word));
-    dim(&mut out, &reached(assessment), room);
+    write_dim(&mut out, &reached(assessment), room);
     for note in notes(assessment) {
-        dim(&mut out, &format!("note: {note}"), room);
+        write_dim(&mut out, &format!("note: {note}"), room);
     }
     out
 }
@@ -179,7 +179,7 @@ pub(super) fn skipped(assessment: &Assessment) -> impl Iterator<Item = String> +
 }
 
 /// Writes secondary text, wrapped with a hanging indent.
-fn dim(out: &mut String, text: &str, room: Room) {
+fn write_dim(out: &mut String, text: &str, room: Room) {
     for (number, line) in room.lines(text, 2).iter().enumerate() {
         let indentation = if number == 0 { "" } else { "  " };
         let _ = writeln!(out, "{indentation}{}", Style::Dim.paint(line));

@@ -109,13 +109,13 @@ pub fn report_options(args: &CheckArgs, printer: Printer) -> ReportOptions {
 
 /// Returns the exit code of a verdict under `--fail-on`. An unknown verdict never counts as healthy.
 pub fn exit_code(verdict: Verdict, fail_on: FailOn) -> u8 {
-    let bar = match fail_on {
+    let lowest_failing_code = match fail_on {
         FailOn::Warning => exit::WARNING,
         FailOn::Degraded => exit::DEGRADED,
         FailOn::QuorumLost => exit::QUORUM_LOST,
     };
     let code = exit::of_verdict(verdict);
-    if verdict != Verdict::Unknown && code < bar {
+    if verdict != Verdict::Unknown && code < lowest_failing_code {
         exit::HEALTHY
     } else {
         code

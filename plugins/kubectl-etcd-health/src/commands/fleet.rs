@@ -30,7 +30,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     validate(args)?;
     let fleet = Fleet::load(args.access.kube.kubeconfig.clone())?;
     let known = fleet.context_names();
-    let selected = select(&known, &args.fleet.contexts)?;
+    let selected = select_contexts(&known, &args.fleet.contexts)?;
     let ambiguous = ambiguous_settings(&known);
     forbid_prompts();
     raise_open_file_limit();
@@ -117,8 +117,8 @@ fn validate(args: &CheckArgs) -> Result<(), ShownError> {
     Ok(())
 }
 
-fn select(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, ShownError> {
-    let nothing = |message: String| {
+fn select_contexts(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, ShownError> {
+    let selection_error = |message: String| {
         ShownError::usage(message).hinted("list the contexts:\n  kubectl config get-contexts")
     };
     let (mut include, mut exclude) = (Vec::new(), Vec::new());
@@ -130,7 +130,7 @@ fn select(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, Sho
         // A typing error must not leave clusters unmonitored without notice.
         let pattern = WildMatch::new(glob);
         if !known.iter().any(|name| pattern.matches(name)) {
-            return Err(nothing(format!("no context matches {glob:?}")));
+            return Err(selection_error(format!("no context matches {glob:?}")));
         }
         include.push(pattern);
     }
@@ -142,7 +142,7 @@ fn select(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, Sho
         .cloned()
         .collect();
     if selected.is_empty() {
-        return Err(nothing("there are no contexts to check".to_owned()));
+        return Err(selection_error("there are no contexts to check".to_owned()));
     }
     Ok(selected)
 }
@@ -175,7 +175,7 @@ async fn check_in_thread(
 ) -> Result<Assessment, ShownError> {
     let limit = args.fleet.context_timeout;
     let (sender, mut result) = oneshot::channel();
-    let stop = deadline(limit, cancelled.clone());
+    let stop = wait_for_stop(limit, cancelled.clone());
     let check = move || {
         let settings = settings(&args.access)?;
         let runtime = runtime()?;
@@ -202,7 +202,7 @@ async fn check_in_thread(
         })?;
     let error = tokio::select! {
         Ok(result) = &mut result => return result,
-        error = deadline(limit, cancelled) => error,
+        error = wait_for_stop(limit, cancelled) => error,
     };
     match timeout(CLEANUP_TIMEOUT, result).await {
         Ok(Ok(result)) => result,
@@ -211,7 +211,7 @@ async fn check_in_thread(
 }
 
 /// Waits until a check must stop, and returns the reason.
-async fn deadline(limit: Duration, mut cancelled: watch::Receiver<bool>) -> ShownError {
+async fn wait_for_stop(limit: Duration, mut cancelled: watch::Receiver<bool>) -> ShownError {
     tokio::select! {
         _ = cancelled.changed() => interrupted(),
         () = sleep(limit) => ShownError::unknown(format!("the check did not finish within {limit:?}"))
@@ -253,7 +253,7 @@ mod tests {
             .into();
         let select = |globs: &[&str]| {
             let globs: Vec<_> = globs.iter().map(|glob| (*glob).to_owned()).collect();
-            select(&known, &globs)
+            select_contexts(&known, &globs)
                 .map_or_else(|error| error.message().to_owned(), |names| names.join(" "))
         };
         assert_eq!(select(&["*prod"]), "arn:aws:eks:eu/prod");

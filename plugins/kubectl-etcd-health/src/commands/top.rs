@@ -72,10 +72,10 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&with_password(&args.access)?)?;
     settings.progress = Some(printer);
     runtime()?.block_on(async {
-        let last = Cell::new(None);
+        let last_exit_code = Cell::new(None);
         let result = tokio::select! {
-            result = rounds(args, &settings, printer, &last) => result,
-            () = shutdown_signal() => last.get().ok_or_else(|| ShownError::new(Kind::Interrupted, "interrupted")),
+            result = run_rounds(args, &settings, printer, &last_exit_code) => result,
+            () = shutdown_signal() => last_exit_code.get().ok_or_else(|| ShownError::new(Kind::Interrupted, "interrupted")),
         };
         remove_helper_pods(printer).await;
         result
@@ -107,12 +107,12 @@ fn read_file(path: &Path) -> Result<Report, ShownError> {
     })
 }
 
-/// Runs once, or until it is cancelled. `last` receives the exit code of each round.
-async fn rounds(
+/// Runs once, or until it is cancelled. `last_exit_code` receives the exit code of each round.
+async fn run_rounds(
     args: &TopArgs,
     settings: &Settings,
     printer: Printer,
-    last: &Cell<Option<u8>>,
+    last_exit_code: &Cell<Option<u8>>,
 ) -> Result<u8, ShownError> {
     loop {
         let spinner = LazyCell::new(|| printer.progress("finding the members", None));
@@ -134,7 +134,7 @@ async fn rounds(
         let Some(seconds) = args.watch.filter(|_| !is_usage) else {
             return result;
         };
-        last.set(Some(
+        last_exit_code.set(Some(
             result
                 .inspect_err(|error| printer.error(error))
                 .unwrap_or(exit::UNKNOWN),

@@ -81,10 +81,10 @@ fn facts(assessment: &Assessment) -> BTreeSet<String> {
 
 /// Lists the facts that appeared or disappeared, one on each line.
 fn changes(before: &BTreeSet<String>, now: &BTreeSet<String>) -> String {
-    let gone = before.difference(now).map(|fact| format!("- {fact}"));
-    let come = now.difference(before).map(|fact| format!("+ {fact}"));
-    let lines: Vec<String> = gone
-        .chain(come)
+    let disappeared = before.difference(now).map(|fact| format!("- {fact}"));
+    let appeared = now.difference(before).map(|fact| format!("+ {fact}"));
+    let lines: Vec<String> = disappeared
+        .chain(appeared)
         .map(|line| Style::Heading.paint(line))
         .collect();
     if lines.is_empty() {

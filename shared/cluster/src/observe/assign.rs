@@ -55,7 +55,7 @@ pub(crate) fn assign(
             process,
             peer_tls: peer.map_or(Probe::NotTried, |(_, probe)| probe.clone()),
             node,
-            ..observed(answer, Some(member.clone()))
+            ..member_observation(answer, Some(member.clone()))
         });
     }
     // Add the processes and responses that match no listed member.
@@ -66,11 +66,11 @@ pub(crate) fn assign(
             .unwrap_or(&process.name)
             .to_owned();
         let own = client_endpoints(&process);
-        let answer = take(&mut probes, |a| has_address(&own, &a.endpoint));
+        let answer = remove_first(&mut probes, |a| has_address(&own, &a.endpoint));
         members.push(MemberObservation {
             label,
             process: Some(process),
-            ..observed(answer, None)
+            ..member_observation(answer, None)
         });
     }
     for answer in probes {
@@ -80,7 +80,7 @@ pub(crate) fn assign(
             let label = answer.endpoint.authority();
             members.push(MemberObservation {
                 label,
-                ..observed(Some(answer), None)
+                ..member_observation(Some(answer), None)
             });
         }
     }
@@ -101,7 +101,7 @@ fn answers_of(
     endpoints: &[Vec<Endpoint>],
     probes: &mut Vec<EndpointProbes>,
 ) -> Vec<Option<EndpointProbes>> {
-    let is = |member: &ListedMember, probes: &EndpointProbes| {
+    let has_id_of = |member: &ListedMember, probes: &EndpointProbes| {
         probes.header().is_some_and(|h| {
             h.member_id == member.id && list.cluster_id.is_none_or(|c| c == h.cluster_id)
         })
@@ -109,27 +109,31 @@ fn answers_of(
     let mut answers = Vec::new();
     for (member, own) in list.members.iter().zip(endpoints) {
         // Prefer the member's own address, because another member's address may lead to it too.
-        let answer = take(probes, |a| is(member, a) && has_address(own, &a.endpoint))
-            .or_else(|| take(probes, |a| is(member, a)));
+        let answer = remove_first(probes, |a| {
+            has_id_of(member, a) && has_address(own, &a.endpoint)
+        })
+        .or_else(|| remove_first(probes, |a| has_id_of(member, a)));
         answers.push(answer);
     }
     for ((member, slot), own) in list.members.iter().zip(&mut answers).zip(endpoints) {
         if slot.is_none() {
-            *slot = take(probes, |a| has_address(own, &a.endpoint)).or_else(|| {
+            *slot = remove_first(probes, |a| has_address(own, &a.endpoint)).or_else(|| {
                 // A server that responds on another port of the host is not this member.
-                take(probes, |a| {
+                remove_first(probes, |a| {
                     a.header().is_none() && same_host(member, own, &a.endpoint)
                 })
             });
         }
     }
     // Members that were restored with etcd's default URL all have the same ids.
-    let is_twin = |probes: &EndpointProbes| {
+    let is_separate_restore = |probes: &EndpointProbes| {
         let own = probes.member_list.value().map(|(_, own)| own);
         list.members.len() == 1 && own.is_some_and(|own| own.len() == 1 && *own != list.members)
     };
     // Any other answer that is left came from a member's second address, such as a load balancer.
-    probes.retain(|a| is_twin(a) || !list.members.iter().any(|member| is(member, a)));
+    probes.retain(|a| {
+        is_separate_restore(a) || !list.members.iter().any(|member| has_id_of(member, a))
+    });
     answers
 }
 
@@ -144,7 +148,10 @@ fn label(member: &ListedMember, list: &[ListedMember]) -> String {
     }
 }
 
-fn observed(answer: Option<EndpointProbes>, listed: Option<ListedMember>) -> MemberObservation {
+fn member_observation(
+    answer: Option<EndpointProbes>,
+    listed: Option<ListedMember>,
+) -> MemberObservation {
     let learner = listed.as_ref().is_some_and(|member| member.is_learner);
     let Some(probes) = answer else {
         return MemberObservation {
@@ -188,7 +195,7 @@ fn observed(answer: Option<EndpointProbes>, listed: Option<ListedMember>) -> Mem
     }
 }
 
-fn take<T>(list: &mut Vec<T>, test: impl Fn(&T) -> bool) -> Option<T> {
+fn remove_first<T>(list: &mut Vec<T>, test: impl Fn(&T) -> bool) -> Option<T> {
     let at = list.iter().position(test)?;
     Some(list.remove(at))
 }

@@ -92,9 +92,9 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
 
     let (processes, probes) = (&mut collector.processes, &mut collector.probes);
     if !settings.with_neighbours {
-        let apart =
+        let exclusion_note =
             neighbours::exclude_other_clusters(&target, &expected.members, processes, probes);
-        collector.notes.extend(apart);
+        collector.notes.extend(exclusion_note);
     }
     let mut list =
         reference_list::choose(&collector.probes, &collector.processes, &expected.members);
@@ -218,14 +218,14 @@ impl Collector {
         self.probe_members(&access.expected.members);
         let mut kubernetes = access.kubernetes.take();
         let mut processes_open = true;
-        let mut settle: Option<Instant> = None;
+        let mut hash_deadline: Option<Instant> = None;
         loop {
             while let Ok(reached) = self.response_receiver.try_recv() {
-                if self.record_response(reached) && settle.is_none() {
-                    settle = Some(Instant::now() + HASH_REVISION_WAIT);
+                if self.record_response(reached) && hash_deadline.is_none() {
+                    hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
                 }
             }
-            let hashing = self.hash && self.hash_revisions.is_none() && settle.is_some();
+            let hashing = self.hash && self.hash_revisions.is_none() && hash_deadline.is_some();
             if self.tasks.is_empty() && !processes_open && kubernetes.is_none() && !hashing {
                 break;
             }
@@ -236,8 +236,8 @@ impl Collector {
                 self.fix_hash_revisions();
                 continue;
             }
-            let settled = async {
-                match settle {
+            let hash_wait = async {
+                match hash_deadline {
                     Some(at) if hashing => tokio::time::sleep_until(at).await,
                     _ => std::future::pending().await,
                 }
@@ -256,8 +256,8 @@ impl Collector {
                     }
                 }
                 Some(reached) = self.response_receiver.recv() => {
-                    if self.record_response(reached) && settle.is_none() {
-                        settle = Some(Instant::now() + HASH_REVISION_WAIT);
+                    if self.record_response(reached) && hash_deadline.is_none() {
+                        hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
                     }
                 }
                 arrival = access.processes.recv(), if processes_open => match arrival {
@@ -281,7 +281,7 @@ impl Collector {
                     }
                     kubernetes = None;
                 }
-                () = settled => self.fix_hash_revisions(),
+                () = hash_wait => self.fix_hash_revisions(),
             }
         }
     }

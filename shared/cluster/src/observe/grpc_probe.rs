@@ -48,7 +48,7 @@ impl Prober {
             )
         }
         .shared();
-        let futile = async {
+        let no_quorum_reason = async {
             let ((status, _), _, list) = local.clone().await;
             let own = status
                 .value()
@@ -61,7 +61,7 @@ impl Prober {
             tokio::select! {
                 biased;
                 read = self.linearizable_read(&client) => read,
-                Some(reason) = futile => {
+                Some(reason) = no_quorum_reason => {
                     let _ = give_up.send(reason.clone());
                     Probe::failed(ProbeErrorKind::NoLeader, reason)
                 }

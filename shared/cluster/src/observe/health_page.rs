@@ -10,7 +10,7 @@ use etcd_api::HttpPage;
 /// Reads `/health`: `{"health":"true","reason":""}` (3.4 has no reason; a plain "true" before 3.3).
 pub fn health(url: String, page: &HttpPage) -> HttpHealth {
     let json: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
-    let says = match &json["health"] {
+    let reports_healthy = match &json["health"] {
         serde_json::Value::String(text) => text == "true",
         serde_json::Value::Bool(value) => *value,
         _ => false,
@@ -19,7 +19,7 @@ pub fn health(url: String, page: &HttpPage) -> HttpHealth {
     HttpHealth {
         url,
         status_code: page.status,
-        healthy: page.status == 200 && says,
+        healthy: page.status == 200 && reports_healthy,
         reason,
     }
 }

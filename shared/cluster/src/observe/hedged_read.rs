@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub const HEDGE_DELAY: Duration = Duration::from_millis(1500);
 
 /// The delay before retrying a read that failed for lack of a leader.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Repeats a read for up to `total`, and returns the first response with its latency.
 ///
@@ -46,15 +46,15 @@ where
                 continue;
             }
         };
-        let may_change = matches!(
+        let is_transient = matches!(
             error.class(),
             ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
         );
-        if !may_change || Instant::now() + PAUSE >= end {
+        if !is_transient || Instant::now() + RETRY_DELAY >= end {
             return Err(with_total_timeout(total, error));
         }
         if in_flight.is_empty() {
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
             in_flight.push(send());
         }
     }

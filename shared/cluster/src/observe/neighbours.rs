@@ -39,7 +39,7 @@ pub(crate) fn exclude_other_clusters(
     let of_answers = probes.iter().map(Addresses::of_answer);
     let of_known = std::iter::once(Addresses::of_list(known));
     for addresses in of_processes.chain(of_answers).chain(of_known) {
-        join(&mut clusters, addresses);
+        merge_cluster(&mut clusters, addresses);
     }
     // A loopback endpoint is in no cluster's addresses, but the list that it answers with is.
     let answers = probes
@@ -59,17 +59,18 @@ pub(crate) fn exclude_other_clusters(
             is_named(cluster)
         }
     });
-    let beside: Vec<Addresses> = others
+    let neighbours: Vec<Addresses> = others
         .into_iter()
         .filter(|other| target.iter().any(|target| other.runs_beside(target)))
         .collect();
-    if beside.is_empty() {
+    if neighbours.is_empty() {
         return None;
     }
-    let is_beside = |addresses: Addresses| beside.iter().any(|other| other.shares(&addresses));
-    processes.retain(|process| !is_beside(Addresses::of_process(process)));
-    probes.retain(|answer| !is_beside(Addresses::of_answer(answer)));
-    let clients = beside.iter().flat_map(|other| &other.clients);
+    let is_neighbour =
+        |addresses: Addresses| neighbours.iter().any(|other| other.shares(&addresses));
+    processes.retain(|process| !is_neighbour(Addresses::of_process(process)));
+    probes.retain(|answer| !is_neighbour(Addresses::of_answer(answer)));
+    let clients = neighbours.iter().flat_map(|other| &other.clients);
     let clients: Vec<String> = clients.map(authority).collect();
     Some(format!(
         "another etcd cluster runs on the same nodes and is not part of this report; check it \
@@ -79,7 +80,7 @@ pub(crate) fn exclude_other_clusters(
 }
 
 /// Merges `new` with every cluster that shares an address with it.
-fn join(clusters: &mut Vec<Addresses>, mut new: Addresses) {
+fn merge_cluster(clusters: &mut Vec<Addresses>, mut new: Addresses) {
     if new.peers.is_empty() && new.clients.is_empty() {
         return;
     }
@@ -101,8 +102,10 @@ impl Addresses {
         let peers = members.filter_map(|pair| Some(pair.split_once('=')?.1));
         let clients = setting("listen-client-urls").split(',');
         Self {
-            peers: specific(peers.chain(setting("initial-advertise-peer-urls").split(','))),
-            clients: specific(clients.chain(setting("advertise-client-urls").split(','))),
+            peers: routable_addresses(
+                peers.chain(setting("initial-advertise-peer-urls").split(',')),
+            ),
+            clients: routable_addresses(clients.chain(setting("advertise-client-urls").split(','))),
         }
     }
 
@@ -120,8 +123,10 @@ impl Addresses {
     fn of_list(list: &[ListedMember]) -> Self {
         let text = String::as_str;
         Self {
-            peers: specific(list.iter().flat_map(|member| &member.peer_urls).map(text)),
-            clients: specific(list.iter().flat_map(|member| &member.client_urls).map(text)),
+            peers: routable_addresses(list.iter().flat_map(|member| &member.peer_urls).map(text)),
+            clients: routable_addresses(
+                list.iter().flat_map(|member| &member.client_urls).map(text),
+            ),
         }
     }
 
@@ -153,7 +158,7 @@ impl Addresses {
 }
 
 /// Parses the URLs, except loopback and wildcard addresses.
-fn specific<'a>(urls: impl Iterator<Item = &'a str>) -> BTreeSet<Address> {
+fn routable_addresses<'a>(urls: impl Iterator<Item = &'a str>) -> BTreeSet<Address> {
     urls.filter_map(|url| Endpoint::parse(url, true).ok())
         .filter(|endpoint| !is_loopback_or_wildcard(&endpoint.host))
         .map(|endpoint| address(&endpoint))

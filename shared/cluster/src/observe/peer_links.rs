@@ -12,7 +12,7 @@ use machine::Machine;
 use tokio::time::timeout;
 
 /// The helper ends by itself within six seconds.
-const LIMIT: Duration = Duration::from_secs(10);
+const LINK_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A link that could not be tested is left out.
 pub(super) async fn test(
@@ -22,7 +22,8 @@ pub(super) async fn test(
 ) -> Vec<PeerLink> {
     let peers = all.iter().filter_map(|it| it.listed.as_ref());
     let peers = peers.filter(|peer| Some(peer.id) != from.id());
-    let links = join_all(peers.map(|peer| timeout(LIMIT, test_one(machine, peer)))).await;
+    let links =
+        join_all(peers.map(|peer| timeout(LINK_TEST_TIMEOUT, test_one(machine, peer)))).await;
     links.into_iter().flatten().flatten().collect()
 }
 

@@ -14,8 +14,8 @@ use jiff::Timestamp;
 use super::http_listener::{HttpListeners, is_from};
 
 /// A member that has no contact with the leader starts an election within 2 s by default.
-const WATCH: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(250);
+const TRAFFIC_WINDOW: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Sets `is_heard_by_peers` of each member that does not answer although a peer reports a connection.
 pub(super) async fn measure(listeners: &HttpListeners<'_>, members: &mut [MemberObservation]) {
@@ -51,18 +51,18 @@ async fn is_heard(
     // The first samples were taken before the wait for the silent member, so that time counts too.
     let earliest = peers.iter().map(|peer| earliest_sample(listeners, peer));
     let earliest = earliest.collect::<Option<Vec<_>>>()?;
-    let first = Vec::from_iter(earliest.iter().map(|sample| received(sample, id)));
+    let first = Vec::from_iter(earliest.iter().map(|sample| received_bytes(sample, id)));
     let samples = earliest.iter().map(|sample| sample.taken_at);
     let sampled = samples.collect::<Option<Vec<_>>>()?.into_iter().max()?;
     let age = Duration::try_from(Timestamp::now().duration_since(sampled)).unwrap_or_default();
-    let end = Instant::now() + WATCH.saturating_sub(age);
+    let end = Instant::now() + TRAFFIC_WINDOW.saturating_sub(age);
     loop {
         let is_last = Instant::now() >= end;
         let again = peers.iter().map(|peer| listeners.metrics_again(peer));
         let again: Option<Vec<_>> = join_all(again)
             .await
             .into_iter()
-            .map(|sample| Some(received(&sample?, id)))
+            .map(|sample| Some(received_bytes(&sample?, id)))
             .collect();
         if again? != first {
             return Some(true);
@@ -70,7 +70,7 @@ async fn is_heard(
         if is_last {
             return Some(false);
         }
-        tokio::time::sleep(PAUSE.min(end.saturating_duration_since(Instant::now()))).await;
+        tokio::time::sleep(POLL_INTERVAL.min(end.saturating_duration_since(Instant::now()))).await;
     }
 }
 
@@ -90,7 +90,7 @@ fn earliest_sample(
 }
 
 /// Returns the number of bytes that a peer had received from a member.
-fn received(peer: &MetricSample, from: MemberId) -> f64 {
+fn received_bytes(peer: &MetricSample, from: MemberId) -> f64 {
     let series = format!("etcd_network_peer_received_bytes_total{{From=\"{from}\"}}");
     peer.values.get(&series).copied().unwrap_or(0.0)
 }

@@ -51,7 +51,7 @@ impl Prober {
 }
 
 /// Converts etcdctl's results, and marks the probes that it cannot perform as skipped.
-fn from_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
+fn from_etcdctl(answers: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
     fn skipped<T>() -> Probe<T> {
         Probe::Skipped {
             reason: "etcdctl in the pod does not report it".to_owned(),
@@ -59,11 +59,11 @@ fn from_etcdctl(told: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
     }
     EndpointProbes {
         endpoint,
-        status: told.status,
-        linearizable_read: told.linearizable_read,
-        serializable_read: told.serializable_read,
-        member_list: told.member_list,
-        alarms: told.alarms,
+        status: answers.status,
+        linearizable_read: answers.linearizable_read,
+        serializable_read: answers.serializable_read,
+        member_list: answers.member_list,
+        alarms: answers.alarms,
         http_health: skipped(),
         http_readyz: skipped(),
         metrics: skipped(),

@@ -305,7 +305,7 @@ impl Prober {
     /// Reads the certificate chain that a port presents.
     pub async fn tls(&self, endpoint: &Endpoint) -> Probe<TlsObservation> {
         if !endpoint.tls {
-            return plain();
+            return skipped_tls_probe();
         }
         let began = Instant::now();
         let verifier = Arc::clone(&self.verifier);
@@ -328,7 +328,10 @@ impl Prober {
             let probe = TlsProbe::handshake(&self.dialer, verifier, trust, endpoint).await;
             (tls_facts(probe.facts, began), probe.stream)
         } else {
-            (plain(), self.dialer.stream(endpoint, false).await)
+            (
+                skipped_tls_probe(),
+                self.dialer.stream(endpoint, false).await,
+            )
         };
         let mut connection = match stream {
             Ok(stream) => HttpConnection::over(stream, endpoint).await,
@@ -437,8 +440,8 @@ impl Prober {
         }
         let endpoint = probes.endpoint.clone();
         let name = endpoint.to_string();
-        let said_plain = error.kind == ProbeErrorKind::PlainHttp;
-        let found = if said_plain {
+        let is_plain_http = error.kind == ProbeErrorKind::PlainHttp;
+        let found = if is_plain_http {
             None
         } else {
             match self.page(&endpoint, "/version").await {
@@ -448,8 +451,8 @@ impl Prober {
                         tls: true,
                         ..endpoint.clone()
                     };
-                    let shows = self.tls(&tls).await.value().is_some();
-                    shows.then_some(EtcdError::Scheme {
+                    let speaks_tls = self.tls(&tls).await.value().is_some();
+                    speaks_tls.then_some(EtcdError::Scheme {
                         endpoint: name,
                         server_is_plain: false,
                     })
@@ -521,7 +524,7 @@ pub(super) fn metrics_probe(
     }
 }
 
-fn plain() -> Probe<TlsObservation> {
+fn skipped_tls_probe() -> Probe<TlsObservation> {
     Probe::Skipped {
         reason: "the port is plain HTTP".to_owned(),
     }

@@ -58,11 +58,11 @@ pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<Rec
     if !voters.is_empty() && is_majority && own.iter().all(without_leader) {
         return Some(RecheckReason::NoLeader);
     }
-    contradict(&own).then_some(RecheckReason::Contradiction)
+    answers_conflict(&own).then_some(RecheckReason::Contradiction)
 }
 
 /// Whether the diagnosis would report different leaders, terms or lists.
-fn contradict(own: &[&EndpointProbes]) -> bool {
+fn answers_conflict(own: &[&EndpointProbes]) -> bool {
     let statuses = own.iter().filter_map(|a| Some((a, a.status.value()?)));
     let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
     // A member without a quorum may be in a term of its own for as long as it is cut off.

@@ -61,7 +61,7 @@ pub fn choose(
             answers.iter().filter_map(|a| term(a)).max(),
         )
     });
-    if let Some(list) = best.and_then(|(cluster, answers)| of_cluster(cluster, answers)) {
+    if let Some(list) = best.and_then(|(cluster, answers)| most_advanced_list(cluster, answers)) {
         return list;
     }
     if !cached.is_empty() {
@@ -129,7 +129,10 @@ fn has_quorum(answer: &EndpointProbes) -> bool {
 
 /// Returns the list of the most advanced member, preferring those with a quorum. A member that was
 /// removed during a partition has an outdated list.
-fn of_cluster(cluster: ClusterId, mut answers: Vec<&EndpointProbes>) -> Option<ReferenceList> {
+fn most_advanced_list(
+    cluster: ClusterId,
+    mut answers: Vec<&EndpointProbes>,
+) -> Option<ReferenceList> {
     let all = answers.clone();
     answers.retain(|answer| !all.iter().any(|other| has_split_from(answer, other)));
     let is_confirmed = answers.iter().any(|answer| has_quorum(answer));
@@ -169,7 +172,7 @@ pub(crate) fn replaced_cluster_note(
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
     let is_same = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
     let is_larger = list.cluster_id.is_some() && cached.len() > list.members.len();
-    let is_there = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
+    let shares_address = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
     let headers = probes.iter().filter_map(EndpointProbes::header);
     let own = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
     let revision = own.map(|header| header.revision).max();
@@ -177,7 +180,7 @@ pub(crate) fn replaced_cluster_note(
         return None;
     }
     let went_back = revision < Some(earlier.revision);
-    if !is_larger || !is_there || (cached.iter().any(is_same) && !went_back) {
+    if !is_larger || !shares_address || (cached.iter().any(is_same) && !went_back) {
         return None;
     }
     let names: Vec<String> = cached.iter().map(ListedMember::label).collect();

@@ -50,8 +50,8 @@ pub(super) async fn find(
     deadline: Duration,
 ) -> Option<DataLocation> {
     let process = &candidate.process;
-    let data_dir = absolute(process, "data-dir")?;
-    let wal_dir = absolute(process, "wal-dir");
+    let data_dir = absolute_path(process, "data-dir")?;
+    let wal_dir = absolute_path(process, "wal-dir");
     if let Some(machine) = nodes.machine(&process.seen_on) {
         let (mut data_dir, mut wal_dir) = (data_dir, wal_dir);
         if process.kind == ProcessKind::DockerContainer {
@@ -89,9 +89,9 @@ pub(super) async fn find(
     let engine = engine(process, docker_context, deadline)?;
     if engine.host().starts_with("unix://") {
         let container = engine.inspect_container(&id).await.ok()?;
-        let location = mounted(&container, &data_dir, wal_dir.as_deref());
+        let location = location_on_host(&container, &data_dir, wal_dir.as_deref());
         // A socket may lead to another machine, where the same path is another member's.
-        if let Some(location) = location.filter(|location| location.is_of(candidate)) {
+        if let Some(location) = location.filter(|location| location.belongs_to(candidate)) {
             return Some(location);
         }
     }
@@ -102,7 +102,7 @@ pub(super) async fn find(
     })
 }
 
-fn absolute(process: &ProcessObservation, flag: &str) -> Option<String> {
+fn absolute_path(process: &ProcessObservation, flag: &str) -> Option<String> {
     let path = process.config.get(flag)?;
     path.starts_with('/').then(|| path.to_owned())
 }
@@ -133,7 +133,11 @@ async fn wal_owner(machine: &dyn Machine, directory: &str) -> Option<u64> {
     Some(wal_identity_of(&head.ok()?).ok()?.member_id)
 }
 
-fn mounted(container: &Value, data_dir: &str, wal_dir: Option<&str>) -> Option<DataLocation> {
+fn location_on_host(
+    container: &Value,
+    data_dir: &str,
+    wal_dir: Option<&str>,
+) -> Option<DataLocation> {
     let mounts = mounts(container);
     Some(DataLocation::Local {
         data_dir: host_path(&mounts, data_dir)?.into(),
@@ -145,7 +149,7 @@ fn mounted(container: &Value, data_dir: &str, wal_dir: Option<&str>) -> Option<D
 
 impl DataLocation {
     /// Whether the WAL at this location belongs to the candidate.
-    fn is_of(&self, candidate: &Candidate) -> bool {
+    fn belongs_to(&self, candidate: &Candidate) -> bool {
         let Self::Local { .. } = self else {
             return true;
         };

@@ -81,7 +81,7 @@ async fn examine(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evid
             let texts = match copied {
                 Ok(Ok(file)) => read_copy(file).await,
                 Ok(Err(error)) => vec![format!("the database was not read: {error}")],
-                Err(_) => vec![too_slow(COPY_DEADLINE)],
+                Err(_) => vec![timeout_message(COPY_DEADLINE)],
             };
             (source, texts)
         }
@@ -163,7 +163,7 @@ pub(super) async fn read_remote(
     };
     timeout(deadline, check)
         .await
-        .unwrap_or_else(|_| Ok(vec![too_slow(deadline)]))
+        .unwrap_or_else(|_| Ok(vec![timeout_message(deadline)]))
 }
 
 async fn fetch(machine: &dyn Machine, path: &str, limit: u64) -> Result<Vec<u8>, CopyError> {
@@ -207,11 +207,11 @@ async fn on_thread(
     }
     match timeout(deadline, found).await {
         Ok(found) => found.unwrap_or_default(),
-        Err(_) => vec![too_slow(deadline)],
+        Err(_) => vec![timeout_message(deadline)],
     }
 }
 
-fn too_slow(deadline: Duration) -> String {
+fn timeout_message(deadline: Duration) -> String {
     format!(
         "the database could not be read within {} s",
         deadline.as_secs()

@@ -90,11 +90,11 @@ fn refusal(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) ->
         return None;
     }
     // A changed address also causes TLS errors, so it is checked before the connections.
-    let Cause { what, remedy } = runtime(view, member)
-        .or_else(|| moved(view, member))
-        .or_else(|| logged(member, Origin::Node, is_running))
-        .or_else(|| address(view, member, process, is_running))
-        .or_else(|| connection(view, member, is_running))?;
+    let Cause { what, remedy } = runtime_cause(view, member)
+        .or_else(|| moved_node_cause(view, member))
+        .or_else(|| logged_cause(member, Origin::Node, is_running))
+        .or_else(|| address_cause(view, member, process, is_running))
+        .or_else(|| connection_cause(view, member, is_running))?;
     let sentence = format!(
         "member {} fails for a reason that new data does not fix: {what}",
         member.label()
@@ -107,7 +107,7 @@ fn refusal(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) ->
 }
 
 /// The kubelet or the container runtime does not start etcd, or kills it.
-fn runtime(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
+fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
     let finding = view
         .pod_failure(member)
         .or_else(|| view.runtime_failure(member))?;
@@ -121,7 +121,7 @@ fn runtime(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
     })
 }
 
-fn moved(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
+fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
     let moved = view.move_of(member).filter(|it| it.has_old_settings)?;
     Some(Cause {
         what: format!("its node no longer has the address {}", moved.old),
@@ -132,7 +132,7 @@ fn moved(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
 }
 
 /// The cause that health reports from the member's log, if it has this origin.
-fn logged(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
+fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
     let log = member.log()?;
     let found = log.diagnosis.cause.as_ref()?;
     // A fatal message that the process survived, or an error before it was stopped, is not why it is down.
@@ -149,7 +149,11 @@ fn logged(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<C
 }
 
 /// Connection errors are the member's own only if they keep it from serving while the others work.
-fn connection(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) -> Option<Cause> {
+fn connection_cause(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    is_running: bool,
+) -> Option<Cause> {
     let seen = member.seen;
     let has_served = seen.answered() || member.log()?.diagnosis.state == MemberState::Serving;
     // An invalid certificate has its own refusal and its own override.
@@ -158,12 +162,12 @@ fn connection(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool)
     if has_served || is_invalid || !view.quorum_holds() {
         return None;
     }
-    logged(member, Origin::Connection, is_running)
+    logged_cause(member, Origin::Connection, is_running)
 }
 
 /// The node was reached, but the address that the new member would advertise does not lead to it.
 /// etcd logs no error about this if it listens on 0.0.0.0.
-fn address(
+fn address_cause(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,

@@ -49,7 +49,7 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
         ]),
         None => format!("kubectl get {kind} --all-namespaces"),
     };
-    not_ours("Cluster API", text, vec![command])
+    managed_list_refusal("Cluster API", text, vec![command])
 }
 
 fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
@@ -60,7 +60,7 @@ fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
     steps
 }
 
-fn not_ours(owner: &str, text: &str, commands: Vec<String>) -> Refusal {
+fn managed_list_refusal(owner: &str, text: &str, commands: Vec<String>) -> Refusal {
     let sentence =
         format!("the member list is managed by {owner}, so this tool does not change it");
     Refusal::new(RefusalId::NotOursToChange, sentence, text).with(commands)
@@ -129,7 +129,11 @@ impl Candidate<'_> {
             .procedures()
             .member_procedures()?
             .remove_member(&repair);
-        Some(not_ours(owner.name(), &remedy.text, remedy.commands))
+        Some(managed_list_refusal(
+            owner.name(),
+            &remedy.text,
+            remedy.commands,
+        ))
     }
 
     fn vacancy<'s>(&'s self, node: &'s str) -> Vacancy<'s> {

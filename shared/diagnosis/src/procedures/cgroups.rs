@@ -4,7 +4,7 @@ use crate::model::CgroupDriver;
 use crate::view::{ClusterView, MemberView};
 
 /// The header of runc's options, in the configuration of containerd 1 and 2.
-const OPTIONS: &str = "/runtimes.runc.options]/";
+const RUNC_OPTIONS: &str = "/runtimes.runc.options]/";
 
 impl ClusterView<'_> {
     /// Makes containerd use the kubelet's driver. The complete configuration is written, because the
@@ -25,11 +25,11 @@ impl ClusterView<'_> {
             // A dump expands the patterns in `imports`, and adds the old file to them.
             r#"{ test ! -e config.toml || sed -n "/^ *imports/{:a;p;/]/q;n;ba}" config.toml; } > $new"#.to_owned(),
             format!(
-                r#"echo "$dump" | sed -e /^imports/d -e "s/{wrong}/{right}/" -e "{OPTIONS},/\[/{{/SystemdCgroup/d}}" -e "{OPTIONS}a {right}" >> $new"#
+                r#"echo "$dump" | sed -e /^imports/d -e "s/{wrong}/{right}/" -e "{RUNC_OPTIONS},/\[/{{/SystemdCgroup/d}}" -e "{RUNC_OPTIONS}a {right}" >> $new"#
             ),
             "dump=$(containerd --config $new config dump)".to_owned(),
             format!(
-                r#"if echo "$dump" | grep "{wrong}" || ! echo "$dump" | sed -n "{OPTIONS},/\[/p" | grep "{right}""#
+                r#"if echo "$dump" | grep "{wrong}" || ! echo "$dump" | sed -n "{RUNC_OPTIONS},/\[/p" | grep "{right}""#
             ),
             format!(
                 r#"then rm $new; echo "Nothing was changed. Set {right} in the file that configures the runtime. It may be one that config.toml imports." >&2; exit 1; fi"#

@@ -16,7 +16,7 @@ impl Evidence {
         self.different_clusters()
             .or_else(|| self.different_histories())
             .or_else(|| self.intact_majority())
-            .or_else(|| self.unfenced_majority())
+            .or_else(|| self.unreachable_majority())
             .or_else(|| self.unfit_source(accepts_data_loss))
     }
 
@@ -129,9 +129,9 @@ impl Evidence {
         Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy))
     }
 
-    fn unfenced_majority(&self) -> Option<Refusal> {
-        let is_loose = |member: &Candidate| member.presence == Presence::Unreachable;
-        let names = self.names(|member| self.may_vote(member) && is_loose(member));
+    fn unreachable_majority(&self) -> Option<Refusal> {
+        let is_unreachable = |member: &Candidate| member.presence == Presence::Unreachable;
+        let names = self.names(|member| self.may_vote(member) && is_unreachable(member));
         // A statement about some of the missing machines is not enough: each one must be named.
         if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
             return None;

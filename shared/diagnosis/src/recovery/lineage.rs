@@ -163,14 +163,14 @@ fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {
 fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
     let (end, commit) = (log.end(), other.commit());
     // A leader has every entry that was committed up to its term, and passes them on before its own.
-    let fixed = match end.term >= commit.term {
+    let last_final_index = match end.term >= commit.term {
         true => commit.index,
         false => commit.index.min(log.commit().index),
     };
     // It also writes only one entry for each index.
     let is_replaced = |(index, own): (u64, LogEntry)| {
         let theirs = other.entry(index).filter(|theirs| *theirs != own);
-        theirs.is_some_and(|theirs| theirs.term == own.term || index <= fixed)
+        theirs.is_some_and(|theirs| theirs.term == own.term || index <= last_final_index)
     };
     (end.term > commit.term && end.index <= commit.index) || log.entries().any(is_replaced)
 }

@@ -42,7 +42,7 @@ impl<'a> ClusterView<'a> {
             );
         }
         let candidate = self.candidate(member);
-        let commands = match blocker(&candidate) {
+        let commands = match first_blocker(&candidate) {
             None => vec![self.replace_command(member, &[])],
             Some(blocker) => match self.replace_together(&candidate) {
                 Some((text, commands)) if candidate.managed_by().is_none() => {
@@ -100,7 +100,7 @@ impl<'a> ClusterView<'a> {
         let retire = Choice::new(
             "Retire the machine. This stops etcd and sets its data aside. Then leave the machine \
              out of your access flags.",
-            [self.reaching(member, &remove)],
+            [self.with_node_access(member, &remove)],
         );
         finding.or_choice("Add it to the cluster again.", retire)
     }
@@ -178,7 +178,7 @@ impl<'a> ClusterView<'a> {
         let mut candidate = self.candidate(first);
         candidate.also_remove = rest.iter().map(|m| m.name_to_replace()).collect();
         let own_blocker = |m: &&MemberView<'_>| self.candidate(m).has_target_blocker();
-        if blocker(&candidate).is_some() || rest.iter().any(own_blocker) {
+        if first_blocker(&candidate).is_some() || rest.iter().any(own_blocker) {
             return None;
         }
         let mut commands = vec![self.replace_command(first, &candidate.also_remove)];
@@ -199,11 +199,11 @@ impl<'a> ClusterView<'a> {
         for name in also_remove {
             command += &format!(" --also-remove {}", quote(name));
         }
-        self.reaching(member, &command)
+        self.with_node_access(member, &command)
     }
 
     /// A command of ours with access flags that reach the member's node.
-    fn reaching(&self, member: &MemberView<'_>, command: &str) -> String {
+    fn with_node_access(&self, member: &MemberView<'_>, command: &str) -> String {
         if self.needs_ssh(member) {
             return self.commands().over_ssh(command);
         }
@@ -237,7 +237,7 @@ impl<'a> ClusterView<'a> {
 }
 
 /// The first blocker, apart from those for which the replacement asks for consent.
-fn blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
     // `--watch` requests no hashes. The replacement will.
     let has_hashes = candidate.view.observation.hash_revision.is_some();
     let is_outvoted = candidate

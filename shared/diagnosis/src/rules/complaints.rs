@@ -10,16 +10,16 @@ use crate::model::{Evidence, Finding, MemberId};
 use crate::view::log_reading::is_complaint;
 
 /// The number of such lines in one finding. More would only repeat them.
-const MOST_LINES: usize = 2;
+const MAX_LINES: usize = 2;
 
 /// Adds the healthy members' messages about an unhealthy member to its finding.
 pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]) {
-    let sick: Vec<_> = view
+    let unhealthy: Vec<_> = view
         .listed()
         .filter(|(_, m)| !m.health.is_healthy())
         .map(|(_, m)| m)
         .collect();
-    for member in &sick {
+    for member in &unhealthy {
         let subject = member.subject();
         let finding = findings
             .iter_mut()
@@ -27,11 +27,11 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
         let Some(finding) = finding else { continue };
         let mut lines = 0;
         for (witness, complaint) in complaints(view, member) {
-            if !is_about(complaint, member, sick.len() == 1) {
+            if !is_about(complaint, member, unhealthy.len() == 1) {
                 continue;
             }
             finding.echoes.push(complaint.into());
-            if lines < MOST_LINES {
+            if lines < MAX_LINES {
                 lines += 1;
                 finding.evidence.push(Evidence {
                     source: format!("log of {}", witness.label()),
@@ -59,18 +59,18 @@ fn complaints<'a>(
 
 /// Matches by the ids or addresses in the line. A line without any matches only if no other member can
 /// be meant.
-fn is_about(complaint: &LogFinding, member: &MemberView<'_>, only_sick: bool) -> bool {
+fn is_about(complaint: &LogFinding, member: &MemberView<'_>, is_only_unhealthy: bool) -> bool {
     let id = member.seen.id().map(|id: MemberId| id.to_string());
-    let named = id
+    let mentions_id = id
         .as_ref()
         .is_some_and(|id| complaint.peers.contains(id) || complaint.last.text.contains(id));
-    if named {
+    if mentions_id {
         return true;
     }
-    let addressed = member.listed().is_some_and(|listed| {
+    let mentions_address = member.listed().is_some_and(|listed| {
         let urls = listed.peer_urls.iter().chain(&listed.client_urls);
         urls.filter_map(|url| url.split_once("://"))
             .any(|(_, address)| complaint.last.text.contains(address))
     });
-    addressed || (only_sick && complaint.peers.is_empty())
+    mentions_address || (is_only_unhealthy && complaint.peers.is_empty())
 }

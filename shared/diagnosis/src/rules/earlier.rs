@@ -25,7 +25,7 @@ pub(super) const EARLIER: Rule = Rule {
 };
 
 /// What each log signature and each rule says about the past.
-const PAST: &[(&[&str], &str)] = &[
+const PAST_TENSE_TEXTS: &[(&[&str], &str)] = &[
     (&["slow-fsync", "disk-slow"], "syncing its log was slow"),
     (&["disk-commit-slow"], "writing its database was slow"),
     (
@@ -51,8 +51,9 @@ const CURRENT_SAMPLE_SECONDS: f64 = 60.0;
 /// In a shorter measurement, one hiccup would decide a percentile or a rate.
 const SHORTEST_RATE_SECONDS: f64 = 10.0;
 
-fn past(id: &str) -> Option<&'static str> {
-    PAST.iter()
+fn past_tense_text(id: &str) -> Option<&'static str> {
+    PAST_TENSE_TEXTS
+        .iter()
         .find(|(ids, _)| ids.contains(&id))
         .map(|(_, text)| *text)
 }
@@ -64,7 +65,7 @@ pub(super) fn from_log(
     member: &MemberView<'_>,
     found: &LogFinding,
 ) -> Option<Finding> {
-    let what = past(&found.id)?;
+    let what = past_tense_text(&found.id)?;
     let is_old = age_seconds(view, member, found) > Some(CURRENT_LINE_SECONDS);
     let is_current = match found.id.as_str() {
         // A measurement without writes says nothing about the disk.
@@ -107,7 +108,7 @@ pub(super) fn by_period(
                 (finding.severity, finding.rank) = (Severity::Info, rank::OWN);
             }
             None if is_old && member.health.is_healthy() && !member.is_late() => {
-                if let Some(past) = in_the_past(finding, metrics) {
+                if let Some(past) = as_past_finding(finding, metrics) {
                     *finding = past;
                 }
             }
@@ -123,14 +124,15 @@ pub(super) fn by_period(
         findings.extend(
             rules(&period)
                 .iter()
-                .filter_map(|it| in_the_past(it, &period)),
+                .filter_map(|it| as_past_finding(it, &period)),
         );
     }
     findings
 }
 
-fn in_the_past(finding: &Finding, period: &Metrics) -> Option<Finding> {
-    let what = past(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;
+fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
+    let what =
+        past_tense_text(finding.id.as_str()).filter(|_| finding.severity > Severity::Info)?;
     let (from, to) = (period.before.as_ref()?.taken_at?, period.now.taken_at?);
     let cause = format!("{what} between {} and {}", human_time(from), human_time(to));
     Some(Finding {

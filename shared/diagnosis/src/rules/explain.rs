@@ -15,7 +15,7 @@ use super::family::{
 use super::{ClusterView, outage, rank};
 
 /// Limits the evidence of one finding, to keep the report readable.
-const MOST_EVIDENCE: usize = 8;
+const MAX_EVIDENCE: usize = 8;
 
 /// Pairs of a cause and its consequence, which apply regardless of the subject.
 const FOLLOWS: &[(&str, &str)] = &[
@@ -71,13 +71,13 @@ pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Fin
     super::histories::fold(view, &mut findings);
     outage::fold(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
-    fold_following(&mut findings);
+    fold_consequences(&mut findings);
     fold_nodes(view, &mut findings);
     sort(&mut findings);
     super::host_faults::correct_owners_first(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
-        tidy(finding);
+        deduplicate(finding);
     }
     sort(&mut findings);
     findings
@@ -106,23 +106,23 @@ fn merge_same(findings: Vec<Finding>) -> Vec<Finding> {
 /// Merges each member's findings into the one that explains them best, except for independent findings.
 fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
-    let (mut folding, standing): (Vec<_>, Vec<_>) = findings
+    let (mut mergeable, independent): (Vec<_>, Vec<_>) = findings
         .into_iter()
         .partition(|f| matches!(f.subject, Subject::Member { .. }) && f.rank >= rank::SYMPTOM);
-    folding.sort_by_key(|f| Reverse((f.rank, f.severity)));
-    for finding in folding {
+    mergeable.sort_by_key(|f| Reverse((f.rank, f.severity)));
+    for finding in mergeable {
         match kept.iter_mut().find(|f| f.subject == finding.subject) {
             Some(cause) => absorb(cause, finding),
             None => kept.push(finding),
         }
     }
-    kept.extend(standing);
+    kept.extend(independent);
     kept
 }
 
 /// Merges the consequences in [`FOLLOWS`] into their causes. A finding that is more severe than its
 /// supposed cause stays separate: a slightly slow disk does not explain lost leaders.
-fn fold_following(findings: &mut Vec<Finding>) {
+fn fold_consequences(findings: &mut Vec<Finding>) {
     for (cause, echo) in FOLLOWS {
         let Some(at) = findings.iter().position(|f| f.id == *cause) else {
             continue;
@@ -183,7 +183,7 @@ fn absorb(cause: &mut Finding, echo: Finding) {
 }
 
 /// Removes duplicate evidence, and the finding's own id from its consequences.
-fn tidy(finding: &mut Finding) {
+fn deduplicate(finding: &mut Finding) {
     let mut seen = Vec::new();
     finding.evidence.retain(|e| {
         let fresh = !seen.contains(e);
@@ -192,7 +192,7 @@ fn tidy(finding: &mut Finding) {
         }
         fresh
     });
-    finding.evidence.truncate(MOST_EVIDENCE);
+    finding.evidence.truncate(MAX_EVIDENCE);
     finding.echoes.sort();
     finding.echoes.dedup();
     let own = finding.id.clone();

@@ -26,7 +26,7 @@ impl Window {
 }
 
 /// Returns the earlier sample and its age, if it comes from the same process.
-fn comparable(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
+fn earlier_sample(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
     let before = metrics.before.as_ref()?;
     let seconds = metrics
         .now
@@ -39,13 +39,13 @@ fn comparable(metrics: &Metrics) -> Option<(&MetricSample, f64)> {
 }
 
 pub(super) fn window(metrics: &Metrics) -> Window {
-    comparable(metrics).map_or(Window::Lifetime, |(_, seconds)| Window::Seconds(seconds))
+    earlier_sample(metrics).map_or(Window::Lifetime, |(_, seconds)| Window::Seconds(seconds))
 }
 
 /// How much a counter grew in the window (all of it, over the lifetime). `None` if not exposed.
 pub(super) fn growth(metrics: &Metrics, name: &str) -> Option<f64> {
     let now = metrics.now.values.get(name)?;
-    match comparable(metrics) {
+    match earlier_sample(metrics) {
         Some((before, _)) => Some((now - before.values.get(name).unwrap_or(&0.0)).max(0.0)),
         None => Some(*now),
     }
@@ -128,7 +128,7 @@ pub(super) fn p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
 
 fn buckets(metrics: &Metrics, name: &str) -> Buckets {
     let prefix = format!("{name}_bucket{{");
-    let before = comparable(metrics).map(|(before, _)| before);
+    let before = earlier_sample(metrics).map(|(before, _)| before);
     let mut found: Buckets = BTreeMap::new();
     for (series, now) in &metrics.now.values {
         let Some(inner) = series
@@ -171,9 +171,9 @@ fn split_bound(labels: &str) -> Option<(String, f64)> {
 }
 
 /// Fewer observations have no 99th percentile: it would be their longest.
-const ENOUGH: f64 = 100.0;
+const MIN_P99_OBSERVATIONS: f64 = 100.0;
 /// A single observation of this many seconds is reported.
-const STALL: f64 = 1.0;
+const STALL_SECONDS: f64 = 1.0;
 
 fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
     buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
@@ -182,7 +182,7 @@ fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
         return None;
     }
     let value = value_at(&buckets, total * quantile)?;
-    if total < ENOUGH && value < STALL {
+    if total < MIN_P99_OBSERVATIONS && value < STALL_SECONDS {
         return value_at(&buckets, total - 1.0);
     }
     Some(value)

@@ -33,8 +33,10 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     let file_system = storage.and_then(|it| it.file_system.as_ref());
     let logged = finding.evidence.len();
     let mut finding = match (finding.id.as_str(), ownership, file_system) {
-        ("perm", Some((directory, found)), _) => denied(view, member, finding, directory, found),
-        ("disk-full", _, Some(found)) => full(view, member, finding, found),
+        ("perm", Some((directory, found)), _) => {
+            advise_ownership(view, member, finding, directory, found)
+        }
+        ("disk-full", _, Some(found)) => advise_freeing_space(view, member, finding, found),
         ("perm" | "disk-full", ..)
             if !matches!(view.observation.access.via, Via::Ssh | Via::Local) =>
         {
@@ -58,7 +60,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
 }
 
-fn denied(
+fn advise_ownership(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     finding: Finding,
@@ -121,7 +123,7 @@ fn denied(
         )
 }
 
-fn full(
+fn advise_freeing_space(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     finding: Finding,
@@ -181,7 +183,7 @@ pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
         member.subject(),
         "etcd fails as soon as its database or its log must grow",
     );
-    is_full.then(|| full(view, member, finding, system))
+    is_full.then(|| advise_freeing_space(view, member, finding, system))
 }
 
 /// A member that has not run since its owner changed has logged no error, but no repair can start it.
@@ -201,7 +203,7 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
             continue;
         };
         let blank = LOST.finding(member.subject(), "");
-        let repair = denied(view, member, blank, &storage.data_dir, ownership);
+        let repair = advise_ownership(view, member, blank, &storage.data_dir, ownership);
         finding.evidence.extend(repair.evidence);
         let remedy = &mut finding.remedy;
         remedy.text += &format!(

@@ -92,13 +92,13 @@ impl<'v, 'a> Latency<'v, 'a> {
             .map(move |it| (it.linearizable_seconds - transport).max(0.0))
     }
 
-    fn fill_half(&self, delays: impl Iterator<Item = f64>) -> bool {
+    fn span_half_the_window(&self, delays: impl Iterator<Item = f64>) -> bool {
         delays.filter(|it| *it >= SLOW_SECONDS).sum::<f64>() >= (self.read_seconds / 2.0).max(1.0)
     }
 
     /// Whether reads waited for raft for half of the time. The connection to the member cannot cause this.
     pub fn waits_for_raft(&self) -> bool {
-        self.fill_half(
+        self.span_half_the_window(
             self.reads
                 .iter()
                 .map(|it| it.linearizable_seconds - it.serializable_seconds),
@@ -122,7 +122,9 @@ impl<'v, 'a> Latency<'v, 'a> {
 
     /// Also counts what only a figure of the node can attribute to this member.
     pub fn may_be_slow(&self) -> bool {
-        self.is_slow() || self.fill_half(self.read_delays()) || !self.member.seen.answered()
+        self.is_slow()
+            || self.span_half_the_window(self.read_delays())
+            || !self.member.seen.answered()
     }
 
     /// Whether it showed any delay or election.

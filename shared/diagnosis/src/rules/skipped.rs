@@ -40,8 +40,8 @@ fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     let mut peer_urls = seen.listed.iter().flat_map(|listed| &listed.peer_urls);
     let has_peer_tls = peer_urls.any(|url| url.starts_with("https:"));
     let (no_metrics, no_health) = (
-        missing(&seen.metrics, "/metrics"),
-        missing(&seen.http_health, "/health"),
+        skip_reason(&seen.metrics, "/metrics"),
+        skip_reason(&seen.http_health, "/health"),
     );
     // One cause usually affects every HTTP endpoint.
     let has_own_reason = matches!(seen.http_health, Probe::Skipped { .. });
@@ -52,7 +52,7 @@ fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
         no_process.then(|| "etcd's process is not visible without access to its node".to_owned());
     let log = seen.process.as_ref().map(|process| &process.log);
     let no_log = log.filter(|log| **log != Probe::NotTried);
-    let no_log = no_log.and_then(|log| missing(log, "the log"));
+    let no_log = no_log.and_then(|log| skip_reason(log, "the log"));
     let reasons = [
         ("disk", no_metrics.clone()),
         ("load", no_metrics.clone()),
@@ -61,11 +61,11 @@ fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
         ("clock", no_health),
         (
             "server certificate",
-            missing(&seen.client_tls, "the certificate").filter(|_| has_tls),
+            skip_reason(&seen.client_tls, "the certificate").filter(|_| has_tls),
         ),
         (
             "peer certificate",
-            missing(&seen.peer_tls, "the peer port").filter(|_| has_peer_tls),
+            skip_reason(&seen.peer_tls, "the peer port").filter(|_| has_peer_tls),
         ),
         ("process", no_process.clone()),
         ("logs", no_process.or(no_log)),
@@ -87,7 +87,7 @@ fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
 
 /// Why a probe has no answer. An error's own message names the member's address, and would give
 /// every member an entry of its own. It is in the observation.
-fn missing<T>(probe: &Probe<T>, source: &str) -> Option<String> {
+fn skip_reason<T>(probe: &Probe<T>, source: &str) -> Option<String> {
     match probe {
         Probe::Answered { .. } => None,
         Probe::Skipped { reason } => Some(reason.clone()),

@@ -17,12 +17,12 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
         return format!("no member could serve this check: {}", cause.title);
     }
     match verdict {
-        Verdict::Healthy => format!("{}; {}", all_healthy(view), survives(view)),
+        Verdict::Healthy => format!("{}; {}", all_healthy(view), tolerance_text(view)),
         Verdict::Warning => format!(
             "{}; {}; {}",
             all_healthy(view),
-            survives(view),
-            need_a_look(findings)
+            tolerance_text(view),
+            attention_text(findings)
         ),
         Verdict::Degraded => degraded(view, findings),
         Verdict::QuorumLost => quorum_lost(view),
@@ -38,7 +38,7 @@ fn all_healthy(view: &ClusterView<'_>) -> String {
 }
 
 /// Describes how many more failures the cluster can tolerate.
-fn survives(view: &ClusterView<'_>) -> String {
+fn tolerance_text(view: &ClusterView<'_>) -> String {
     match view.quorum.tolerance {
         i64::MIN..=0 => "the cluster cannot tolerate another failure".to_owned(),
         1 => "the cluster can tolerate one failure".to_owned(),
@@ -46,7 +46,7 @@ fn survives(view: &ClusterView<'_>) -> String {
     }
 }
 
-fn need_a_look(findings: &[Finding]) -> String {
+fn attention_text(findings: &[Finding]) -> String {
     let count = grouped(findings.iter().filter(|f| f.severity >= Severity::Warning)).len();
     match count {
         1 => "one finding needs attention".to_owned(),
@@ -83,13 +83,13 @@ fn degraded(view: &ClusterView<'_>, findings: &[Finding]) -> String {
         let worst = findings.first().map_or("", |f| f.title.as_str());
         return format!(
             "all voting members respond, but {worst}; {}",
-            survives(view)
+            tolerance_text(view)
         );
     }
     format!(
         "{}; the cluster has quorum and {}",
         parts.join(" and "),
-        survives(view).trim_start_matches("the cluster ")
+        tolerance_text(view).trim_start_matches("the cluster ")
     )
 }
 

@@ -69,7 +69,7 @@ impl Answer {
     }
 }
 
-fn address(url: &str) -> &str {
+fn strip_scheme(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, address)| address)
 }
 
@@ -86,12 +86,12 @@ impl Roster {
 
     /// Adds the answers to what the logs show.
     pub(super) fn add_answers(&mut self, answers: &[&Answer]) {
-        let from_logs = Vec::from_iter(self.members.iter().map(|member| member.state));
-        let named = answers
+        let logged_states = Vec::from_iter(self.members.iter().map(|member| member.state));
+        let statuses_naming_leader = answers
             .iter()
             .filter_map(|answer| answer.status())
             .filter(|status| ![UNNAMED_LEADER, MemberId(0)].contains(&status.leader));
-        let leader = named
+        let leader = statuses_naming_leader
             .max_by_key(|status| status.raft_term)
             .map(|status| status.leader);
         let mut states = Vec::from_iter(
@@ -105,11 +105,11 @@ impl Roster {
             let id = answer
                 .status()
                 .map(|status| status.header.member_id)
-                .or_else(|| self.id_at(&answer.endpoint));
+                .or_else(|| self.member_id_at(&answer.endpoint));
             let position = self.position(id, &answer.endpoint);
             let member = &mut self.members[position];
             // An unidentified endpoint may be a member that the logs have already counted.
-            member.is_voter &= id.is_some() || from_logs.is_empty();
+            member.is_voter &= id.is_some() || logged_states.is_empty();
             if let Some(status) = answer.status() {
                 member.is_voter &= !status.is_learner;
                 let leader = leader
@@ -120,7 +120,7 @@ impl Roster {
                     ..status.clone()
                 });
             }
-            match from_logs.get(position) {
+            match logged_states.get(position) {
                 Some(SavedState::Down | SavedState::NoLeader) if state.shows_leader() => member
                     .set(
                         SavedState::Conflicting,
@@ -136,8 +136,8 @@ impl Roster {
         }
         // etcdctl may have run earlier or on an isolated node, so it cannot disprove the logs' leader.
         if !self.shows_leader() {
-            for (member, logged) in self.members.iter_mut().zip(from_logs) {
-                if logged.shows_leader() && (member.is_voter || member.id.is_none()) {
+            for (member, logged_state) in self.members.iter_mut().zip(logged_states) {
+                if logged_state.shows_leader() && (member.is_voter || member.id.is_none()) {
                     member.state = SavedState::Conflicting;
                     member.detail += ", but its log ends with a leader";
                 }
@@ -146,12 +146,12 @@ impl Roster {
     }
 
     /// Returns the only member with this client URL.
-    fn id_at(&self, endpoint: &str) -> Option<MemberId> {
+    fn member_id_at(&self, endpoint: &str) -> Option<MemberId> {
         let has_url = |member: &&SavedMember| {
             member
                 .client_urls
                 .iter()
-                .any(|url| address(url) == address(endpoint))
+                .any(|url| strip_scheme(url) == strip_scheme(endpoint))
         };
         let mut owners = self.members.iter().filter(has_url);
         owners.next().filter(|_| owners.next().is_none())?.id

@@ -33,7 +33,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         .iter()
         .find_map(|log| log.diagnosis.window.stats.platform);
     let worst_log = logs.iter().map(|log| log.diagnosis.verdict).max();
-    let Some(mut roster) = roster(logs, outputs) else {
+    let Some(mut roster) = build_roster(logs, outputs) else {
         return Conclusion {
             verdict: Verdict::Unknown,
             summary: "the members report different cluster IDs, so they do not form one cluster"
@@ -55,8 +55,8 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     let findings = roster.findings(&view);
     let shows_leader = roster.shows_leader();
     let (mut verdict, mut summary) = match shows_leader {
-        true => with_leader(&roster),
-        false => without_leader(&roster, &view),
+        true => verdict_with_leader(&roster),
+        false => verdict_without_leader(&roster, &view),
     };
     let is_damaged = worst_log == Some(etcd_logs::Verdict::Damaged);
     let problem = match (findings.first(), alarms.first()) {
@@ -102,13 +102,13 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
 }
 
 /// Returns `None` if no cluster has more members in the input than the others.
-fn roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
+fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_second_hand()));
     let usable = outputs
         .iter()
         .filter(|output| logs.is_empty() || output.reached_etcd());
     let mut answers = Vec::from_iter(usable.flat_map(|output| &output.answers));
-    let of_log = |log: &MemberLog| {
+    let log_cluster_id = |log: &MemberLog| {
         log.diagnosis
             .identity
             .cluster_id
@@ -116,14 +116,14 @@ fn roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
             .parse::<ClusterId>()
             .ok()
     };
-    let of_answer =
+    let answer_cluster_id =
         |answer: &Answer| Some(answer.status()?.header.cluster_id).filter(|id| id.0 != 0);
     let mut counts = BTreeMap::<ClusterId, usize>::new();
-    for id in logs
-        .iter()
-        .filter_map(|log| of_log(log))
-        .chain(answers.iter().filter_map(|answer| of_answer(answer)))
-    {
+    for id in logs.iter().filter_map(|log| log_cluster_id(log)).chain(
+        answers
+            .iter()
+            .filter_map(|answer| answer_cluster_id(answer)),
+    ) {
         *counts.entry(id).or_default() += 1;
     }
     let most = counts.values().max().copied();
@@ -133,12 +133,12 @@ fn roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     }
     let is_foreign = |id: Option<ClusterId>| id.is_some_and(|id| !counts.contains_key(&id));
     let mut foreign = Vec::from_iter(
-        logs.extract_if(.., |log| is_foreign(of_log(log)))
+        logs.extract_if(.., |log| is_foreign(log_cluster_id(log)))
             .map(|log| (log.id.map(MemberId), name_of(log))),
     );
     foreign.extend(
         answers
-            .extract_if(.., |answer| is_foreign(of_answer(answer)))
+            .extract_if(.., |answer| is_foreign(answer_cluster_id(answer)))
             .map(|answer| {
                 (
                     answer.status().map(|status| status.header.member_id),
@@ -187,7 +187,7 @@ fn names(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<St
     of(true).or_else(|| of(false))
 }
 
-fn with_leader(roster: &Roster) -> (Verdict, String) {
+fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
     if let Some(names) = names(roster, |state| state == SavedState::Conflicting) {
         return (
             Verdict::Unknown,
@@ -238,7 +238,7 @@ fn with_leader(roster: &Roster) -> (Verdict, String) {
     )
 }
 
-fn without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, String) {
+fn verdict_without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, String) {
     let leaderless = names(roster, |state| state == SavedState::NoLeader);
     let is_lost = (leaderless.is_some() || roster.is_complete && view.quorum_is_lost())
         && roster.lacks_quorum_without(SavedState::is_failing);

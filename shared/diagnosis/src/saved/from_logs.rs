@@ -12,7 +12,7 @@ use super::roster::{Roster, SavedMember, SavedState};
 use crate::model::MemberId;
 
 /// Members log the same event this far apart.
-const SKEW: SignedDuration = SignedDuration::from_secs(2);
+const MAX_LOG_SKEW: SignedDuration = SignedDuration::from_secs(2);
 /// The logs of one incident are saved within about this time.
 const COLLECTION_TIME: SignedDuration = SignedDuration::from_mins(30);
 const PEER_FAILURES: [&str; 5] = [
@@ -24,9 +24,9 @@ const PEER_FAILURES: [&str; 5] = [
 ];
 
 /// The latest log of each member, by its position in the roster.
-type Latest<'l> = BTreeMap<usize, &'l MemberLog>;
+type LatestLogs<'l> = BTreeMap<usize, &'l MemberLog>;
 
-fn end(log: &MemberLog) -> Option<Timestamp> {
+fn end_time(log: &MemberLog) -> Option<Timestamp> {
     log.diagnosis.window.stats.last_time
 }
 
@@ -49,7 +49,7 @@ fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
     })
 }
 
-fn has_lost(log: &MemberLog, peer: &MemberLog) -> bool {
+fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
     lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
 }
 
@@ -75,14 +75,14 @@ impl Roster {
     pub(super) fn add_logs(&mut self, logs: &[&MemberLog]) {
         let listing = logs.iter().filter(|log| !log.voters.is_empty());
         // A member that has not finished starting may have replayed only some membership changes.
-        let newest = listing.max_by_key(|log| (log.leader_seen_at.is_some(), end(log)));
+        let newest = listing.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
         if let Some(log) = newest.filter(|_| !self.is_complete) {
             for id in log.voters.iter().copied().map(MemberId) {
                 self.position(Some(id), &id.to_string());
             }
             self.is_complete = true;
         }
-        let mut latest = Latest::new();
+        let mut latest = LatestLogs::new();
         for log in logs {
             let known = latest
                 .entry(self.position(log.id.map(MemberId), name_of(log)))
@@ -92,7 +92,7 @@ impl Roster {
                 let stats = &log.diagnosis.window.stats;
                 (
                     stats.wrapper != Some(Wrapper::Journald) || stats.second_hand_lines == 0,
-                    end(log),
+                    end_time(log),
                 )
             };
             if preference(log) > preference(known) {
@@ -114,7 +114,7 @@ impl Roster {
     }
 
     /// `--force-new-cluster` keeps the cluster ID, so only the voters show that a cluster has split.
-    fn compare_voters(&mut self, latest: &Latest<'_>) {
+    fn compare_voters(&mut self, latest: &LatestLogs<'_>) {
         let voters = BTreeSet::from_iter(self.voters().filter_map(|member| member.id));
         let mut names = Vec::new();
         for (position, log) in latest {
@@ -137,27 +137,27 @@ impl Roster {
     }
 
     /// After a member lost its leader or a majority exited, a log shows a leader only if it continues.
-    fn discard_outdated_leaders(&mut self, latest: &Latest<'_>) {
+    fn discard_outdated_leaders(&mut self, latest: &LatestLogs<'_>) {
         let is_majority_down = self.lacks_quorum_without(|state| state == SavedState::Down);
         let losses = Vec::from_iter(latest.iter().filter_map(|(position, log)| {
             let member = &self.members[*position];
             let since = match member.state {
                 _ if !member.is_voter && member.id.is_some() => return None,
                 SavedState::NoLeader => log.diagnosis.leaderless()?.first.time,
-                SavedState::Down if is_majority_down => end(log),
+                SavedState::Down if is_majority_down => end_time(log),
                 _ => return None,
             };
             Some((*log, since))
         }));
         for (position, log) in latest {
             let outlasts = |(other, since): &(&MemberLog, Option<Timestamp>)| {
-                let continues = is_after(end(log), *since, SKEW)
+                let continues = is_after(end_time(log), *since, MAX_LOG_SKEW)
                     || is_after(log.leader_seen_at, *since, SignedDuration::ZERO)
                     || !is_majority_down
                         && other.id.is_some()
-                        && has_lost(log, other)
-                        && !is_after(*since, end(log), SKEW);
-                continues && !is_after(end(other), end(log), COLLECTION_TIME)
+                        && cannot_reach(log, other)
+                        && !is_after(*since, end_time(log), MAX_LOG_SKEW);
+                continues && !is_after(end_time(other), end_time(log), COLLECTION_TIME)
             };
             let member = &mut self.members[*position];
             if member.state.shows_leader() && !losses.iter().all(outlasts) {
@@ -169,7 +169,7 @@ impl Roster {
         }
     }
 
-    fn mark_unreachable(&mut self, latest: &Latest<'_>) {
+    fn mark_unreachable(&mut self, latest: &LatestLogs<'_>) {
         for (witness_position, witness) in latest {
             if !self.members[*witness_position].is_voter && witness.id.is_some() {
                 continue;
@@ -179,7 +179,8 @@ impl Roster {
                 let log = latest.get(&position);
                 // A running peer would have logged the broken connection too.
                 let is_silent = |log: &MemberLog| {
-                    !has_lost(log, witness) && !is_after(end(log), failure.last.time, SKEW)
+                    !cannot_reach(log, witness)
+                        && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
                 };
                 let is_witness_cut_off = witness.diagnosis.leaderless().is_some();
                 let member = &mut self.members[position];
@@ -191,7 +192,7 @@ impl Roster {
                     })
                 {
                     let ends = log
-                        .and_then(|log| end(log))
+                        .and_then(|log| end_time(log))
                         .map(|time| format!(", and its own log ends at {time:.0}"));
                     member.set(
                         SavedState::Unreachable,

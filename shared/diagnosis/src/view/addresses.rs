@@ -38,7 +38,10 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn move_of(&self, member: &MemberView<'_>) -> Option<Move> {
         let listed = hosts(&member.listed()?.peer_urls);
         let advertised = member.configured_hosts("initial-advertise-peer-urls");
-        if let Some(old) = advertised.iter().find(|host| self.has_lost(member, host)) {
+        if let Some(old) = advertised
+            .iter()
+            .find(|host| self.has_lost_address(member, host))
+        {
             // The operator may already have changed the member list or a listen URL.
             let listening = member.configured_hosts("listen-peer-urls");
             let mut changed = listed.iter().chain(&listening);
@@ -93,7 +96,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// A node need not have its advertised address, because that can be a public one behind NAT.
-    fn has_lost(&self, member: &MemberView<'_>, address: &str) -> bool {
+    fn has_lost_address(&self, member: &MemberView<'_>, address: &str) -> bool {
         if member.has_address(address) != Some(false) {
             return false;
         }
@@ -179,8 +182,11 @@ impl<'a> MemberView<'a> {
         };
         let mut candidates = self.node_addresses();
         candidates.retain(|address| address.is_ipv4() == old.is_ipv4() && !is_virtual(address));
-        if candidates.iter().any(|address| is_near(*address, old)) {
-            candidates.retain(|address| is_near(*address, old));
+        if candidates
+            .iter()
+            .any(|address| share_network_prefix(*address, old))
+        {
+            candidates.retain(|address| share_network_prefix(*address, old));
         }
         // A second address in the same network is usually a virtual one, through which nobody logs in.
         let login = host(&self.seen.process.as_ref()?.seen_on);
@@ -194,7 +200,7 @@ impl<'a> MemberView<'a> {
 }
 
 /// Whether two addresses share the first 16 bits, or 48 in IPv6.
-fn is_near(one: IpAddr, other: IpAddr) -> bool {
+fn share_network_prefix(one: IpAddr, other: IpAddr) -> bool {
     match (one, other) {
         (IpAddr::V4(one), IpAddr::V4(other)) => one.octets()[..2] == other.octets()[..2],
         (IpAddr::V6(one), IpAddr::V6(other)) => one.octets()[..6] == other.octets()[..6],

@@ -14,9 +14,9 @@ use crate::model::{
 pub fn member_health(observation: &Observation, member: &MemberObservation) -> MemberHealth {
     let read = deciding_read(member);
     match read {
-        Probe::Answered { value, .. } => identity(observation, member, value),
-        Probe::Failed { error } => failed(observation, member, error),
-        Probe::NotTried | Probe::Skipped { .. } => not_asked(member),
+        Probe::Answered { value, .. } => health_by_identity(observation, member, value),
+        Probe::Failed { error } => health_after_error(observation, member, error),
+        Probe::NotTried | Probe::Skipped { .. } => health_without_read(member),
     }
 }
 
@@ -41,7 +41,7 @@ fn deciding_read(member: &MemberObservation) -> &Probe<ReadProbe> {
 }
 
 /// Checks that a response came from the expected member and cluster.
-fn identity(
+fn health_by_identity(
     observation: &Observation,
     member: &MemberObservation,
     read: &ReadProbe,
@@ -97,7 +97,7 @@ pub(super) fn lists_only_itself(member: &MemberObservation) -> bool {
 }
 
 /// Decides the health of a member whose read failed.
-fn failed(
+fn health_after_error(
     observation: &Observation,
     member: &MemberObservation,
     error: &ProbeError,
@@ -199,7 +199,7 @@ pub(crate) fn listens_to_itself(member: &MemberObservation) -> bool {
 }
 
 /// Decides the health of a member that has no client URL, or that the access method cannot reach.
-fn not_asked(member: &MemberObservation) -> MemberHealth {
+fn health_without_read(member: &MemberObservation) -> MemberHealth {
     if let Some(stopped) = stopped_process(member) {
         return stopped;
     }

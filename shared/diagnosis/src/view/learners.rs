@@ -31,7 +31,7 @@ pub(crate) fn stall(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<S
     if share_of_leader(view, member).is_none_or(|share| share >= READY_SHARE) {
         return is_old.then_some(Stall::NotPromoted);
     }
-    match cut_off(view, member) {
+    match disconnection_evidence(view, member) {
         Some((source, text)) => Some(Stall::CutOff { source, text }),
         None => is_old.then_some(Stall::Behind),
     }
@@ -51,7 +51,10 @@ pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>
 }
 
 /// What shows that nothing gets from the leader to the learner: source and text.
-fn cut_off(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(String, String)> {
+fn disconnection_evidence(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+) -> Option<(String, String)> {
     if let Some(error) = member.seen.peer_tls.error() {
         return Some((
             format!("peer port of {}", member.label()),

@@ -9,11 +9,11 @@ use crate::model::MemberObservation;
 /// The signature of a member that the cluster has removed.
 pub(crate) const MEMBER_REMOVED: &str = "member-removed";
 /// Ranks of the log catalogue (docs/reference/log-signatures.md): up to here a member's own trouble.
-const OWN_TROUBLE: u8 = 49;
+const MAX_OWN_FAULT_RANK: u8 = 49;
 /// Signatures that a healthy member logs about another member's identity.
-const IDENTITY_OF_OTHERS: std::ops::RangeInclusive<u8> = 20..=25;
+const PEER_IDENTITY_RANKS: std::ops::RangeInclusive<u8> = 20..=25;
 /// Signatures of rejected connections. On a healthy member, they concern the other party's certificate.
-const CONNECTIONS: std::ops::RangeInclusive<u8> = 40..=49;
+const CONNECTION_RANKS: std::ops::RangeInclusive<u8> = 40..=49;
 
 /// What the end of a member's log says.
 #[derive(Clone, Debug)]
@@ -77,7 +77,8 @@ pub(crate) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> boo
     };
     let consequence = (50..=59).contains(&signature.rank);
     let about_others = member_is_healthy
-        && (IDENTITY_OF_OTHERS.contains(&signature.rank) || CONNECTIONS.contains(&signature.rank));
+        && (PEER_IDENTITY_RANKS.contains(&signature.rank)
+            || CONNECTION_RANKS.contains(&signature.rank));
     // A refused request says nothing about the member that refused it.
     let refused = signature.severity <= Severity::Refused;
     signature.echo || consequence || about_others || refused
@@ -86,6 +87,8 @@ pub(crate) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> boo
 /// Whether it says that the member's own files are damaged or gone.
 pub(crate) fn damages_data(finding: &LogFinding) -> bool {
     signature(finding).is_some_and(|s| {
-        matches!(s.group, 'A'..='D') && s.severity >= Severity::Error && s.rank <= OWN_TROUBLE
+        matches!(s.group, 'A'..='D')
+            && s.severity >= Severity::Error
+            && s.rank <= MAX_OWN_FAULT_RANK
     })
 }

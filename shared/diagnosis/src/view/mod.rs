@@ -271,12 +271,12 @@ impl<'a> MemberView<'a> {
         const LATE_MS: f64 = 1500.0;
         let seen = self.seen;
         let pages = [&seen.http_health, &seen.http_readyz].map(Probe::value);
-        let says_so = pages.iter().flatten().any(|page| {
+        let page_fails = pages.iter().flatten().any(|page| {
             !page.healthy && page.status_code != 404 // There is no /readyz before 3.4.29 and 3.5.11.
         });
         let has_no_alarm = seen.alarms.value().is_some_and(Vec::is_empty);
         let took_ms = seen.linearizable_read.took_ms();
-        took_ms.is_some_and(|ms| ms > LATE_MS) || (self.is_voter() && says_so && has_no_alarm)
+        took_ms.is_some_and(|ms| ms > LATE_MS) || (self.is_voter() && page_fails && has_no_alarm)
     }
 
     /// Whether nothing of etcd's API answered and the first error is of one of these kinds.

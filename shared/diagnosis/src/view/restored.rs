@@ -90,7 +90,7 @@ impl<'a> ClusterView<'a> {
         let is_kubeadm = self.observation.distribution() == Some(Distribution::Kubeadm)
             && [one, other].iter().all(|member| member.seen.answered())
             && [a, b].iter().all(|process| process.is_kubelet_managed());
-        peer_urls(a) != peer_urls(b) && (is_kubeadm || names(a, b) || names(b, a))
+        peer_urls(a) != peer_urls(b) && (is_kubeadm || lists_as_peer(a, b) || lists_as_peer(b, a))
     }
 }
 
@@ -99,7 +99,7 @@ fn peer_urls(process: &ProcessObservation) -> Vec<String> {
 }
 
 /// Whether the `--initial-cluster` of `one` has the peer URL of `other`.
-fn names(one: &ProcessObservation, other: &ProcessObservation) -> bool {
+fn lists_as_peer(one: &ProcessObservation, other: &ProcessObservation) -> bool {
     let named = parse_initial_cluster(one.config.get("initial-cluster").unwrap_or_default());
     let mut urls = named.into_values().flatten();
     urls.any(|url| peer_urls(other).contains(&url))

@@ -20,9 +20,9 @@ use crate::access::source::machine::manifest_folder;
 /// The kubelet stops the helper pod after this time, in case it is never removed.
 const POD_DEADLINE_SECONDS: u64 = 900;
 /// The time for starting the helper, and for reading a few small files with it.
-const DEADLINE: Duration = Duration::from_secs(30);
+const HELPER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The kubelet's `staticPodPath` as kubeadm sets it.
-const MANIFESTS: &str = "/etc/kubernetes/manifests";
+const MANIFEST_DIRECTORY: &str = "/etc/kubernetes/manifests";
 /// The namespace of the helper pod.
 const NAMESPACE: &str = "kube-system";
 
@@ -107,7 +107,7 @@ pub async fn open(
         place.distribution == Some(Distribution::Kubeadm) && place.static_pods
     });
     if has_manifests {
-        folders.push(MANIFESTS.to_owned());
+        folders.push(MANIFEST_DIRECTORY.to_owned());
     }
     let run = run_id();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
@@ -135,11 +135,11 @@ pub async fn open(
         }
         started => started?,
     };
-    let machine = helper.machine(&["agent"], DEADLINE).await?;
+    let machine = helper.machine(&["agent"], HELPER_TIMEOUT).await?;
     let mut tls = given.clone();
     if tls.cert.is_none() {
         let read = timeout(
-            DEADLINE,
+            HELPER_TIMEOUT,
             read_certificates(machine.as_ref(), &files, &node.name),
         )
         .await;
@@ -152,9 +152,15 @@ pub async fn open(
     }
     // The other checks do not need the manifests, so a failure is not an error.
     let mut manifests = None;
-    if spec.folders.iter().any(|folder| folder == MANIFESTS)
-        && let Ok(Some(mut folder)) =
-            timeout(DEADLINE, manifest_folder::load(machine.as_ref(), MANIFESTS)).await
+    if spec
+        .folders
+        .iter()
+        .any(|folder| folder == MANIFEST_DIRECTORY)
+        && let Ok(Some(mut folder)) = timeout(
+            HELPER_TIMEOUT,
+            manifest_folder::load(machine.as_ref(), MANIFEST_DIRECTORY),
+        )
+        .await
         && machine.check_connection().is_ok()
     {
         folder.node = Some(node.name.clone());

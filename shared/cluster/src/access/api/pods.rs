@@ -45,9 +45,9 @@ pub fn spawn(
 pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) -> Probe<LogTail> {
     let container = pod.container_ref();
     let began = Instant::now();
-    let settled = pod.process.state == ProcessState::Running
+    let is_first_run = pod.process.state == ProcessState::Running
         && pod.process.restart_count.unwrap_or_default() == 0;
-    let lines = if settled {
+    let lines = if is_first_run {
         log_tail(target, &container, LOG_LINES, false, deadline).await
     } else {
         log_with_previous(target, &container, LOG_LINES, deadline).await

@@ -29,8 +29,8 @@ pub async fn is_reachable(
     let attempts = endpoints.iter().map(|endpoint| {
         Box::pin(async move {
             let plain = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
-            let is_there = matches!(timeout(CONNECT_TIMEOUT, plain).await, Ok(Ok(_)));
-            if is_there && dialer.stream(endpoint, true).await.is_ok() {
+            let is_connected = matches!(timeout(CONNECT_TIMEOUT, plain).await, Ok(Ok(_)));
+            if is_connected && dialer.stream(endpoint, true).await.is_ok() {
                 Ok(())
             } else {
                 Err(())

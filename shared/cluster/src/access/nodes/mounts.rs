@@ -7,9 +7,11 @@ use serde_json::Value;
 /// Returns a container's mounts: `Mounts` in inspect data, or `MountPoints` in Docker's stored
 /// configuration (moby container/container.go).
 pub(crate) fn mounts(container: &Value) -> Vec<&Value> {
-    let answered = container["Mounts"].as_array().into_iter().flatten();
-    let stored = container["MountPoints"].as_object().into_iter().flatten();
-    answered.chain(stored.map(|(_, mount)| mount)).collect()
+    let from_inspect = container["Mounts"].as_array().into_iter().flatten();
+    let from_config = container["MountPoints"].as_object().into_iter().flatten();
+    from_inspect
+        .chain(from_config.map(|(_, mount)| mount))
+        .collect()
 }
 
 /// Maps a container path to its path on the node. Returns `None` if it is not in a mount.
@@ -37,15 +39,15 @@ mod tests {
 
     #[test]
     fn the_nearest_mount_tells_where_a_path_lies() {
-        let stored = json!({ "MountPoints": {
+        let from_config = json!({ "MountPoints": {
             "/var/lib/rancher/etcd": { "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd" },
             "/var/lib/rancher": { "Source": "/other", "Destination": "/var/lib/rancher/" },
         }});
-        let answered = json!({ "Mounts": [
+        let from_inspect = json!({ "Mounts": [
             { "Source": "/other", "Destination": "/var/lib/rancher" },
             { "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd/" },
         ]});
-        for container in [stored, answered] {
+        for container in [from_config, from_inspect] {
             let found = host_path(&mounts(&container), "/var/lib/rancher/etcd/");
             assert_eq!(found, Some("/var/lib/etcd".to_owned()));
             assert_eq!(host_path(&mounts(&container), "/data"), None);

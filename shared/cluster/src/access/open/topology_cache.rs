@@ -111,8 +111,8 @@ fn context_key(context: &CurrentContext) -> String {
 /// Returns `host:port`, except for loopback, where a forwarded port can lead to any cluster.
 fn endpoint_key(endpoint: &Endpoint) -> Option<String> {
     let address = endpoint.host.parse::<std::net::IpAddr>();
-    let is_here = endpoint.host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
-    (!is_here).then(|| endpoint.authority())
+    let is_loopback = endpoint.host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
+    (!is_loopback).then(|| endpoint.authority())
 }
 
 fn read(file: &Path) -> Option<Topology> {

@@ -32,13 +32,13 @@ pub fn kube_options(settings: &Settings) -> KubeOptions {
 /// Merges flags, environment and the context's file.
 pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
     let environment = Environment::from_process();
-    let bare = Settings::merge(args, &environment, None)?;
+    let without_file = Settings::merge(args, &environment, None)?;
     if !follows_context(args, &environment) {
-        return Ok(bare);
+        return Ok(without_file);
     }
     // A broken default kubeconfig must not stop a user who gave endpoints. `open` reports the error if
     // the kubeconfig was named explicitly.
-    let context = current_context(&kube_options(&bare)).ok().flatten();
+    let context = current_context(&kube_options(&without_file)).ok().flatten();
     let file = match &context {
         Some(context) => ContextFile::load(&context.name)?,
         None => None,

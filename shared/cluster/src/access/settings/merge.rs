@@ -99,7 +99,7 @@ impl Settings {
         file: Option<&ContextFile>,
     ) -> Result<Self, ShownError> {
         let etcd = &args.etcd;
-        let etcd_env = |name: &str| environment.get(name).filter(|_| !other_kind_given(args));
+        let etcd_env = |name: &str| environment.get(name).filter(|_| !has_non_etcd_flag(args));
         let file_or_default = ContextFile::default();
         let file = file.unwrap_or(&file_or_default);
 
@@ -111,7 +111,7 @@ impl Settings {
                     .collect()
             })
             .unwrap_or_default();
-        let (endpoints, endpoints_origin) = first_list([
+        let (endpoints, endpoints_origin) = first_non_empty([
             (&etcd.endpoints, Origin::Flag),
             (&env_endpoints, Origin::Environment),
             (&file.endpoints, Origin::ContextFile),
@@ -121,7 +121,7 @@ impl Settings {
                 .or_else(|| etcd_env(name).map(PathBuf::from))
                 .or_else(|| file.clone())
         };
-        let (docker_hosts, mut docker_origin) = first_list([
+        let (docker_hosts, mut docker_origin) = first_non_empty([
             (&args.docker.docker_host, Origin::Flag),
             (&file.docker_hosts, Origin::ContextFile),
         ]);
@@ -130,7 +130,7 @@ impl Settings {
             docker_origin = Origin::Flag;
         }
         let (ssh, ssh_origin) =
-            first_list([(&args.ssh, Origin::Flag), (&file.ssh, Origin::ContextFile)]);
+            first_non_empty([(&args.ssh, Origin::Flag), (&file.ssh, Origin::ContextFile)]);
         if ssh_origin == Origin::Flag && args.via().is_some_and(|via| Via::from(via) != Via::Ssh) {
             return Err(
                 ShownError::usage("`--ssh` conflicts with the access method in `--via`")
@@ -224,7 +224,7 @@ pub(crate) fn overridden(found: TlsMaterial, given: &TlsMaterial) -> TlsMaterial
 }
 
 /// Whether a kubectl, ssh or Docker flag was given. etcd's variables then describe another cluster.
-fn other_kind_given(args: &AccessArgs) -> bool {
+fn has_non_etcd_flag(args: &AccessArgs) -> bool {
     args.kube.any_given()
         || !args.ssh.is_empty()
         || !args.docker.docker_host.is_empty()
@@ -244,13 +244,13 @@ pub fn follows_context(args: &AccessArgs, environment: &Environment) -> bool {
     let forced = args.via().map(Via::from);
     let is_exported = environment.get("ETCDCTL_ENDPOINTS").is_some();
     // Exported endpoints are ignored if a flag selects another access method.
-    let counts = !other_kind_given(args) && matches!(forced, None | Some(Via::Endpoints));
-    let names_endpoints = !args.etcd.endpoints.is_empty() || is_exported && counts;
+    let uses_exported = !has_non_etcd_flag(args) && matches!(forced, None | Some(Via::Endpoints));
+    let names_endpoints = !args.etcd.endpoints.is_empty() || is_exported && uses_exported;
     let names_machine = forced == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
     args.kube.any_given() || !(names_engine || names_endpoints || names_machine)
 }
 
-fn first_list<T: Clone, const N: usize>(lists: [(&Vec<T>, Origin); N]) -> (Vec<T>, Origin) {
+fn first_non_empty<T: Clone, const N: usize>(lists: [(&Vec<T>, Origin); N]) -> (Vec<T>, Origin) {
     let found = lists.into_iter().find(|(list, _)| !list.is_empty());
     found.map_or((Vec::new(), Origin::Unset), |(list, origin)| {
         (list.clone(), origin)
@@ -284,7 +284,7 @@ fn credentials<'a>(
     let exported = || {
         environment
             .get("ETCDCTL_USER")
-            .filter(|_| !other_kind_given(args))
+            .filter(|_| !has_non_etcd_flag(args))
     };
     let user = flag.or_else(exported)?;
     let (name, inline) = match user.split_once(':') {

@@ -29,12 +29,12 @@ fn column(text: &str, index: usize) -> Option<f64> {
 }
 
 /// The number after the first occurrence of `label`.
-fn after(text: &str, label: &str) -> Option<f64> {
+fn number_after(text: &str, label: &str) -> Option<f64> {
     column(text.split_once(label)?.1, 0)
 }
 
 fn written(io: &str) -> Option<f64> {
-    after(io, "\nwrite_bytes:")
+    number_after(io, "\nwrite_bytes:")
 }
 
 pub(super) struct Interval {
@@ -63,7 +63,7 @@ impl Interval {
 
     pub fn load(&self, places: &Places) -> NodeLoad {
         let own = |file: &str| format!("/proc/{}/{file}", places.pid);
-        let pressure = |path| Some(self.rate(path, |it| after(it, "total="))? / 1e6);
+        let pressure = |path| Some(self.rate(path, |it| number_after(it, "total="))? / 1e6);
         let threads = self.now.0.keys().filter(|it| it.ends_with("/schedstat"));
         let waits = threads.filter_map(|path| Some(self.rate(path, |it| column(it, 1))? / 1e9));
         let ticks = self.rate("/proc/stat", |it| (1..=8).map(|at| column(it, at)).sum());
@@ -104,7 +104,8 @@ impl Interval {
             cgroup: group.name.clone(),
             file: path(file),
             cores: number(file, 0)? / period,
-            throttled_share: (self.rate(&path("cpu.stat"), |it| after(it, "nr_throttled"))?
+            throttled_share: (self
+                .rate(&path("cpu.stat"), |it| number_after(it, "nr_throttled"))?
                 * period
                 / 1e6)
                 .min(1.0),

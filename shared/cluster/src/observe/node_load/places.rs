@@ -73,13 +73,13 @@ fn mounts(text: &str) -> impl Iterator<Item = Mount<'_>> {
 }
 
 /// Returns the rest of `path` if it is in `directory`.
-fn below<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
+fn strip_directory<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
     let rest = path.strip_prefix(directory.trim_end_matches('/'))?;
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
 }
 
 pub(super) fn device_of(path: &str, mountinfo: &str) -> Option<String> {
-    let above = mounts(mountinfo).filter(|it| below(path, &it.point).is_some());
+    let above = mounts(mountinfo).filter(|it| strip_directory(path, &it.point).is_some());
     Some(format!(
         "/sys/dev/block/{}",
         above.max_by_key(|it| it.point.len())?.device
@@ -103,7 +103,7 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
     let names = std::iter::successors(own, |&name| Some(name.rsplit_once('/')?.0));
     let group = |name: &str| {
         let mount = mount.as_ref()?;
-        let directory = format!("{}{}", mount.point, below(name, mount.root)?);
+        let directory = format!("{}{}", mount.point, strip_directory(name, mount.root)?);
         Some(Cgroup {
             name: name.to_owned(),
             directory,

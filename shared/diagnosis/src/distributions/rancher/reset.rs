@@ -64,7 +64,7 @@ impl Server {
         sudo(&["systemctl", verb, &self.unit])
     }
 
-    fn aside(&self, relative: &str) -> String {
+    fn backup_path(&self, relative: &str) -> String {
         format!("{}.before-{}", self.path(relative), self.stamp)
     }
 
@@ -77,9 +77,9 @@ impl Server {
             );
         }
         let words: Vec<&str> = self.reset_command.iter().map(String::as_str).collect();
-        let copy = sudo(&["cp", "-aT", &self.path(DATA), &self.aside(DATA)]);
+        let copy = sudo(&["cp", "-aT", &self.path(DATA), &self.backup_path(DATA)]);
         // This fails on a second run, which would overwrite the copy with the reset data.
-        let reserve = sudo(&["mkdir", &self.aside(DATA)]);
+        let reserve = sudo(&["mkdir", &self.backup_path(DATA)]);
         self.step(
             &action,
             &[reserve, copy, sudo(&words), self.systemctl("start")],
@@ -113,12 +113,17 @@ impl Server {
         ));
         commands.push(sudo(&["mv", &new, &file]));
         if self.has_data {
-            commands.push(sudo(&["mv", "-T", &self.path(DATA), &self.aside(DATA)]));
+            commands.push(sudo(&[
+                "mv",
+                "-T",
+                &self.path(DATA),
+                &self.backup_path(DATA),
+            ]));
         }
         // Otherwise RKE2's kubelet would start the previous etcd pod before the server has joined.
         if self.has_manifest {
-            let kept = self.aside("agent/etcd.yaml");
-            commands.push(sudo(&["mv", "-T", &self.path(MANIFEST), &kept]));
+            let backup = self.backup_path("agent/etcd.yaml");
+            commands.push(sudo(&["mv", "-T", &self.path(MANIFEST), &backup]));
         }
         // The start succeeds once the server has joined. Until then, each restart needs the file.
         commands.extend([self.systemctl("start"), sudo(&["rm", &file])]);

@@ -146,8 +146,8 @@ const BY_KIND: &[(&[ProbeErrorKind], &Rule)] = &[
 ];
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let is_remembered = matches!(view.observation.list_source, ListSource::Cache);
-    if let Some(when) = view.observation.access.from_cache.filter(|_| is_remembered) {
+    let is_cached = matches!(view.observation.list_source, ListSource::Cache);
+    if let Some(when) = view.observation.access.from_cache.filter(|_| is_cached) {
         findings.push(
             FROM_CACHE
                 .finding(Subject::Access, "no member reported the member list")
@@ -166,7 +166,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (kinds, rule) in BY_KIND {
         findings.extend(shared_failure(view, kinds, rule));
     }
-    findings.extend(silence(view));
+    findings.extend(no_endpoint_connects(view));
 }
 
 fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
@@ -235,13 +235,13 @@ fn shared_failure(
     Some(finding)
 }
 
-fn silence(view: &ClusterView<'_>) -> Option<Finding> {
+fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
     let process_seen = view.members.iter().any(|m| m.seen.process.is_some());
     if process_seen {
         return None;
     }
     let all = view.members.len();
-    let dead_way = failing_with(
+    let unreachable = failing_with(
         view,
         &[
             ProbeErrorKind::DialTimeout,
@@ -250,10 +250,10 @@ fn silence(view: &ClusterView<'_>) -> Option<Finding> {
         ],
     );
     let refused = failing_with(view, &[ProbeErrorKind::Refused]);
-    let (rule, failing, cause) = if dead_way.len() == all {
+    let (rule, failing, cause) = if unreachable.len() == all {
         (
             &NOTHING,
-            dead_way,
+            unreachable,
             "every connection attempt timed out or had no route",
         )
     } else if refused.len() == all {

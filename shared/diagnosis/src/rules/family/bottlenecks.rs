@@ -68,7 +68,7 @@ pub(super) fn own_cause(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<
     cpu_limit(view, it)
         .or_else(|| paging(it))
         .or_else(|| slow_writes(view, it))
-        .or_else(|| expensive(view, it))
+        .or_else(|| expensive_requests(view, it))
 }
 
 fn cpu_limit(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
@@ -171,7 +171,7 @@ fn slow_writes(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> 
         it.cpu_wait_share >= Some(share * 3.0) || it.steal_share >= Some(share / 2.0)
     });
     if let Some(starved) = starved(it).filter(|_| lacks_cpu) {
-        return expensive(view, it).or(Some(starved));
+        return expensive_requests(view, it).or(Some(starved));
     }
     let mut cause = format!(
         "etcd spent {} of {} {what}",
@@ -229,7 +229,7 @@ fn describe(writer: &DiskWriter) -> String {
     ))
 }
 
-fn expensive(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+fn expensive_requests(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
     let slow = it.slow_requests().filter(|count| *count > 0.0)?;
     let sent = it.sent_bytes_per_second()?;
     // The log was read before the first look, and a large list takes seconds.

@@ -83,8 +83,8 @@ struct Port<'a> {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let ports = ports(view);
     for port in &ports {
-        findings.extend(address(view, port));
-        findings.extend(usage(port));
+        findings.extend(missing_address(view, port));
+        findings.extend(missing_usage(port));
     }
     findings.extend(
         view.listed()
@@ -92,7 +92,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     );
     findings.extend(view.members.iter().filter_map(|it| empty_files(view, it)));
     for what in ["client", "peer"] {
-        issuers(&ports, what, findings);
+        foreign_issuers(&ports, what, findings);
     }
 }
 
@@ -150,7 +150,7 @@ impl Port<'_> {
     }
 }
 
-fn address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
+fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
     let leaf = port.leaf()?;
     let missing: Vec<_> = port
         .urls
@@ -162,8 +162,8 @@ fn address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
     if missing.is_empty() {
         return None;
     }
-    let mut have: Vec<&str> = leaf.ip_addresses.iter().map(String::as_str).collect();
-    have.extend(leaf.dns_names.iter().map(String::as_str));
+    let mut valid_names: Vec<&str> = leaf.ip_addresses.iter().map(String::as_str).collect();
+    valid_names.extend(leaf.dns_names.iter().map(String::as_str));
     Some(
         ADDRESS
             .finding(
@@ -173,7 +173,10 @@ fn address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
                     missing.join(", ")
                 ),
             )
-            .shown_by(port.source(), format!("valid for {}", have.join(", ")))
+            .shown_by(
+                port.source(),
+                format!("valid for {}", valid_names.join(", ")),
+            )
             .with_commands(view.add_configured_addresses(port.member)),
     )
 }
@@ -197,7 +200,7 @@ fn address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
         .then_some(finding)
 }
 
-fn usage(port: &Port<'_>) -> Option<Finding> {
+fn missing_usage(port: &Port<'_>) -> Option<Finding> {
     let leaf = port.leaf()?;
     let mut missing = Vec::new();
     if leaf.server_auth == Some(false) {
@@ -221,7 +224,7 @@ fn usage(port: &Port<'_>) -> Option<Finding> {
 
 /// Reports certificates whose issuer differs from the majority's, regardless of the CA that the user
 /// gave.
-fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
+fn foreign_issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
     let ports: Vec<_> = ports.iter().filter(|p| p.what == what).collect();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for port in &ports {
@@ -229,7 +232,7 @@ fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
             *counts.entry(leaf.issuer.as_str()).or_default() += 1;
         }
     }
-    let usual = counts
+    let majority_issuer = counts
         .iter()
         .find(|(_, count)| **count * 2 > ports.len())
         .map(|(issuer, _)| *issuer);
@@ -237,8 +240,8 @@ fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
     for port in &ports {
         let Some(leaf) = port.leaf() else { continue };
         // Different intermediates of one CA are acceptable.
-        let other_issuer =
-            usual.is_some_and(|usual| usual != leaf.issuer) && port.tls.verified.is_err();
+        let other_issuer = majority_issuer.is_some_and(|issuer| issuer != leaf.issuer)
+            && port.tls.verified.is_err();
         // Two CAs can have the same name, in which case only the failed verification shows the
         // difference.
         let unknown_ca = any_verified
@@ -256,10 +259,10 @@ fn issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
                 "its certificate and those of the other members are signed by different CAs",
             )
             .shown_by(port.source(), format!("issued by {}", leaf.issuer));
-        if let Some(usual) = usual.filter(|_| other_issuer) {
+        if let Some(majority_issuer) = majority_issuer.filter(|_| other_issuer) {
             finding = finding.shown_by(
                 "the other members' certificates",
-                format!("issued by {usual}"),
+                format!("issued by {majority_issuer}"),
             );
         }
         if let Err(reason) = &port.tls.verified {

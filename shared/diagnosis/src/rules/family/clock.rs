@@ -10,9 +10,9 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 /// The offset at which etcd's prober warns (rafthttp/probing_status.go).
-const MOST_SECONDS: f64 = 1.0;
+const MAX_OFFSET_SECONDS: f64 = 1.0;
 /// The Date header counts whole seconds.
-const HEADER_SECONDS: f64 = 1.0;
+const HEADER_RESOLUTION_SECONDS: f64 = 1.0;
 
 pub(super) const DIFFERS: Rule = Rule {
     id: "clock-differs",
@@ -35,15 +35,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         .filter(|o| o.is_finite())
         .collect();
     offsets.sort_by(f64::total_cmp);
-    let Some(middle) = offsets.get(offsets.len().saturating_sub(1) / 2).copied() else {
+    let Some(median) = offsets.get(offsets.len().saturating_sub(1) / 2).copied() else {
         return;
     };
     for (_, member) in view.listed() {
         let Some(offset) = member.seen.clock_offset_seconds else {
             continue;
         };
-        let off = offset - middle;
-        if off.abs() <= MOST_SECONDS + HEADER_SECONDS {
+        let deviation = offset - median;
+        if deviation.abs() <= MAX_OFFSET_SECONDS + HEADER_RESOLUTION_SECONDS {
             continue;
         }
         findings.push(
@@ -55,7 +55,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .shown_by(
                     format!("Date header of {}", member.label()),
                     format!(
-                        "{off:+.1} s relative to the other members, {offset:+.1} s relative \
+                        "{deviation:+.1} s relative to the other members, {offset:+.1} s relative \
                              to this machine"
                     ),
                 ),

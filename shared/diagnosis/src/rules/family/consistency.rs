@@ -21,11 +21,11 @@ pub(crate) const FAMILY: Family = Family {
 
 /// etcd refuses requests when it has applied this many entries less than are committed
 /// (server/etcdserver/v3_server.go, maxGapBetweenApplyAndCommitIndex).
-const MOST_APPLIED_LAG: u64 = 5000;
+const MAX_APPLIED_LAG: u64 = 5000;
 /// Entries a follower may be behind the leader; etcd's own snapshot catch-up entries
 /// (server/etcdserver/server.go, DefaultSnapshotCatchUpEntries). Calls are not made at the same
 /// instant, so a busy cluster shows some distance always.
-const MOST_RAFT_LAG: u64 = 5000;
+const MAX_RAFT_LAG: u64 = 5000;
 
 pub(crate) const HASH: Rule = Rule {
     id: "hash-mismatch",
@@ -254,7 +254,7 @@ fn raft_lag(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) ->
         .filter_map(|m| m.seen.status.value())
         .find(|s| s.header.member_id == status.leader)?;
     let lag = leader.raft_index.saturating_sub(status.raft_index);
-    if lag <= MOST_RAFT_LAG {
+    if lag <= MAX_RAFT_LAG {
         return None;
     }
     Some(
@@ -277,7 +277,7 @@ fn applied_lag(member: &MemberView<'_>, status: &Status) -> Option<Finding> {
         return None;
     }
     let lag = status.raft_index.saturating_sub(status.raft_applied_index);
-    if lag <= MOST_APPLIED_LAG {
+    if lag <= MAX_APPLIED_LAG {
         return None;
     }
     Some(

@@ -54,7 +54,7 @@ pub(crate) const NO_ROOM: Rule = Rule {
 };
 
 /// A histogram and its thresholds in seconds.
-struct Steps {
+struct Thresholds {
     rule: &'static Rule,
     metric: &'static str,
     what: &'static str,
@@ -62,8 +62,8 @@ struct Steps {
     lifetime: &'static [(f64, Severity)],
 }
 
-const STEPS: &[Steps] = &[
-    Steps {
+const THRESHOLDS: &[Thresholds] = &[
+    Thresholds {
         rule: &SLOW,
         metric: FSYNC,
         what: "WAL fsync p99",
@@ -74,7 +74,7 @@ const STEPS: &[Steps] = &[
         ],
         lifetime: &[(0.01, Severity::Info)],
     },
-    Steps {
+    Thresholds {
         rule: &COMMIT_SLOW,
         metric: COMMIT,
         what: "backend commit p99",
@@ -93,21 +93,25 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 pub(in crate::rules) fn rates(member: &MemberView<'_>, metrics: &Metrics) -> Vec<Finding> {
-    STEPS
+    THRESHOLDS
         .iter()
-        .filter_map(|s| slow(member, metrics, s))
+        .filter_map(|s| latency_finding(member, metrics, s))
         .collect()
 }
 
-fn slow(member: &MemberView<'_>, metrics: &Metrics, steps: &Steps) -> Option<Finding> {
+fn latency_finding(
+    member: &MemberView<'_>,
+    metrics: &Metrics,
+    thresholds: &Thresholds,
+) -> Option<Finding> {
     let window = window(metrics);
     let table = match window {
-        Window::Seconds(_) => steps.sampled,
-        Window::Lifetime => steps.lifetime,
+        Window::Seconds(_) => thresholds.sampled,
+        Window::Lifetime => thresholds.lifetime,
     };
-    let (_, seconds) = p99(metrics, steps.metric).into_iter().next()?;
+    let (_, seconds) = p99(metrics, thresholds.metric).into_iter().next()?;
     let (_, severity) = table.iter().find(|(from, _)| seconds > *from)?;
-    let finding = steps
+    let finding = thresholds
         .rule
         .finding(
             member.subject(),
@@ -123,7 +127,7 @@ fn slow(member: &MemberView<'_>, metrics: &Metrics, steps: &Steps) -> Option<Fin
             format!("metrics of {}", member.label()),
             format!(
                 "{} {:.1} ms {}",
-                steps.what,
+                thresholds.what,
                 seconds * 1000.0,
                 window.label()
             ),

@@ -14,8 +14,8 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-const FILE: &str = "etcd_mvcc_db_total_size_in_bytes";
-const USED: &str = "etcd_mvcc_db_total_size_in_use_in_bytes";
+const FILE_BYTES: &str = "etcd_mvcc_db_total_size_in_bytes";
+const USED_BYTES: &str = "etcd_mvcc_db_total_size_in_use_in_bytes";
 const KEYS: &str = "etcd_debugging_mvcc_keys_total";
 const PUTS: &str = "etcd_mvcc_put_total";
 const PUT_BYTES: &str = "etcd_debugging_mvcc_total_put_size_in_bytes";
@@ -31,7 +31,7 @@ const MIB: f64 = 1024.0 * 1024.0;
 const MIN_GROWTH_BYTES: f64 = MIB / 16.0;
 /// Roughly what etcd stores beside a value.
 const RECORD_BYTES: f64 = 150.0;
-const TOP: &str = "kubectl etcd-health top";
+const TOP_COMMAND: &str = "kubectl etcd-health top";
 
 const GROWING: Rule = Rule {
     id: "db-growing",
@@ -82,7 +82,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let found = growing
         .into_iter()
         .chain(members().find_map(|it| not_compacted(view, it)));
-    findings.extend(found.map(|it| it.with_command(view.commands().ours(TOP))));
+    findings.extend(found.map(|it| it.with_command(view.commands().ours(TOP_COMMAND))));
 }
 
 fn value(sample: &MetricSample, name: &str) -> Option<f64> {
@@ -100,10 +100,13 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let change = |name| Some(value(now, name)? - value(before, name)?);
-    let (quota, used) = (member.reported_quota_bytes()? as f64, value(now, USED)?);
+    let (quota, used) = (
+        member.reported_quota_bytes()? as f64,
+        value(now, USED_BYTES)?,
+    );
     let puts = change(PUTS)?;
     // Over a short time, the size in use also follows compactions and long reads, which keep old pages.
-    let grown = match (change(USED)?, change(PUT_BYTES)) {
+    let grown = match (change(USED_BYTES)?, change(PUT_BYTES)) {
         (grown, Some(written)) if seconds < HISTORY_SECONDS => {
             grown.max(written).min(written * 1.5 + puts * RECORD_BYTES)
         }
@@ -115,7 +118,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let (room, rate) = ((quota - used).max(0.0), grown / seconds);
     let was_never_compacted = value(now, COMPACTED).is_some_and(|it| it <= 0.0)
         && uptime(member, now) > Some(HISTORY_SECONDS);
-    let lasting = if room <= rate * HISTORY_SECONDS
+    let sustained_rate = if room <= rate * HISTORY_SECONDS
         || was_never_compacted
         || not_compacted(view, member).is_some()
     {
@@ -128,11 +131,11 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         let trend = trend(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
         trend.min(rate).max(if is_steady { created } else { 0.0 })
     };
-    let left = Some(room / lasting).filter(|left| *left < FORECAST_SECONDS)?;
+    let left = Some(room / sustained_rate).filter(|left| *left < FORECAST_SECONDS)?;
     let bytes = |bytes: f64| human_bytes(bytes as i64);
     let cause = format!(
         "at {} a second, it reaches its quota in about {}",
-        bytes(lasting),
+        bytes(sustained_rate),
         duration(left)
     );
     let evidence = format!(
@@ -153,7 +156,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some((value(now, name)? - value(before, name)?) / seconds);
-    Some(rate(USED)? - rate(PUT_BYTES)? * HISTORY_SECONDS / seconds)
+    Some(rate(USED_BYTES)? - rate(PUT_BYTES)? * HISTORY_SECONDS / seconds)
         .filter(|it| seconds > HISTORY_SECONDS && *it > 0.0)
 }
 
@@ -176,7 +179,8 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
         _ if has_retention => false,
         Some(_) => age > HOUR / 2.0,
         None => {
-            age > 2.0 * HOUR && value(now, USED)? * 10.0 >= member.reported_quota_bytes()? as f64
+            age > 2.0 * HOUR
+                && value(now, USED_BYTES)? * 10.0 >= member.reported_quota_bytes()? as f64
         }
     };
     (is_overdue && stored >= 10_000.0).then(|| {
@@ -199,9 +203,13 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
         {
             return Some(false);
         }
-        let (quota, used) = (member.reported_quota_bytes()? as f64, value(now, USED)?);
+        let (quota, used) = (
+            member.reported_quota_bytes()? as f64,
+            value(now, USED_BYTES)?,
+        );
         // A file grows only when it has no free pages, and regular compactions leave some.
-        let is_packed = value(now, FILE)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
+        let is_packed =
+            value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
         let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
         let is_busy = mean_rate * HISTORY_SECONDS > quota - used;
         Some(used >= (quota / 8.0).min(16.0 * MIB) && (is_packed || is_busy || used > quota / 2.0))
@@ -232,8 +240,8 @@ mod tests {
         let sample = |second: f64| {
             let values = [
                 ("etcd_server_quota_backend_bytes", 2048.0 * MIB),
-                (FILE, 400.0 * MIB),
-                (USED, 300.0 * MIB + bytes * second),
+                (FILE_BYTES, 400.0 * MIB),
+                (USED_BYTES, 300.0 * MIB + bytes * second),
                 (KEYS, 1000.0 + new_keys * second),
                 (PUTS, 90_000.0 + 50.0 * second),
                 (REVISION, 90_000.0),
@@ -278,7 +286,7 @@ mod tests {
                 it.remedy
                     .commands
                     .iter()
-                    .any(|command| command.starts_with(TOP))
+                    .any(|command| command.starts_with(TOP_COMMAND))
             });
             assert_eq!(found.len(), expected.len(), "{found:?}");
             assert!(
@@ -303,7 +311,7 @@ mod tests {
             metrics.earlier = Some(MetricSample {
                 taken_at: Some(now() - jiff::SignedDuration::from_mins(30)),
                 values: [
-                    (USED.to_owned(), (300.0 - grown) * MIB),
+                    (USED_BYTES.to_owned(), (300.0 - grown) * MIB),
                     (PUT_BYTES.to_owned(), 0.0),
                 ]
                 .into(),

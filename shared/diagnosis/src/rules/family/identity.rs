@@ -215,13 +215,13 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
 }
 
 fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Finding> {
-    let strangers: Vec<_> = view
+    let outsiders: Vec<_> = view
         .members
         .iter()
         .filter(|m| is_another_cluster(view, m))
         .filter_map(|m| m.seen.header().map(|h| (m, h)))
         .collect();
-    let (_, first) = strangers.first()?;
+    let (_, first) = outsiders.first()?;
     let cause = if first.cluster_id == cluster {
         format!(
             "cluster {cluster} was split: separate groups of members accept writes under its id"
@@ -233,14 +233,14 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
         )
     };
     let mut finding = TWO_CLUSTERS.finding(Subject::Cluster, cause);
-    if let Some((member, _)) = strangers.iter().find(|(m, _)| view.runs_apart(m)) {
+    if let Some((member, _)) = outsiders.iter().find(|(m, _)| view.runs_apart(m)) {
         let remedy = format!(
             "Add {} to the cluster again. Its data is kept.",
             member.label()
         );
         finding = view.advise_replacement(finding.remedied(remedy), member);
     }
-    Some(strangers.iter().fold(finding, |finding, (member, header)| {
+    Some(outsiders.iter().fold(finding, |finding, (member, header)| {
         let known = member.seen.member_list.value().map_or(0, Vec::len);
         finding.shown_by(
             format!("response header of {}", member.endpoint()),

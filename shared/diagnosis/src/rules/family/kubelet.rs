@@ -18,7 +18,8 @@ const MIN_RESTARTS: u64 = 3;
 const RECENT_SECONDS: i64 = 900;
 /// A longer run was ended by a reboot or an upgrade.
 const SHORT_RUN_SECONDS: i64 = 3600;
-const INTACT: &str = "These stops leave the data intact, so do not restore or replace anything.";
+const DATA_INTACT_NOTE: &str =
+    "These stops leave the data intact, so do not restore or replace anything.";
 const REFERENCE: &str = "docs/guides/runbook.md";
 
 pub(crate) const CGROUPS: Rule = Rule {
@@ -59,10 +60,14 @@ pub(crate) const STOPPED: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    findings.extend(view.members.iter().filter_map(|member| stops(view, member)));
+    findings.extend(
+        view.members
+            .iter()
+            .filter_map(|member| repeated_stops(view, member)),
+    );
 }
 
-fn stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let process = member.seen.process.as_ref()?;
     let facts = member.host().and_then(|host| host.kubelet.as_ref());
     let in_api = process
@@ -125,7 +130,7 @@ fn stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
                 .with_command(view.commands().over_ssh("kubectl etcd-health")),
         }
     };
-    let text = format!("{INTACT} {}", finding.remedy.text);
+    let text = format!("{DATA_INTACT_NOTE} {}", finding.remedy.text);
     let state = format!("{restarts} restarts, last exit code {}", end.exit_code);
     Some(finding.remedied(text).shown_by(source(process), state))
 }

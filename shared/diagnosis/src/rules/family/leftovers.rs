@@ -60,17 +60,17 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 )
                 .shown_by(&source, "force-new-cluster is true");
             let severity = if view.quorum.voters <= 1 {
-                findings.extend(has_bitten(view, member, &source));
+                findings.extend(forced_restart_finding(view, member, &source));
                 Severity::Warning
             } else if member.health.is_healthy() {
                 Severity::Critical
             } else {
                 Severity::Degraded
             };
-            let already = findings
+            let is_reported = findings
                 .iter()
                 .any(|f| f.id == FORCE_NEW.id && f.subject == finding.subject);
-            if !already {
+            if !is_reported {
                 findings.push(finding.rated(severity));
             }
         }
@@ -91,19 +91,23 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 /// Whether the flag has taken effect: the list has one member, although the settings or other processes
 /// name more.
-fn has_bitten(view: &ClusterView<'_>, member: &MemberView<'_>, source: &str) -> Option<Finding> {
+fn forced_restart_finding(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    source: &str,
+) -> Option<Finding> {
     let process = member.seen.process.as_ref()?;
-    let meant = process
+    let initial_size = process
         .config
         .get("initial-cluster")
         .map_or(0, |list| parse_initial_cluster(list).len());
-    let thrown_out: Vec<_> = view
+    let unlisted: Vec<_> = view
         .members
         .iter()
         .filter(|m| m.listed().is_none() && m.seen.process.is_some())
         .map(|m| m.label())
         .collect();
-    if meant <= 1 && thrown_out.is_empty() {
+    if initial_size <= 1 && unlisted.is_empty() {
         return None;
     }
     let mut finding = FORCE_NEW
@@ -120,11 +124,14 @@ fn has_bitten(view: &ClusterView<'_>, member: &MemberView<'_>, source: &str) -> 
         )
         .shown_by(source, "force-new-cluster is true")
         .shown_by("member list", "1 voting member");
-    if meant > 1 {
-        finding = finding.shown_by(source, format!("--initial-cluster names {meant} members"));
+    if initial_size > 1 {
+        finding = finding.shown_by(
+            source,
+            format!("--initial-cluster names {initial_size} members"),
+        );
     }
-    if !thrown_out.is_empty() {
-        finding = finding.shown_by("unlisted processes", thrown_out.join(", "));
+    if !unlisted.is_empty() {
+        finding = finding.shown_by("unlisted processes", unlisted.join(", "));
     }
     let restart = view
         .restart_service(member)

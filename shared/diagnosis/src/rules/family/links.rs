@@ -115,7 +115,7 @@ impl Link<'_, '_> {
     }
 }
 
-fn tested<'v, 'a>(view: &'v ClusterView<'a>) -> Vec<Link<'v, 'a>> {
+fn tested_links<'v, 'a>(view: &'v ClusterView<'a>) -> Vec<Link<'v, 'a>> {
     let mut links = Vec::new();
     for (_, from) in view.listed() {
         for test in from.seen.measurement.iter().flat_map(|it| &it.links) {
@@ -138,12 +138,12 @@ pub(super) fn are_tested(view: &ClusterView<'_>, member: &MemberView<'_>) -> boo
                 }
             )
     };
-    tested(view).iter().filter(is_complete).count() + 2 == 2 * view.listed().count()
+    tested_links(view).iter().filter(is_complete).count() + 2 == 2 * view.listed().count()
 }
 
 /// One finding for each kind of fault, about the member that most of the faulty links share.
 pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
-    let links = tested(view);
+    let links = tested_links(view);
     let is_lossy = |a: &Link<'_, '_>| {
         links
             .iter()

@@ -127,8 +127,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         findings.extend(by_period(member, metrics, |it| rates(view, member, it)));
-        cut_off(view, member, metrics, findings);
-        findings.extend(files(member, metrics));
+        disconnected_peers(view, member, metrics, findings);
+        findings.extend(file_descriptors(member, metrics));
     }
 }
 
@@ -138,14 +138,14 @@ pub(in crate::rules) fn rates(
     metrics: &Metrics,
 ) -> Vec<Finding> {
     let mut findings = Vec::from_iter(leader_changes(member, metrics));
-    peers(view, member, metrics, &mut findings);
+    slow_peers(view, member, metrics, &mut findings);
     if let Window::Seconds(seconds) = window(metrics) {
-        sampled(member, metrics, seconds, &mut findings);
+        sampled_rates(member, metrics, seconds, &mut findings);
     }
     findings
 }
 
-fn peers(
+fn slow_peers(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     metrics: &Metrics,
@@ -193,7 +193,7 @@ fn peers(
 
 /// Reports lost connections between healthy members. For an unhealthy peer, they are only a
 /// consequence.
-fn cut_off(
+fn disconnected_peers(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     metrics: &Metrics,
@@ -263,7 +263,12 @@ fn lifetime_seconds(metrics: &Metrics) -> Option<f64> {
 }
 
 /// Checks the rates, which need two samples.
-fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &mut Vec<Finding>) {
+fn sampled_rates(
+    member: &MemberView<'_>,
+    metrics: &Metrics,
+    seconds: f64,
+    findings: &mut Vec<Finding>,
+) {
     let grown = |name| growth(metrics, name).filter(|g| *g > 0.0);
     let over = format!("over the last {seconds:.0} s");
     let source = format!("metrics of {}", member.label());
@@ -326,7 +331,7 @@ fn sampled(member: &MemberView<'_>, metrics: &Metrics, seconds: f64, findings: &
 }
 
 /// Checks the file descriptors, using the process metrics or else etcd's own.
-fn files(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding> {
+fn file_descriptors(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding> {
     let value = |name: &str| metrics.now.values.get(name).copied();
     let open = value("process_open_fds").or_else(|| value("os_fd_used"))?;
     let limit = value("process_max_fds").or_else(|| value("os_fd_limit"))?;

@@ -16,7 +16,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 /// Signatures that detect the same problem as a rule, and therefore use the rule's id.
-const SAME_AS: &[(&str, &Rule)] = &[
+const EQUIVALENT_RULES: &[(&str, &Rule)] = &[
     ("tls-expired", &expiry::EXPIRED),
     ("tls-unknown-ca", &certificates::FOREIGN),
     ("db-flock", &process::LOCKED),
@@ -33,30 +33,33 @@ const SAME_AS: &[(&str, &Rule)] = &[
 ];
 
 /// These signatures are ignored, because the alarms that etcd reports are more current.
-const TOLD_BY_ALARMS: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"];
+const ALARM_SIGNATURES: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"];
 
 /// Problems that are not fatal, and have ended once the member responds.
-const OVER_ONCE_IT_ANSWERS: &[&str] = &["db-flock", "publish", "discovery"];
+const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 
 /// Signatures from this rank on are harmless, such as a leftover v2 store.
-const HOUSEKEEPING: u8 = 80;
+const HOUSEKEEPING_RANK: u8 = 80;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
         let Some(log) = member.log() else { continue };
         if member.listed().is_none() {
-            findings.extend(left_over(view, member, log));
+            findings.extend(unlisted_finding(view, member, log));
         } else if member.health.is_healthy() {
-            findings.extend(log.troubles().filter_map(|f| healthy(view, member, log, f)));
+            findings.extend(
+                log.troubles()
+                    .filter_map(|f| healthy_finding(view, member, log, f)),
+            );
             findings.extend(host_faults::about_to_fail(view, member));
         } else {
-            let told = view.own().any(|m| m.seen.alarms.value().is_some());
+            let has_alarm_list = view.own().any(|m| m.seen.alarms.value().is_some());
             let found = log
                 .everything()
-                .filter(|f| !(told && TOLD_BY_ALARMS.contains(&id(f))));
+                .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
             let crashed = log.everything().any(|f| log.ended_in(f));
             for found in found {
-                let mut finding = sick(view, member, log, found);
+                let mut finding = unhealthy_finding(view, member, log, found);
                 // Earlier messages do not explain a crash, and would hide the line that does.
                 finding.evidence.retain(|_| !crashed || log.ended_in(found));
                 findings.push(finding);
@@ -66,7 +69,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 /// Reports the cause in an unhealthy member's log, with the other messages as consequences.
-fn sick(
+fn unhealthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
@@ -76,7 +79,7 @@ fn sick(
     let stopped = log.diagnosis.state == MemberState::Stopped;
     let rank = if is_housekeeping(found) {
         // It never kept a member from running, and it explains nothing.
-        let finding = shown(view, member, log, found);
+        let finding = quoting_finding(view, member, log, found);
         return Finding {
             severity: Severity::Info,
             rank: rank::SYMPTOM,
@@ -101,7 +104,7 @@ fn sick(
     } else {
         rank::CAUSE + 2
     };
-    let mut finding = shown(view, member, log, found);
+    let mut finding = quoting_finding(view, member, log, found);
     finding.severity = Severity::Degraded;
     finding.rank = rank;
     if found.id == identity::MISMATCH.id
@@ -118,7 +121,7 @@ fn is_housekeeping(found: &LogFinding) -> bool {
     let Some(signature) = signature(found) else {
         return false;
     };
-    signature.rank >= HOUSEKEEPING && found.severity < LogSeverity::Fatal
+    signature.rank >= HOUSEKEEPING_RANK && found.severity < LogSeverity::Fatal
 }
 
 /// Slowness does not explain a failed connection, and a network outage also slows reads that wait for
@@ -148,18 +151,19 @@ fn is_cause(log: &LogReading, found: &LogFinding) -> bool {
 }
 
 /// Reports a healthy member's own current problems. Fatal errors in its log have evidently ended.
-fn healthy(
+fn healthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
     found: &LogFinding,
 ) -> Option<Finding> {
-    let over = found.severity == LogSeverity::Fatal || OVER_ONCE_IT_ANSWERS.contains(&id(found));
+    let is_resolved =
+        found.severity == LogSeverity::Fatal || STARTUP_SIGNATURES.contains(&id(found));
     // etcd 3.6 and later do not log that a mismatch was resolved, so live answers take precedence.
     let has_live_answer =
         member.seen.hash_kv.value().is_some() || member.seen.alarms.value().is_some();
-    let over = over || (id(found) == "hash-divergence" && has_live_answer);
-    if over || is_complaint(found, true) || TOLD_BY_ALARMS.contains(&id(found)) {
+    let is_resolved = is_resolved || (id(found) == "hash-divergence" && has_live_answer);
+    if is_resolved || is_complaint(found, true) || ALARM_SIGNATURES.contains(&id(found)) {
         return None;
     }
     if let Some(earlier) = earlier::from_log(view, member, found) {
@@ -169,8 +173,8 @@ fn healthy(
         _ if is_housekeeping(found) => Severity::Info,
         _ => Severity::Warning,
     };
-    let finding = shown(view, member, log, found);
-    let severity = match same_as(member, found) {
+    let finding = quoting_finding(view, member, log, found);
+    let severity = match equivalent_rule(member, found) {
         Some(rule) => rule.severity,
         None => severity,
     };
@@ -191,27 +195,31 @@ fn healthy(
 
 /// Explains why an unlisted process is down: it was removed, or its settings do not match the entry
 /// that was added for it.
-fn left_over(view: &ClusterView<'_>, member: &MemberView<'_>, log: &LogReading) -> Option<Finding> {
+fn unlisted_finding(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    log: &LogReading,
+) -> Option<Finding> {
     let cause = log.diagnosis.cause.as_ref()?;
     let process = member.seen.process.as_ref()?;
     if !log.ended_in(cause) || process.state == ProcessState::Exited && !member.was_removed() {
         return None;
     }
-    let mut finding = shown(view, member, log, cause);
+    let mut finding = quoting_finding(view, member, log, cause);
     finding.severity = Severity::Degraded;
     finding.rank = rank::CAUSE + 24;
     Some(with_remedy(view, member, cause, finding))
 }
 
 /// Builds a finding that quotes the log line.
-fn shown(
+fn quoting_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
     found: &LogFinding,
 ) -> Finding {
     let place = log.place(found);
-    if let Some(rule) = same_as(member, found) {
+    if let Some(rule) = equivalent_rule(member, found) {
         let mut finding = rule
             .finding(member.subject(), found.cause.clone())
             .shown_by(place, &found.last.text);
@@ -239,8 +247,8 @@ fn shown(
 
 /// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if
 /// the member's own handshake does not contradict it.
-fn same_as(member: &MemberView<'_>, found: &LogFinding) -> Option<&'static Rule> {
-    let (_, rule) = SAME_AS.iter().find(|(id, _)| *id == found.id)?;
+fn equivalent_rule(member: &MemberView<'_>, found: &LogFinding) -> Option<&'static Rule> {
+    let (_, rule) = EQUIVALENT_RULES.iter().find(|(id, _)| *id == found.id)?;
     let about_certificates = found.id.starts_with("tls-");
     if about_certificates && certificates::are_sound(member) {
         return None;

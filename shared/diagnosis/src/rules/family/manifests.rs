@@ -61,16 +61,16 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             MemberView::subject,
         );
         // If the member is healthy, this finding is independent and explains no other.
-        let of_well = member.is_some_and(|member| member.health.is_healthy());
+        let is_healthy = member.is_some_and(|member| member.health.is_healthy());
         // kops has etcd-manager in the files that are named after etcd.
-        let broken = broken(folder, &subject).into_iter();
+        let broken = invalid_manifests(folder, &subject).into_iter();
         let broken = broken.filter(|_| view.observation.distribution() != Some(Distribution::Kops));
-        let found = extra(view, folder, subject.clone()).into_iter();
+        let found = extra_manifests(view, folder, subject.clone()).into_iter();
         findings.extend(found.chain(broken).map(|finding| {
-            let rank = if of_well { rank::OWN } else { finding.rank };
+            let rank = if is_healthy { rank::OWN } else { finding.rank };
             Finding { rank, ..finding }
         }));
-        findings.extend(member.and_then(|member| differs(folder, member)));
+        findings.extend(member.and_then(|member| unapplied_manifest(folder, member)));
     }
 }
 
@@ -97,7 +97,7 @@ fn member_of<'a, 'b>(
 
 /// Whether two manifests conflict. A separate etcd for events does not, because it has its own data and
 /// ports.
-fn are_in_each_others_way(one: &ManifestFile, other: &ManifestFile) -> bool {
+fn manifests_conflict(one: &ManifestFile, other: &ManifestFile) -> bool {
     let (Some(one), Some(other)) = (&one.config, &other.config) else {
         return false;
     };
@@ -117,11 +117,15 @@ fn are_in_each_others_way(one: &ManifestFile, other: &ManifestFile) -> bool {
         || share("listen-peer-urls", "http://localhost:2380")
 }
 
-fn extra(view: &ClusterView<'_>, folder: &ManifestFolder, subject: Subject) -> Option<Finding> {
+fn extra_manifests(
+    view: &ClusterView<'_>,
+    folder: &ManifestFolder,
+    subject: Subject,
+) -> Option<Finding> {
     let etcds = || folder.files.iter().filter(|file| file.config.is_some());
     let names: Vec<&str> = etcds()
         .filter(|file| {
-            etcds().any(|other| other.name != file.name && are_in_each_others_way(file, other))
+            etcds().any(|other| other.name != file.name && manifests_conflict(file, other))
         })
         .map(|file| file.name.as_str())
         .collect();
@@ -130,8 +134,8 @@ fn extra(view: &ClusterView<'_>, folder: &ManifestFolder, subject: Subject) -> O
     }
     let path = folder.path.trim_end_matches('/');
     let above = path.rsplit_once('/').map_or("", |(above, _)| above);
-    let true_one = "etcd.yaml";
-    if !names.contains(&true_one) {
+    let main_manifest = "etcd.yaml";
+    if !names.contains(&main_manifest) {
         let cause = "the kubelet runs all of them, and none is named etcd.yaml";
         return Some(
             EXTRA
@@ -140,8 +144,12 @@ fn extra(view: &ClusterView<'_>, folder: &ManifestFolder, subject: Subject) -> O
                 .remedied("Keep the correct one and move the others out of that directory."),
         );
     }
-    let copies: Vec<&str> = names.iter().copied().filter(|n| *n != true_one).collect();
-    let out = |name: &&str| {
+    let copies: Vec<&str> = names
+        .iter()
+        .copied()
+        .filter(|n| *n != main_manifest)
+        .collect();
+    let move_out = |name: &&str| {
         let file = quote(&format!("{path}/{name}"));
         let command = format!("mv --no-clobber {file} {}", quote(&format!("{above}/")));
         view.commands().on_node(folder.node.as_deref(), &command)
@@ -153,11 +161,11 @@ fn extra(view: &ClusterView<'_>, folder: &ManifestFolder, subject: Subject) -> O
                 format!("the kubelet also runs {}", copies.join(", ")),
             )
             .shown_by(&folder.path, names.join(", "))
-            .with_commands(copies.iter().map(out)),
+            .with_commands(copies.iter().map(move_out)),
     )
 }
 
-fn broken(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {
+fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {
     let unreadable = |file: &ManifestFile| {
         let problem = file.problem.as_ref()?;
         let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
@@ -172,30 +180,30 @@ fn broken(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {
 
 /// Whether the kubelet made a variable for a Service called etcd (`ETCD_SERVICE_HOST`, `ETCD_PORT_…`),
 /// which is no setting.
-fn is_of_a_service(name: &str) -> bool {
+fn is_service_variable(name: &str) -> bool {
     name == "port" || name.starts_with("port-") || name.starts_with("service-")
 }
 
-fn differs(folder: &ManifestFolder, member: &MemberView<'_>) -> Option<Finding> {
+fn unapplied_manifest(folder: &ManifestFolder, member: &MemberView<'_>) -> Option<Finding> {
     let process = member.seen.process.as_ref()?;
     let file = folder.files.iter().find(|file| file.name == "etcd.yaml")?;
-    let (written, runs) = (file.config.as_ref()?, &process.config);
-    if runs == &EtcdConfig::default() {
+    let (in_file, in_pod) = (file.config.as_ref()?, &process.config);
+    if in_pod == &EtcdConfig::default() {
         return None;
     }
-    let mut names: Vec<&String> = written.flags.keys().chain(runs.flags.keys()).collect();
+    let mut names: Vec<&String> = in_file.flags.keys().chain(in_pod.flags.keys()).collect();
     names.sort_unstable();
     names.dedup();
     let changed: Vec<String> = names
         .into_iter()
-        .filter(|name| written.get(name) != runs.get(name) && !is_of_a_service(name))
+        .filter(|name| in_file.get(name) != in_pod.get(name) && !is_service_variable(name))
         .map(|name| {
             let shown = |config: &EtcdConfig| {
                 let value = config.get(name);
                 value.map_or_else(|| "nothing".to_owned(), |value| shown_setting(name, value))
             };
-            let (written, runs) = (shown(written), shown(runs));
-            format!("--{name}: {written} in the file, {runs} in the pod")
+            let (in_file, in_pod) = (shown(in_file), shown(in_pod));
+            format!("--{name}: {in_file} in the file, {in_pod} in the pod")
         })
         .collect();
     if changed.is_empty() {

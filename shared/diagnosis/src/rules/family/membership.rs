@@ -31,7 +31,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 /// More voters than the FAQ advises.
-const MOST_VOTERS: usize = 7;
+const MAX_VOTERS: usize = 7;
 
 pub(crate) const UNSTARTED: Rule = Rule {
     id: "member-unstarted",
@@ -328,20 +328,21 @@ fn duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         .map(|(url, _)| *url)
         .collect();
     urls.retain(|url, _| !services.contains(url));
-    let twice = |map: BTreeMap<&str, Vec<MemberId>>, rule: &Rule, what: &str| -> Vec<Finding> {
-        map.into_iter()
-            .filter(|(_, ids)| ids.len() > 1)
-            .map(|(value, ids)| {
-                rule.finding(
-                    Subject::Cluster,
-                    format!("several members use the same {what}"),
-                )
-                .shown_by("member list", format!("{value}: members {}", id_list(&ids)))
-            })
-            .collect()
-    };
-    findings.extend(twice(names, &DUPLICATE_NAME, "name"));
-    findings.extend(twice(urls, &DUPLICATE_URL, "URL"));
+    let find_duplicates =
+        |map: BTreeMap<&str, Vec<MemberId>>, rule: &Rule, what: &str| -> Vec<Finding> {
+            map.into_iter()
+                .filter(|(_, ids)| ids.len() > 1)
+                .map(|(value, ids)| {
+                    rule.finding(
+                        Subject::Cluster,
+                        format!("several members use the same {what}"),
+                    )
+                    .shown_by("member list", format!("{value}: members {}", id_list(&ids)))
+                })
+                .collect()
+        };
+    findings.extend(find_duplicates(names, &DUPLICATE_NAME, "name"));
+    findings.extend(find_duplicates(urls, &DUPLICATE_URL, "URL"));
 }
 
 fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
@@ -359,7 +360,7 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     let rule = match voters {
         0 => return None,
         1 => &SINGLE,
-        n if n > MOST_VOTERS => &MANY,
+        n if n > MAX_VOTERS => &MANY,
         n if n % 2 == 0 => &EVEN,
         _ => return None,
     };
@@ -370,7 +371,7 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     let finding = rule
         .finding(Subject::Cluster, cause)
         .shown_by("member list", counted(voters as u64, "voter"));
-    Some(match voters > MOST_VOTERS {
+    Some(match voters > MAX_VOTERS {
         true => finding,
         false => view.explain_missing_voters(finding),
     })

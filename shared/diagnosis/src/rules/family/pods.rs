@@ -12,7 +12,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 /// Older events are not treated as current problems.
-const FRESH_SECONDS: i64 = 900;
+const RECENT_SECONDS: i64 = 900;
 /// A single failed probe is harmless, because the kubelet only acts after several.
 const FAILED_PROBES: i64 = 3;
 
@@ -146,13 +146,13 @@ fn rejected(
 
 fn image(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Finding> {
     let reason = process.state_text.as_str();
-    let of_images = [
+    let image_errors = [
         "ErrImagePull",
         "ImagePullBackOff",
         "ErrImageNeverPull",
         "InvalidImageName",
     ];
-    if !of_images.contains(&reason) {
+    if !image_errors.contains(&reason) {
         return None;
     }
     let image = process.image.as_deref().unwrap_or("its image");
@@ -160,30 +160,30 @@ fn image(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Findin
         member.subject(),
         format!("the image {image} is not on the node and cannot be pulled"),
     );
-    let said = process.error.as_deref().unwrap_or_default();
+    let error_text = process.error.as_deref().unwrap_or_default();
     Some(finding.shown_by(
         source(process),
-        format!("{reason} {said}").trim_end().to_owned(),
+        format!("{reason} {error_text}").trim_end().to_owned(),
     ))
 }
 
 /// Returns the events with these reasons that concern the current run of the process, newest last.
-fn fresh<'a>(
+fn recent_events<'a>(
     view: &'a ClusterView<'_>,
     process: &'a ProcessObservation,
     facts: &'a PodFacts,
     reasons: &'a [&str],
 ) -> impl Iterator<Item = &'a PodEvent> {
-    let last_life = facts
+    let previous_start = facts
         .last_termination
         .as_ref()
         .and_then(|end| end.started_at);
     let is_fresh = move |event: &&PodEvent| {
         reasons.contains(&event.reason.as_str())
             && event.last_at.is_some_and(|at| {
-                view.now().as_second().saturating_sub(at.as_second()) < FRESH_SECONDS
+                view.now().as_second().saturating_sub(at.as_second()) < RECENT_SECONDS
             })
-            && event.last_at >= process.started_at.max(last_life)
+            && event.last_at >= process.started_at.max(previous_start)
     };
     facts.events.iter().filter(is_fresh)
 }
@@ -198,7 +198,7 @@ fn cannot_start(
         return None;
     }
     let reasons = ["FailedMount", "FailedCreatePodSandBox"];
-    let last = fresh(view, process, facts, &reasons).last()?;
+    let last = recent_events(view, process, facts, &reasons).last()?;
     Some(
         CANNOT_START
             .finding(
@@ -218,7 +218,7 @@ fn probes(
     process: &ProcessObservation,
     facts: &PodFacts,
 ) -> Option<Finding> {
-    let failed: Vec<&PodEvent> = fresh(view, process, facts, &["Unhealthy"]).collect();
+    let failed: Vec<&PodEvent> = recent_events(view, process, facts, &["Unhealthy"]).collect();
     let count: i64 = failed.iter().map(|event| event.count).sum();
     let last = failed.last()?;
     if count < FAILED_PROBES {

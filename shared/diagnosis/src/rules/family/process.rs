@@ -130,8 +130,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         if member.listed().is_none() {
-            let unclear = unclear(view, member, process);
-            findings.extend(unclear.or_else(|| unlisted(view, member, process)));
+            let unclear = ambiguous_process(view, member, process);
+            findings.extend(unclear.or_else(|| unlisted_process(view, member, process)));
             continue;
         }
         findings.extend(state(view, member, process));
@@ -173,7 +173,7 @@ fn state(
         // Another process responds, so this one is left over from the node's previous engine.
         return None;
     }
-    if process.state == ProcessState::Restarting && is_told_late(member, process) {
+    if process.state == ProcessState::Restarting && has_stale_pod_status(member, process) {
         return Some(Finding {
             rank: rank::OWN,
             ..RESTARTING
@@ -267,7 +267,7 @@ fn state(
 
 /// Whether the member responds although its pod is reported as stopped. The kubelet's status lags by
 /// seconds.
-fn is_told_late(member: &MemberView<'_>, process: &ProcessObservation) -> bool {
+fn has_stale_pod_status(member: &MemberView<'_>, process: &ProcessObservation) -> bool {
     process.kind == ProcessKind::Pod && member.health.is_healthy()
 }
 
@@ -322,7 +322,7 @@ fn out_of_memory(
 }
 
 /// A run of this length was probably ended by a reboot, and is not part of a crash loop.
-const LONG_SECONDS: i64 = 24 * 3600;
+const LONG_RUN_SECONDS: i64 = 24 * 3600;
 
 fn restarts(
     view: &ClusterView<'_>,
@@ -334,7 +334,7 @@ fn restarts(
     if !running
         || count < MANY_RESTARTS
         || !restarted_lately(view, process)
-        || ended_a_long_life(process)
+        || previous_run_was_long(process)
     {
         return None;
     }
@@ -360,14 +360,14 @@ fn restarts(
 }
 
 /// Whether the previous run was long. A static pod's restart count never resets, and includes reboots.
-fn ended_a_long_life(process: &ProcessObservation) -> bool {
+fn previous_run_was_long(process: &ProcessObservation) -> bool {
     let last = process
         .pod
         .as_ref()
         .and_then(|pod| pod.last_termination.as_ref());
     let times = last.and_then(|last| Some((last.started_at?, last.finished_at?)));
     times.is_some_and(|(began, ended)| {
-        ended.as_second().saturating_sub(began.as_second()) > LONG_SECONDS
+        ended.as_second().saturating_sub(began.as_second()) > LONG_RUN_SECONDS
     })
 }
 
@@ -381,7 +381,7 @@ fn restarted_lately(view: &ClusterView<'_>, process: &ProcessObservation) -> boo
 }
 
 /// Reports a process whose name suggests that it belongs to a listed member.
-fn unclear(
+fn ambiguous_process(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
@@ -407,7 +407,7 @@ fn unclear(
     )
 }
 
-fn unlisted(
+fn unlisted_process(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,

@@ -156,14 +156,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if member.health.is_healthy() {
             continue;
         }
-        if let Some(finding) = silent(view, member).or_else(|| partial(view, member)) {
+        if let Some(finding) = no_response(view, member).or_else(|| failed_read(view, member)) {
             findings.push(finding);
         }
     }
 }
 
 /// Explains a member that answered no request.
-fn silent(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if member.seen.answered() || member.seen.cannot_log_in() {
         return None;
     }
@@ -251,7 +251,7 @@ fn not_asked(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding>
 }
 
 /// Explains a member that answered some requests, but not the read that decides its health.
-fn partial(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     if !member.seen.answered() || !matches!(member.health, MemberHealth::Unhealthy { .. }) {
         return None;
     }
@@ -279,14 +279,14 @@ fn partial(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
 
 /// Advises a replacement only if the member is known to be dead.
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
-    let looking = member.seen.process.as_ref().map(|process| {
+    let inspection = member.seen.process.as_ref().map(|process| {
         if process.state == ProcessState::Running {
             view.commands().inspect_command(process)
         } else {
             view.commands().log_command(process)
         }
     });
-    let mut finding = finding.with_commands(looking);
+    let mut finding = finding.with_commands(inspection);
     if [UNREACHABLE.id, NAME.id].contains(&finding.id.as_str()) {
         if let Some(sign) = view.sign_of_life(member) {
             finding = finding.remedied(format!(

@@ -37,31 +37,36 @@ const RESTART_POLICY: Rule = Rule {
     reference: "https://docs.docker.com/engine/containers/start-containers-automatically/",
 };
 
-const CHECKS: &[&str] = &[
+const CORRUPTION_CHECK_FLAGS: &[&str] = &[
     "experimental-initial-corrupt-check",
     "initial-corrupt-check",
 ];
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let mut unchecked = Vec::new();
+    let mut members_without_check = Vec::new();
     for (_, member) in view.listed() {
-        let Some(seen) = &member.seen.process else {
+        let Some(etcd_process) = &member.seen.process else {
             continue;
         };
-        let config = &seen.config;
+        let config = &etcd_process.config;
         // What a configuration file holds was not read, so nothing is said about it.
-        let known = config.config_file.is_none() && !config.flags.is_empty();
-        let gate = config
+        let has_all_settings = config.config_file.is_none() && !config.flags.is_empty();
+        let has_feature_gate = config
             .get("feature-gates")
             .is_some_and(|gates| gates.contains("InitialCorruptCheck=true"));
-        if known && !gate && !CHECKS.iter().any(|flag| config.is_true(flag)) {
-            unchecked.push(member.label());
+        if has_all_settings
+            && !has_feature_gate
+            && !CORRUPTION_CHECK_FLAGS
+                .iter()
+                .any(|flag| config.is_true(flag))
+        {
+            members_without_check.push(member.label());
         }
-        let policy = seen.restart_policy.as_deref().unwrap_or("always");
+        let policy = etcd_process.restart_policy.as_deref().unwrap_or("always");
         // A kubelet starts its containers itself, and a policy of their own would bring dead ones back.
-        if seen.kind == ProcessKind::DockerContainer
-            && !seen.is_kubelet_managed()
-            && seen.state == ProcessState::Running
+        if etcd_process.kind == ProcessKind::DockerContainer
+            && !etcd_process.is_kubelet_managed()
+            && etcd_process.state == ProcessState::Running
             && !matches!(policy, "always" | "unless-stopped")
         {
             let policy = if policy.is_empty() { "no" } else { policy };
@@ -71,19 +76,22 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                         member.subject(),
                         format!("its container has the restart policy {policy:?}"),
                     )
-                    .shown_by(process::source(seen), format!("restart policy {policy}"))
-                    .with_command(view.commands().restart_always_command(seen)),
+                    .shown_by(
+                        process::source(etcd_process),
+                        format!("restart policy {policy}"),
+                    )
+                    .with_command(view.commands().restart_always_command(etcd_process)),
             );
         }
     }
-    if !unchecked.is_empty() {
+    if !members_without_check.is_empty() {
         findings.push(
             CORRUPTION_CHECKS
                 .finding(
                     Subject::Cluster,
                     "a member with inconsistent data would start and serve it",
                 )
-                .shown_by("flags of the processes", unchecked.join(", ")),
+                .shown_by("flags of the processes", members_without_check.join(", ")),
         );
     }
 }

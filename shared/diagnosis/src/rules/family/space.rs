@@ -52,7 +52,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
-    let (quota, whose) = quota_bytes(member, status)?;
+    let (quota, quota_source) = quota_bytes(member, status)?;
     let share = share(status.db_size_bytes, quota)?;
     let is_guessed = is_quota_guessed(member);
     let severity = match share {
@@ -73,7 +73,7 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
         .shown_by(
             format!("status of {}", member.label()),
             format!(
-                "size {}, quota {} ({whose}), {:.1} % full, {} in use",
+                "size {}, quota {} ({quota_source}), {:.1} % full, {} in use",
                 human_bytes(status.db_size_bytes),
                 human_bytes(quota),
                 share * 100.0,
@@ -81,12 +81,12 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
             ),
         );
     let top = (!may_shrink(status)).then(|| view.commands().ours("kubectl etcd-health top"));
-    Some(defragment(view, member, finding, may_shrink(status)).with_commands(top))
+    Some(advise_defrag(view, member, finding, may_shrink(status)).with_commands(top))
 }
 
 /// Advises a defragmentation, unless another member is down or this is the last good copy. The member
 /// rewrites its whole database and does not respond meanwhile.
-fn defragment(
+fn advise_defrag(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     finding: Finding,
@@ -183,7 +183,7 @@ fn fragmentation(
                 (1.0 - in_use) * 100.0
             ),
         );
-    Some(defragment(view, member, finding, true))
+    Some(advise_defrag(view, member, finding, true))
 }
 
 #[allow(clippy::cast_precision_loss)]

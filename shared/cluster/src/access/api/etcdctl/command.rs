@@ -50,9 +50,9 @@ pub fn conflicting_endpoints<'a>(
     own: bool,
 ) -> Option<&'a str> {
     let set = environment.get("ETCDCTL_ENDPOINTS")?;
-    let is_here = |host: &str| matches!(host, "127.0.0.1" | "::1" | "localhost");
+    let is_loopback = |host: &str| matches!(host, "127.0.0.1" | "::1" | "localhost");
     let leads_there = Endpoint::parse(set, endpoint.tls)
-        .is_ok_and(|at| at.authority() == endpoint.authority() || own && is_here(&at.host));
+        .is_ok_and(|at| at.authority() == endpoint.authority() || own && is_loopback(&at.host));
     (set.contains(',') || !leads_there).then_some(set)
 }
 

@@ -30,7 +30,7 @@ use crate::access::settings::named::NamedNode;
 const LOG_LINES: u32 = 600;
 
 /// Once the client certificate is settled, how long the other engines may take to add their endpoints.
-const GRACE: Duration = Duration::from_millis(150);
+const LATE_ENGINE_WAIT: Duration = Duration::from_millis(150);
 
 /// Larger than any certificate file.
 const CERTIFICATE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
@@ -308,7 +308,7 @@ pub async fn collect_endpoints(
         let wait = if seeds.is_empty() {
             None
         } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&found) {
-            Some(GRACE)
+            Some(LATE_ENGINE_WAIT)
         } else {
             let is_usable = found.iter().any(TlsMaterial::has_valid_certificate);
             is_usable.then_some(confirm_timeout)
@@ -445,7 +445,7 @@ async fn read_pem(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
 mod tests {
     use super::*;
 
-    /// The engines answer further apart than [`GRACE`], and a last one never does.
+    /// The engines answer further apart than [`LATE_ENGINE_WAIT`], and a last one never does.
     async fn chosen(arrivals: &[&TlsMaterial], confirm_timeout: Duration) -> Option<TlsMaterial> {
         let (sender, mut config_channel) = mpsc::unbounded_channel();
         let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
@@ -453,7 +453,7 @@ mod tests {
             for &tls in arrivals {
                 let (config, tls) = (config_from_inspect(&inspect), Some(tls.clone()));
                 sender.send(ContainerConfig { config, tls }).unwrap();
-                tokio::time::sleep(GRACE * 2).await;
+                tokio::time::sleep(LATE_ENGINE_WAIT * 2).await;
             }
         };
         let ((seeds, tls), ()) = tokio::join!(
@@ -476,7 +476,7 @@ mod tests {
     #[tokio::test]
     async fn an_unconfirmed_certificate_is_used_if_the_other_engines_stay_silent() {
         let [valid, ..] = &client_certificate::tests::examples();
-        let tls = chosen(&[valid], GRACE).await;
+        let tls = chosen(&[valid], LATE_ENGINE_WAIT).await;
         assert_eq!(tls.as_ref(), Some(valid));
     }
 

@@ -47,22 +47,25 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
         return known;
     }
     let (running, debian, rpm) = tokio::join!(
-        process(machine, search),
+        from_running_process(machine, search),
         environment_file(machine, None, "/etc/default/etcd"),
         environment_file(machine, None, "/etc/etcd/etcd.conf"),
     );
-    service(machine, known.or(running).or(debian).or(rpm)).await
+    with_systemd_unit(machine, known.or(running).or(debian).or(rpm)).await
 }
 
 /// Adds the systemd unit to an installation that was found, or finds an installation from its unit.
-async fn service(machine: &dyn Machine, found: Option<Installation>) -> Option<Installation> {
+async fn with_systemd_unit(
+    machine: &dyn Machine,
+    found: Option<Installation>,
+) -> Option<Installation> {
     let units = EtcdService::candidates(machine).await;
     let loaded = join_all(units.iter().map(|unit| EtcdService::load(machine, unit))).await;
-    let (mut services, mut opaque) = (Vec::new(), Vec::new());
+    let (mut services, mut unparsed_units) = (Vec::new(), Vec::new());
     for (unit, service) in units.iter().zip(loaded) {
         match service {
             Ok(service) => services.push((unit, service)),
-            Err(_) => opaque.push(unit.name()),
+            Err(_) => unparsed_units.push(unit.name()),
         }
     }
     services.retain(|(unit, service)| {
@@ -87,7 +90,7 @@ async fn service(machine: &dyn Machine, found: Option<Installation>) -> Option<I
         let mut found = found?;
         let usual = ["etcd.service", "etcd-member.service"]
             .into_iter()
-            .find(|name| opaque.contains(name));
+            .find(|name| unparsed_units.contains(name));
         found.unit = found.unit.or(usual.map(str::to_owned));
         return Some(found);
     };
@@ -271,7 +274,7 @@ async fn k0s(machine: &dyn Machine) -> Option<Installation> {
     })
 }
 
-async fn process(machine: &dyn Machine, search: Search) -> Option<Installation> {
+async fn from_running_process(machine: &dyn Machine, search: Search) -> Option<Installation> {
     let mut servers = running_servers(machine).await.ok()?;
     let is_service = |server: &RunningServer| server.unit.iter().any(|unit| unit.contains("etcd"));
     servers.retain(|server| search == Search::Processes || is_service(server));

@@ -25,19 +25,23 @@ pub async fn processes(
     machine: &dyn Machine,
     installation: &Installation,
 ) -> Vec<ProcessObservation> {
-    let is_own = |config: &EtcdConfig| may_share_cluster(&installation.config, config);
+    let is_same_cluster = |config: &EtcdConfig| may_share_cluster(&installation.config, config);
     let (running, ids, pod_logs, mut service) = tokio::join!(
         running_servers(machine),
         machine.list(DOCKER_CONTAINERS),
         pod_logs(machine),
-        service(machine, installation)
+        observe_service(machine, installation)
     );
     let (mut running, ids) = (running.unwrap_or_default(), ids.unwrap_or_default());
-    running.retain(|server| is_own(&server.config));
+    running.retain(|server| is_same_cluster(&server.config));
 
-    let containers = join_all(ids.iter().map(|id| container(machine, id, &running))).await;
+    let containers = join_all(
+        ids.iter()
+            .map(|id| observe_container(machine, id, &running)),
+    )
+    .await;
     let mut found: Vec<_> = containers.into_iter().flatten().collect();
-    found.retain(|container| is_own(&container.config));
+    found.retain(|container| is_same_cluster(&container.config));
     if !found.is_empty() {
         return found;
     }
@@ -50,16 +54,16 @@ pub async fn processes(
         && let Some(mut service) = service.take_if(|service| service.state == ProcessState::Exited)
     {
         if let Some(log) = pod_logs.last() {
-            service.log = probe(file_tail(machine, &log.path).await);
+            service.log = log_probe(file_tail(machine, &log.path).await);
         }
         return vec![service];
     }
     if is_static_pod && let Some(log) = pod_logs.last() {
-        let waiting = (
+        let restarting_state = (
             ProcessState::Restarting,
             "Not running; the kubelet restarts it".to_owned(),
         );
-        let mut state = running.first().map_or(waiting, state_of);
+        let mut state = running.first().map_or(restarting_state, state_of);
         if let Some(service) = &service {
             state.1 += &format!("; {} is {}", service.name, service.state_text);
         }
@@ -67,30 +71,31 @@ pub async fn processes(
         return vec![ProcessObservation {
             kind: ProcessKind::Pod,
             restart_count: Some(log.restarts),
-            ..process(machine, &log.pod, state, &installation.config, tail)
+            ..local_process(machine, &log.pod, state, &installation.config, tail)
         }];
     }
 
     for server in &running {
-        let Some(mut own) = service.take_if(|service| server.unit.as_ref() == Some(&service.name))
+        let Some(mut unit_process) =
+            service.take_if(|service| server.unit.as_ref() == Some(&service.name))
         else {
             let name = server.unit.as_deref().unwrap_or("etcd");
             let log = journal_tail(machine, name).await;
             found.push(ProcessObservation {
                 id: Some(server.pid.to_string()),
-                ..process(machine, name, state_of(server), &server.config, log)
+                ..local_process(machine, name, state_of(server), &server.config, log)
             });
             continue;
         };
         if server.is_suspended {
-            (own.state, own.state_text) = state_of(server);
+            (unit_process.state, unit_process.state_text) = state_of(server);
         }
         // `config-file` is still a flag if the file that the process was started with is gone.
         if server.config.get("config-file").is_none() {
-            own.config = server.config.clone();
+            unit_process.config = server.config.clone();
         }
-        own.id = Some(server.pid.to_string());
-        found.push(own);
+        unit_process.id = Some(server.pid.to_string());
+        found.push(unit_process);
     }
     // etcd is down, about to be restarted, or embedded in k3s.
     if running.is_empty()
@@ -107,21 +112,21 @@ pub async fn processes(
         found.push(service);
     }
     if found.is_empty() && !is_static_pod {
-        found.extend(journal_only(machine, installation).await);
+        found.extend(observe_from_journal(machine, installation).await);
     }
     found
 }
 
 /// The journal can still be read when systemd itself does not respond.
-async fn journal_only(
+async fn observe_from_journal(
     machine: &dyn Machine,
     installation: &Installation,
 ) -> Option<ProcessObservation> {
-    let usual = match installation.distribution {
+    let default_unit = match installation.distribution {
         Some(Distribution::K3s) => "k3s",
         _ => "etcd",
     };
-    let name = installation.unit.as_deref().unwrap_or(usual);
+    let name = installation.unit.as_deref().unwrap_or(default_unit);
     let log = journal_tail(machine, name).await?;
     // If systemd responds, this journal belongs to a unit that does not run the member.
     Unit::list(machine, &[name]).await.err()?;
@@ -129,7 +134,7 @@ async fn journal_only(
         ProcessState::Unknown,
         "Unknown, because systemd is not responding".to_owned(),
     );
-    Some(process(
+    Some(local_process(
         machine,
         name,
         state,
@@ -139,7 +144,10 @@ async fn journal_only(
 }
 
 /// Observes the installation's systemd unit, with its journal.
-async fn service(machine: &dyn Machine, installation: &Installation) -> Option<ProcessObservation> {
+async fn observe_service(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> Option<ProcessObservation> {
     let names = [installation.unit.as_deref()?];
     let (units, log) = tokio::join!(Unit::list(machine, &names), journal_tail(machine, names[0]));
     let unit = units.ok()?.pop()?;
@@ -148,7 +156,7 @@ async fn service(machine: &dyn Machine, installation: &Installation) -> Option<P
             .await
             .map(str::to_owned),
         config: installation.config.clone(),
-        log: probe(log),
+        log: log_probe(log),
         ..unit.process(machine.name())
     })
 }
@@ -184,7 +192,7 @@ async fn start_hazard(
 
 /// Reads an etcd container from Docker's files (moby, container/container.go). The process list shows
 /// whether it still runs.
-async fn container(
+async fn observe_container(
     machine: &dyn Machine,
     id: &str,
     running: &[RunningServer],
@@ -196,13 +204,13 @@ async fn container(
     let mut stored: Value = serde_json::from_str(&text.ok()?).ok()?;
     let mut command = vec![stored["Path"].as_str().unwrap_or_default()];
     command.extend(stored["Args"].as_array()?.iter().filter_map(Value::as_str));
-    let listed = json!({
+    let list_entry = json!({
         "Names": [stored["Name"]],
         "Labels": stored["Config"]["Labels"],
         "Image": stored["Config"]["Image"],
         "Command": command.join(" "),
     });
-    if !may_be_etcd(&listed) {
+    if !may_be_etcd(&list_entry) {
         return None;
     }
     let state = stored.get_mut("State").filter(|state| state.is_object())?;
@@ -217,7 +225,7 @@ async fn container(
 
     let mut container = process_from_inspect(&stored, machine.name());
     container.id = Some(id.to_owned());
-    container.log = probe(file_tail(machine, &format!("{directory}/{id}-json.log")).await);
+    container.log = log_probe(file_tail(machine, &format!("{directory}/{id}-json.log")).await);
     let name = container.config.get("name");
     if let Some(server) = running
         .iter()
@@ -231,7 +239,7 @@ async fn container(
     Some(container)
 }
 
-fn process(
+fn local_process(
     machine: &dyn Machine,
     name: &str,
     (state, state_text): (ProcessState, String),
@@ -255,7 +263,7 @@ fn process(
         error: None,
         restart_policy: None,
         config: config.clone(),
-        log: probe(log),
+        log: log_probe(log),
         pod: None,
         host: None,
     }
@@ -271,7 +279,7 @@ fn state_of(server: &RunningServer) -> (ProcessState, String) {
     }
 }
 
-fn probe(log: Option<LogTail>) -> Probe<LogTail> {
+fn log_probe(log: Option<LogTail>) -> Probe<LogTail> {
     match log {
         Some(log) => Probe::answered(log, Duration::ZERO),
         None => Probe::Skipped {

@@ -32,7 +32,7 @@ const KUBEADM_FILES: &[&str] = &[
 ];
 
 /// A certificate that the settings name.
-struct Wanted<'a> {
+struct CertificatePaths<'a> {
     role: CertificateRole,
     path: &'a str,
     key: Option<&'a str>,
@@ -132,7 +132,7 @@ async fn certificates(
     ];
     let named = named.into_iter().filter_map(|(config, role, flags)| {
         let [path, key, ca] = flags.map(|flag| config.get(flag));
-        Some(Wanted {
+        Some(CertificatePaths {
             role,
             path: path?,
             key,
@@ -145,7 +145,7 @@ async fn certificates(
         && wanted.iter().all(|known| known.path != path)
     {
         let (key, ca) = (Some(key.as_str()), Some(ca.as_str()));
-        wanted.push(Wanted {
+        wanted.push(CertificatePaths {
             role: Client,
             path,
             key,
@@ -156,13 +156,18 @@ async fn certificates(
     let mut authorities: Vec<_> = of_etcd.filter_map(|it| it.ca).collect();
     authorities.sort_unstable();
     authorities.dedup();
-    wanted.extend(authorities.into_iter().map(|path| Wanted {
+    wanted.extend(authorities.into_iter().map(|path| CertificatePaths {
         role: Ca,
         path,
         key: None,
         ca: Some(path),
     }));
-    let files = join_all(wanted.iter().map(|wanted| load(machine, wanted))).await;
+    let files = join_all(
+        wanted
+            .iter()
+            .map(|wanted| load_certificate(machine, wanted)),
+    )
+    .await;
     let mut empty = Vec::new();
     for (wanted, file) in wanted.iter().zip(&files) {
         let path = wanted.path.to_owned();
@@ -186,7 +191,10 @@ async fn api_server_flags(machine: &dyn Machine) -> EtcdConfig {
     EtcdConfig::from_command(words.flatten().map(String::as_str), [])
 }
 
-async fn load(machine: &dyn Machine, wanted: &Wanted<'_>) -> Option<CertificateFile> {
+async fn load_certificate(
+    machine: &dyn Machine,
+    wanted: &CertificatePaths<'_>,
+) -> Option<CertificateFile> {
     let ca_key = wanted.ca.and_then(|ca| match ca.strip_suffix(".pem") {
         Some(stem) => Some(format!("{stem}-key.pem")),
         None => Some(format!("{}.key", ca.strip_suffix(".crt")?)),

@@ -8,7 +8,7 @@ use kubernetes::pod_from_yaml;
 use machine::{Machine, cri};
 
 /// From this release on, the kubelet asks the runtime for its driver (`KubeletCgroupDriverFromCRI`).
-const ASKS_THE_RUNTIME: Version = Version::new(1, 31, 0);
+const DRIVER_FROM_RUNTIME_SINCE: Version = Version::new(1, 31, 0);
 
 /// `pod` is `namespace/name`, and `manifest` is the path of its definition.
 pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Option<KubeletFacts> {
@@ -24,22 +24,23 @@ pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Op
         machine.read_text("/var/lib/kubelet/kubeadm-flags.env"),
     );
     let runtime = runtime?;
-    let configured = config
+    let configured_driver = config
         .ok()
-        .and_then(|text| driver(&text, &flags.unwrap_or_default()));
-    let is_different = configured.is_some() && configured != runtime.cgroup_driver;
-    let is_ignored =
-        is_different && runtime.reports_driver && !is_older(machine, ASKS_THE_RUNTIME).await;
+        .and_then(|text| configured_cgroup_driver(&text, &flags.unwrap_or_default()));
+    let drivers_differ = configured_driver.is_some() && configured_driver != runtime.cgroup_driver;
+    let uses_runtime_driver = drivers_differ
+        && runtime.reports_driver
+        && !kubelet_is_older_than(machine, DRIVER_FROM_RUNTIME_SINCE).await;
     Some(KubeletFacts {
         last_termination: runtime.last_termination,
         has_kept_sandbox: runtime.has_kept_sandbox,
-        kubelet_driver: configured.filter(|_| !is_ignored),
+        kubelet_driver: configured_driver.filter(|_| !uses_runtime_driver),
         runtime_driver: runtime.cgroup_driver,
         probe_ports: probe_ports(&manifest.unwrap_or_default()),
     })
 }
 
-async fn is_older(machine: &dyn Machine, release: Version) -> bool {
+async fn kubelet_is_older_than(machine: &dyn Machine, release: Version) -> bool {
     let output = machine
         .run(&["kubelet", "--version"])
         .await
@@ -53,7 +54,7 @@ async fn is_older(machine: &dyn Machine, release: Version) -> bool {
 }
 
 /// A flag overrides the configuration file. The default is cgroupfs.
-fn driver(config: &str, flags: &str) -> Option<CgroupDriver> {
+fn configured_cgroup_driver(config: &str, flags: &str) -> Option<CgroupDriver> {
     let config = base::yaml::parse(config).ok()?;
     let mut words = flags.split([' ', '"', '\n', '\r']);
     let flag = words.find_map(|word| word.strip_prefix("--cgroup-driver="));
@@ -96,15 +97,15 @@ mod tests {
     fn the_flag_overrides_the_file() {
         let flag = "KUBELET_KUBEADM_ARGS=\"--cgroup-driver=cgroupfs --node-ip=10.0.0.1\"\n";
         assert_eq!(
-            driver("cgroupDriver: systemd\n", ""),
+            configured_cgroup_driver("cgroupDriver: systemd\n", ""),
             Some(CgroupDriver::Systemd)
         );
         assert_eq!(
-            driver("cgroupDriver: systemd\n", flag),
+            configured_cgroup_driver("cgroupDriver: systemd\n", flag),
             Some(CgroupDriver::Cgroupfs)
         );
         assert_eq!(
-            driver("kind: KubeletConfiguration\n", ""),
+            configured_cgroup_driver("kind: KubeletConfiguration\n", ""),
             Some(CgroupDriver::Cgroupfs)
         );
     }

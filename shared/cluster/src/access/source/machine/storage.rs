@@ -18,7 +18,7 @@ use crate::access::nodes::Installation;
 use crate::access::nodes::mounts::{host_path, mounts};
 
 /// With these settings, a unit's paths or its user differ from the node's.
-const SANDBOXES: [&str; 5] = [
+const SANDBOX_SETTINGS: [&str; 5] = [
     "RootDirectory",
     "RootImage",
     "DynamicUser",
@@ -59,10 +59,10 @@ pub(super) async fn read(
     }
     let data_dir = process.config.get("data-dir")?;
     let environment = match process.kind {
-        ProcessKind::DockerContainer => of_container(machine, process).await?,
-        ProcessKind::Pod => of_pod(machine.as_ref(), installation?).await?,
+        ProcessKind::DockerContainer => container_environment(machine, process).await?,
+        ProcessKind::Pod => pod_environment(machine.as_ref(), installation?).await?,
         ProcessKind::LocalProcess => {
-            of_unit(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
+            unit_environment(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
         }
     };
     let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
@@ -110,10 +110,16 @@ async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
         .is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
-async fn of_unit(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<Environment> {
+async fn unit_environment(
+    machine: &dyn Machine,
+    name: &str,
+    data_dir: &str,
+) -> Option<Environment> {
     let unit = Unit::list(machine, &[name]).await.ok()?.pop()?;
     let is_set = |property| !matches!(unit.get(property), "" | "no");
-    if SANDBOXES.into_iter().any(is_set) || (is_set("PrivateTmp") && data_dir.contains("/tmp/")) {
+    if SANDBOX_SETTINGS.into_iter().any(is_set)
+        || (is_set("PrivateTmp") && data_dir.contains("/tmp/"))
+    {
         return None;
     }
     // A unit that runs as root may start etcd as another user, as k0s and RKE2 do.
@@ -124,7 +130,7 @@ async fn of_unit(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<En
     })
 }
 
-async fn of_container(
+async fn container_environment(
     machine: &Arc<dyn Machine>,
     process: &ProcessObservation,
 ) -> Option<Environment> {
@@ -149,7 +155,10 @@ async fn of_container(
     })
 }
 
-async fn of_pod(machine: &dyn Machine, installation: &Installation) -> Option<Environment> {
+async fn pod_environment(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> Option<Environment> {
     if installation.manifest_directory().is_none() {
         // RKE2 mounts the directory at the same path.
         return Some(Environment {
@@ -183,20 +192,27 @@ async fn ownership(
     trees: Vec<String>,
     user: String,
 ) -> Option<Ownership> {
-    const UNUSABLE: &str = "-o ! -perm -600 -o -type d ! -perm -700";
-    const CLOSED: &str = "! -perm -001 ( ! -perm -010 -o -gid 0 )";
-    let directory = find(machine, &[data_dir.to_owned()], "0", &user, UNUSABLE).await?;
-    let below = find(machine, &trees, "2", &user, UNUSABLE).await?;
+    const OWNER_LACKS_ACCESS: &str = "-o ! -perm -600 -o -type d ! -perm -700";
+    const OTHERS_CANNOT_ENTER: &str = "! -perm -001 ( ! -perm -010 -o -gid 0 )";
+    let directory = find_inaccessible(
+        machine,
+        &[data_dir.to_owned()],
+        "0",
+        &user,
+        OWNER_LACKS_ACCESS,
+    )
+    .await?;
+    let below = find_inaccessible(machine, &trees, "2", &user, OWNER_LACKS_ACCESS).await?;
     Some(Ownership {
         obstacle: directory.or(below),
-        closed_parent: find(machine, parents, "0", &user, CLOSED).await?,
+        closed_parent: find_inaccessible(machine, parents, "0", &user, OTHERS_CANNOT_ENTER).await?,
         user,
         trees,
     })
 }
 
 /// The first file that matches `! -user USER CONDITION`. The outer `None` means that the search failed.
-async fn find(
+async fn find_inaccessible(
     machine: &dyn Machine,
     paths: &[String],
     depth: &str,

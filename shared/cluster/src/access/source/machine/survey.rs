@@ -133,11 +133,13 @@ async fn find_processes(
     }
     let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
     let is_target = in_target_cluster(&configs, &options.ports);
-    let meant = configs
+    let target_configs = configs
         .iter()
         .zip(is_target)
         .filter(|(_, is_target)| *is_target);
-    let endpoints: Vec<Endpoint> = meant.flat_map(|(config, _)| endpoints_of(config)).collect();
+    let endpoints: Vec<Endpoint> = target_configs
+        .flat_map(|(config, _)| endpoints_of(config))
+        .collect();
     Survey {
         tls: tls.unwrap_or_else(|| Ok(container_tls.unwrap_or_default())),
         endpoints: if endpoints.is_empty() {

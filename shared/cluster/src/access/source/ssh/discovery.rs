@@ -254,8 +254,10 @@ impl SshDiscovery<'_> {
         tunnels.set(nodes_of(visits));
         let dialer =
             Dialer::new(Arc::new(config), self.settings.dial_timeout).over(Arc::new(tunnels));
-        let mut answers: FuturesUnordered<_> =
-            endpoints.iter().map(|at| self.ask(&dialer, at)).collect();
+        let mut answers: FuturesUnordered<_> = endpoints
+            .iter()
+            .map(|at| self.request_member_list(&dialer, at))
+            .collect();
         while let Some(answer) = answers.next().await {
             if let Some(members) = answer.filter(|members| members.len() > 1) {
                 let peers = members.into_iter().filter_map(|member| {
@@ -268,7 +270,11 @@ impl SshDiscovery<'_> {
         Vec::new()
     }
 
-    async fn ask(&self, dialer: &Dialer, endpoint: &Endpoint) -> Option<Vec<ListedMember>> {
+    async fn request_member_list(
+        &self,
+        dialer: &Dialer,
+        endpoint: &Endpoint,
+    ) -> Option<Vec<ListedMember>> {
         let client = EtcdClient::connect(dialer, endpoint, self.settings.command_timeout);
         let mut client = client.await.ok()?;
         let mut list = client.member_list(false).await;

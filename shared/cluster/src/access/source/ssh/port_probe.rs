@@ -25,7 +25,7 @@ use crate::access::nodes::{DiscoveredNode, DiscoveredNodes};
 use crate::access::settings::Settings;
 
 /// A dial between two working nodes ends within this time, so a healthy check takes no early samples.
-const USUAL_DIAL: Duration = Duration::from_millis(100);
+const USUAL_DIAL_TIME: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 struct ReachedNode {
@@ -126,7 +126,7 @@ impl PortProbe {
             .iter()
             .map(|own| timeout(limit, machine.connect(Socket::Tcp(&address, own.port))));
         let sample_others = async {
-            sleep(USUAL_DIAL).await;
+            sleep(USUAL_DIAL_TIME).await;
             let hosts = self.hosts.borrow().clone();
             let mut others =
                 BTreeSet::from_iter(hosts.iter().filter_map(|host| first.address_of(host)));
