@@ -83,7 +83,7 @@ impl Commands<'_> {
         self.ours("kubectl etcd-replace defrag")
     }
 
-    /// The etcdctl in a pod cannot send a snapshot, so that access method is not kept.
+    /// Builds our `snapshot` command without `--via api-exec`, which cannot send a snapshot.
     pub(crate) fn snapshot_command(&self) -> String {
         self.ours("kubectl etcd-replace snapshot")
             .replace(" --via api-exec", "")
@@ -401,8 +401,8 @@ impl Commands<'_> {
         )
     }
 
-    /// A snapshot of the member with this id in `here`, a path of this machine, and its check. Nothing of it
-    /// stays with the member, whose disk has to carry it for a moment where no certificate is at hand here.
+    /// Returns the commands that save a member's snapshot to the local path `here` and check it.
+    /// Without a local certificate, the file is stored on the member's disk until it is fetched.
     pub fn snapshot(&self, of: Option<MemberId>, here: &Path) -> Vec<String> {
         let mut members = self.0.members.iter();
         let Some(member) = members.find(|member| of.is_some() && member.id() == of) else {
@@ -468,7 +468,7 @@ impl Commands<'_> {
         ]
     }
 
-    /// etcd's user may only be able to write to its data directory.
+    /// Saves a snapshot as root, because etcd's user may only be able to write to its data.
     fn save(&self, member: &MemberObservation, path: &str) -> String {
         self.etcdctl_as(member, "--user 0 ", &format!("snapshot save {path}"))
     }
@@ -510,7 +510,7 @@ impl Commands<'_> {
         }
     }
 
-    /// Unlike an address, a context also provides the certificates.
+    /// Returns `docker` with its engine flag. It prefers a context, which also has certificates.
     fn docker_client(&self, process: &ProcessObservation) -> String {
         let context = self.flags_for(&[("--docker-context", "--context")]);
         let has_hosts = !self.flags_for(&[("--docker-host", "-H")]).is_empty();
@@ -522,7 +522,7 @@ impl Commands<'_> {
     }
 }
 
-/// The remote shell removes one level of quoting. Double quotes are easier to read where they are safe.
+/// Quotes a root command for the remote shell, with the more readable double quotes if safe.
 fn ssh(destination: &str, command: &str) -> String {
     let (destination, command) = (quote(destination), format!("sudo {command}"));
     let is_special = |c: char| "\"$`!".contains(c) || c.is_control() || !c.is_ascii();

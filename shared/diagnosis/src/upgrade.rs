@@ -216,7 +216,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
     report
 }
 
-/// A process whose configuration file or environment is hidden shows none of the usual settings.
+/// Whether the usual settings are visible, and not in an unread file or environment.
 fn has_settings(config: &EtcdConfig) -> bool {
     ["name", "data-dir", "listen-client-urls"]
         .iter()

@@ -92,7 +92,6 @@ impl EtcdClient {
         Ok(())
     }
 
-    /// Returns the status of this member.
     pub async fn status(&self) -> Result<Status, EtcdError> {
         let s: wire::StatusResponse = self
             .unary("/etcdserverpb.Maintenance/Status", "status", wire::Empty {})
@@ -217,7 +216,6 @@ impl EtcdClient {
         Ok(answer.members.into_iter().map(member).collect())
     }
 
-    /// Lists the active alarms.
     pub async fn alarms(&self) -> Result<Vec<Alarm>, EtcdError> {
         self.alarm(wire::AlarmRequest::default(), "the alarm list")
             .await
@@ -284,7 +282,6 @@ impl EtcdClient {
             .await
     }
 
-    /// Defragments this member's database.
     pub async fn defragment(&self) -> Result<(), EtcdError> {
         self.unary("/etcdserverpb.Maintenance/Defragment", "defragment", ())
             .await

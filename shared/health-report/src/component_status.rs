@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::table::table;
 
-/// `kubectl get componentstatus`, which Kubernetes has deprecated and which numbers the members by
-/// their place in a flag (kubernetes pkg/registry/core/componentstatus): here under their names.
+/// Renders the table of the deprecated `kubectl get componentstatus`. It names the members, which
+/// Kubernetes only numbers (kubernetes pkg/registry/core/componentstatus).
 pub(crate) fn component_status_table(assessment: &Assessment, headers: bool) -> String {
     let names: &[&str] = &["NAME", "STATUS", "MESSAGE", "ERROR"];
     let rows: Vec<Vec<String>> = assessment
@@ -30,7 +30,7 @@ pub(crate) fn component_status_table(assessment: &Assessment, headers: bool) -> 
     table(headers.then_some(names), &rows)
 }
 
-/// The same as `-o json` of kubectl prints it.
+/// Renders the list that `kubectl get componentstatus -o json` prints.
 pub(crate) fn component_status_list(assessment: &Assessment) -> Value {
     let items: Vec<Value> = assessment
         .members
@@ -56,7 +56,7 @@ pub(crate) fn component_status_list(assessment: &Assessment) -> Value {
     json!({ "apiVersion": "v1", "kind": "List", "metadata": {}, "items": items })
 }
 
-/// Scripts look for "etcd" in the name.
+/// Returns a name that contains "etcd", because scripts search for that.
 fn name(member: &MemberAssessment) -> String {
     if member.label.contains("etcd") {
         member.label.clone()

@@ -28,7 +28,7 @@ pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
     }
 }
 
-/// Scripts use these names, so a silent address that matches no listed member is left out.
+/// Lists the members for scripts, without silent addresses that match no listed member.
 fn names(assessment: &Assessment) -> String {
     let seen = &assessment.observation;
     let has_list = seen.listed().next().is_some();

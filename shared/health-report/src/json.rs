@@ -9,8 +9,8 @@ pub fn pretty_json<T: serde::Serialize>(value: &T) -> String {
     serde_json::to_string_pretty(value).unwrap_or_default() + "\n"
 }
 
-/// The whole assessment as JSON (docs/reference/json.md); the logs' lines are left out, the evidence has
-/// those that matter. Of the processes' settings the passwords are left out.
+/// Converts the assessment to JSON (docs/reference/json.md) without passwords and log lines. The
+/// findings' evidence has the lines that matter.
 pub(crate) fn to_json(assessment: &Assessment) -> Value {
     // Only maps with non-text keys cannot be written, and there are none.
     serde_json::to_value(redacted(assessment.clone())).unwrap_or(Value::Null)

@@ -249,7 +249,7 @@ fn body(finding: &Finding, options: ReportOptions) -> String {
     out
 }
 
-/// Commands are never wrapped, so that they can be copied.
+/// Writes the commands without wrapping them, so that they can be copied.
 fn commands(out: &mut String, indentation: usize, commands: &[String]) {
     for command in commands {
         let _ = writeln!(

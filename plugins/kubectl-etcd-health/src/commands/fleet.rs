@@ -147,8 +147,9 @@ fn select_contexts(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<Str
     Ok(selected)
 }
 
-/// Names such as `eu/prod` and `eu:prod` map to the same settings file. Using it for both could
-/// report the health of one cluster under the name of the other.
+/// Returns an error for each context that shares its settings file. Names such as `eu/prod` and
+/// `eu:prod` map to the same settings file. Using it for both could report the health of one
+/// cluster under the name of the other.
 fn ambiguous_settings(known: &BTreeSet<String>) -> BTreeMap<&String, ShownError> {
     let (mut owners, mut errors) = (BTreeMap::new(), BTreeMap::new());
     for name in known {
@@ -166,8 +167,8 @@ fn ambiguous_settings(known: &BTreeSet<String>) -> BTreeMap<&String, ShownError>
     errors
 }
 
-/// Each check has its own thread and runtime. A blocking call then delays no other check, and shutting
-/// the runtime down ends every task, connection and child process that the check started.
+/// Runs one check on its own thread and runtime. A blocking call then delays no other check, and
+/// shutting the runtime down ends every task, connection and child process that it started.
 async fn check_in_thread(
     args: CheckArgs,
     cancelled: watch::Receiver<bool>,
@@ -227,7 +228,7 @@ fn interrupted() -> ShownError {
     )
 }
 
-/// One check holds about 30 connections, and the default limit is 256 open files on macOS.
+/// Raises the soft limit, which is 256 on macOS, because one check holds about 30 connections.
 fn raise_open_file_limit() {
     #[cfg(unix)]
     {

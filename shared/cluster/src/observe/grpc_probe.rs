@@ -14,7 +14,7 @@ use super::probe::{failed, timed};
 use super::{Prober, no_quorum};
 
 impl Prober {
-    /// If the linearizable read cannot succeed, the reason is sent to `give_up`.
+    /// Makes all gRPC calls. If the linearizable read cannot succeed, `give_up` gets the reason.
     pub(super) async fn grpc(
         &self,
         endpoint: &Endpoint,

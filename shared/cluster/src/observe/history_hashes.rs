@@ -10,7 +10,7 @@ use diagnosis::view::ClusterView;
 
 use super::{FirstResponse, Prober};
 
-/// The calls are made one at a time, because each reads a whole database.
+/// Requests the hashes one at a time, because each call reads a whole database.
 pub(super) async fn add(
     observation: &mut Observation,
     prober: &Prober,

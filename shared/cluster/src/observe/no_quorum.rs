@@ -39,7 +39,7 @@ pub(super) async fn reason(
     ))
 }
 
-/// A member that is starting accepts connections long before it answers.
+/// Whether no connection can be opened. A starting member accepts one long before it answers.
 async fn is_closed(prober: &Prober, endpoint: &Endpoint) -> bool {
     use ProbeErrorKind::{DialTimeout, NoRoute, Other, Refused};
     let mut error = prober.dialer.stream(endpoint, false).await.err();

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 /// The helper ends by itself within six seconds.
 const LINK_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A link that could not be tested is left out.
+/// Tests the link to each other member, and omits those that could not be tested.
 pub(super) async fn test(
     machine: &dyn Machine,
     from: &MemberObservation,

@@ -34,11 +34,8 @@ pub struct EndpointProbes {
     pub serializable_read: Probe<ReadProbe>,
     pub member_list: Probe<(ResponseHeader, Vec<ListedMember>)>,
     pub alarms: Probe<Vec<Alarm>>,
-    /// `/health`.
     pub http_health: Probe<HttpHealth>,
-    /// `/readyz`.
     pub http_readyz: Probe<HttpHealth>,
-    /// `/metrics`.
     pub metrics: Probe<Metrics>,
     pub client_tls: Probe<TlsObservation>,
     /// The server's clock minus the local clock.
@@ -227,7 +224,8 @@ impl Prober {
         self.http_until(endpoint, oneshot::channel().1).await
     }
 
-    /// `/readyz` includes a linearizable read, so it is not awaited after `given_up` says why that must fail.
+    /// Reads the HTTP pages. `/readyz` includes a linearizable read, so it is not awaited after
+    /// `given_up` says why that must fail.
     async fn http_until(
         &self,
         endpoint: &Endpoint,

@@ -123,7 +123,7 @@ impl Member {
             .revision)
     }
 
-    /// Returns 0 if the history is complete. Only the refusal of a watch names this revision.
+    /// Returns the compact revision, or 0 if there is none. Only a refused watch reports it.
     pub async fn compact_revision(&self) -> Result<i64, ShownError> {
         match self.revision(Some(1)).await {
             Err(error) if is_compacted(&error) => {}
@@ -147,7 +147,7 @@ pub(super) fn is_compacted(error: &ShownError) -> bool {
     error.message().contains("has been compacted")
 }
 
-/// An argument cannot contain NUL, so the key after `a` is written as `a\x01`.
+/// Converts a key to an argument. That cannot contain NUL, so the key after `a` becomes `a\x01`.
 fn argument(key: &[u8]) -> Result<String, ShownError> {
     let key = key
         .strip_suffix(&[0])

@@ -104,7 +104,7 @@ async fn at_compaction(
     Ok(member.range(&page, Some(compacted)).await?.kvs)
 }
 
-/// A key's version counts its writes, so the difference since the compaction is what etcd still stores.
+/// Counts a key's stored old revisions: the growth of its version since the compaction.
 fn old_revisions(pair: &KeyValue, earlier: &[KeyValue], compacted: i64) -> u64 {
     match earlier.binary_search_by(|it| it.key.cmp(&pair.key)) {
         _ if pair.create_revision > compacted => pair.version.abs_diff(1),

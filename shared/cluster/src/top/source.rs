@@ -98,7 +98,7 @@ async fn from_member(
     Ok(tally.into_inner().finish(report))
 }
 
-/// Prefers a follower that is up to date. A learner serves no watch.
+/// Chooses a voter to read, preferably an up-to-date follower. A learner serves no watch.
 fn choose(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
     let view = ClusterView::new(observation);
     let voters = view.own().filter(|it| !it.seen.is_learner());

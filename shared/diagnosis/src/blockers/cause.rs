@@ -106,7 +106,7 @@ fn refusal(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) ->
     )
 }
 
-/// The kubelet or the container runtime does not start etcd, or kills it.
+/// Returns the cause if the kubelet or the container runtime does not start etcd, or kills it.
 fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
     let finding = view
         .pod_failure(member)
@@ -148,7 +148,7 @@ fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Op
     })
 }
 
-/// Connection errors are the member's own only if they keep it from serving while the others work.
+/// Returns a logged connection error if it keeps this member from serving while the others work.
 fn connection_cause(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -206,7 +206,7 @@ fn address_cause(
     Some(Cause { what, remedy })
 }
 
-/// This is how it looks if another machine has taken over the address.
+/// Whether a running etcd's address refuses connections, as when another machine has taken it.
 fn listens_elsewhere(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

@@ -179,7 +179,7 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::HashUnknown, sentence, remedy).with(candidate.health_command()))
 }
 
-/// Alarms of removed members do not block: the last step disarms them.
+/// Refuses if a remaining member has this alarm. The last step disarms those of removed members.
 fn alarm(
     candidate: &Candidate<'_>,
     kind: AlarmKind,

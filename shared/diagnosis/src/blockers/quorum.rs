@@ -20,8 +20,8 @@ pub(super) const CHECKS: &[Check] = &[
     change_rejected,
 ];
 
-/// `--force-new-cluster` is left out on purpose: it drops acknowledged writes, and older releases end up
-/// with members that hold different data (etcd#20055).
+/// The manual recovery. `--force-new-cluster` is left out on purpose: it drops acknowledged writes,
+/// and older releases end up with members that hold different data (etcd#20055).
 pub(crate) const RESTORE_STEPS: &[&str] = &[
     "Save a snapshot from every member that still answers. A restarted member serves nothing \
      without a quorum.",
@@ -52,7 +52,7 @@ impl ClusterView<'_> {
         })
     }
 
-    /// A recovery needs the nodes themselves, because the API server is down without a quorum.
+    /// Builds a `recover` command that reaches the nodes, because the API server needs a quorum.
     pub fn recover_with(&self, options: &str) -> String {
         let command = &format!("kubectl etcd-replace recover{options}");
         let mut flags = self.observation.access.flags.iter();
@@ -224,8 +224,9 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
     is_alone.then(|| Refusal::new(id, id.title(), remedy).with([candidate.view.recover_command()]))
 }
 
-/// The target is stopped while it is still listed, so the survivors must be a quorum of all voters.
-/// That is stricter than etcd's own check of a removal, which therefore needs no model here.
+/// Refuses if too few healthy voters would remain. The target is stopped while it is still listed,
+/// so the survivors must be a quorum of all voters. That is stricter than etcd's own check of a
+/// removal, which therefore needs no model here.
 fn would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let others = candidate.other_voters().count();
     let needed = if candidate.adds() {

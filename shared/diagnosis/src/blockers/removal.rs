@@ -72,7 +72,7 @@ impl<'a> ClusterView<'a> {
 }
 
 impl MemberView<'_> {
-    /// A pod does not count, because the Kubernetes API still shows it after its machine is gone.
+    /// Whether its process was seen on its node. The API still shows the pod of a lost machine.
     pub(crate) fn is_seen_on_node(&self) -> bool {
         let process = self.seen.process.as_ref();
         process.is_some_and(|process| process.pod.is_none())

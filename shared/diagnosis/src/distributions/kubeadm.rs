@@ -119,8 +119,9 @@ fn restart(programs: &str) -> String {
     format!(r#"pkill -f "^({programs}) " || test $? = 1"#)
 }
 
-/// An API server is ready only if the etcd member on its node is. A node of an external etcd has no
-/// API server, so it gets a fixed pause instead.
+/// Returns a script line that waits for the node's API server. An API server is ready only if the
+/// etcd member on its node is. A node of an external etcd has no API server, so it gets a fixed
+/// pause instead.
 fn wait_for_api_server(member: &MemberView<'_>) -> Option<String> {
     let address = quote(&bracketed(host(member.listed()?.peer_urls.first()?)?));
     let lines = [

@@ -22,7 +22,7 @@ impl Distribution {
     }
 }
 
-/// `path` must be an absolute path, because RKE2 and k3s change their working directory.
+/// Returns the restore steps. `path` must be absolute, because RKE2 and k3s change directory.
 pub fn restore_snapshot(distribution: Option<Distribution>, path: &str) -> Remedy {
     let file = quote(path);
     let mut remedy = match distribution {

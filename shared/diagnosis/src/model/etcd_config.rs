@@ -18,7 +18,6 @@ pub struct EtcdConfig {
 }
 
 impl EtcdConfig {
-    /// The value of a flag.
     pub fn get(&self, flag: &str) -> Option<&str> {
         self.flags.get(flag).map(String::as_str)
     }

@@ -42,7 +42,7 @@ macro_rules! hex_id {
 
 hex_id! {
     /// A member's 64-bit id. Written in hex everywhere, JSON included, because JSON readers
-    /// lose the low bits of large numbers (etcdctl prints decimal ).
+    /// lose the low bits of large numbers (etcdctl prints decimal).
     MemberId
 }
 hex_id! {

@@ -65,7 +65,6 @@ pub struct MemberObservation {
     pub status: Probe<Status>,
     /// A linearizable read (for a learner: not asked).
     pub linearizable_read: Probe<ReadProbe>,
-    /// A serializable read.
     pub serializable_read: Probe<ReadProbe>,
     /// The member list as this member sees it (serializable where the version allows).
     pub member_list: Probe<Vec<ListedMember>>,
@@ -76,11 +75,9 @@ pub struct MemberObservation {
     /// HashKV at the current revisions of the members, if those are known to hold different data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history_hashes: Vec<HashKv>,
-    /// `/health`.
     pub http_health: Probe<HttpHealth>,
     /// `/readyz?verbose` (from 3.4.29 and 3.5.11).
     pub http_readyz: Probe<HttpHealth>,
-    /// `/metrics`.
     pub metrics: Probe<Metrics>,
     /// TLS of the client port.
     pub client_tls: Probe<TlsObservation>,
@@ -110,7 +107,6 @@ impl MemberObservation {
             .or_else(|| self.status.value().map(|s| s.header.member_id))
     }
 
-    /// Whether it is a learner by the list.
     pub fn is_learner(&self) -> bool {
         self.listed.as_ref().is_some_and(|m| m.is_learner)
     }

@@ -51,7 +51,6 @@ impl std::fmt::Display for Via {
 /// How etcd was reached.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AccessReport {
-    /// The access method that was used.
     pub via: Via,
     /// Where it came from, in words, such as "flags --endpoints" or "docker engine unix:///…".
     pub source: String,
@@ -145,9 +144,7 @@ pub enum ListSource {
     },
     /// From the containers' flags or the manifests, which may not match the real membership.
     Configuration,
-    /// From the cache.
     Cache,
-    /// There is none.
     #[default]
     None,
 }

@@ -10,17 +10,16 @@ pub struct PodFacts {
     pub phase: String,
     /// Why the pod has failed, such as "Evicted" or "OutOfephemeral-storage".
     pub reason: Option<String>,
-    /// The same in a sentence.
+    /// The kubelet's explanation of `reason`.
     pub message: Option<String>,
     /// Whether the etcd container is ready by its probes.
     pub ready: Option<bool>,
     /// Whether it is the mirror of a static pod: the kubelet's own, made from a file on the node.
     pub mirror: bool,
-    /// Whether it is being deleted.
     pub deleting: bool,
     /// How the last run of the container ended.
     pub last_termination: Option<Termination>,
-    /// What the kubelet reported of it lately, the newest last.
+    /// The pod's recent events, the newest last.
     #[serde(default)]
     pub events: Vec<PodEvent>,
 }

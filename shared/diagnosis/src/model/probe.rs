@@ -12,10 +12,12 @@ pub enum Probe<T> {
     #[default]
     NotTried,
     /// It was not asked, for this reason.
-    Skipped { reason: String },
-    /// It was asked and failed.
-    Failed { error: ProbeError },
-    /// It answered.
+    Skipped {
+        reason: String,
+    },
+    Failed {
+        error: ProbeError,
+    },
     Answered {
         value: T,
         /// Wall time of the call in milliseconds.

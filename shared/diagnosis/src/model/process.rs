@@ -15,7 +15,7 @@ pub struct ProcessObservation {
     pub id: Option<String>,
     /// Where it was seen: an engine's address, a node, the API server.
     pub seen_on: String,
-    /// The Kubernetes node it runs on, where that was said.
+    /// The Kubernetes node it runs on, if it is known.
     pub node: Option<String>,
     /// Image reference as configured.
     pub image: Option<String>,
@@ -40,7 +40,6 @@ pub struct ProcessObservation {
     pub config: EtcdConfig,
     /// The end of its log.
     pub log: Probe<LogTail>,
-    /// What only a pod has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<PodFacts>,
     /// What was read on its machine.

@@ -19,7 +19,6 @@ pub struct CertificateFacts {
     pub subject: String,
     pub issuer: String,
     pub not_before: Timestamp,
-    /// End of validity.
     pub not_after: Timestamp,
     /// DNS names of the subject alternative name.
     pub dns_names: Vec<String>,

@@ -67,7 +67,7 @@ impl<'a> ClusterView<'a> {
             .collect()
     }
 
-    /// The user's own kubeconfig is not overwritten, because it can have other clusters.
+    /// Saves the new kubeconfig in a file of its own, because the user's can have other clusters.
     pub(crate) fn save_kubeconfig(&self, due: &[Due<'_, 'a>], print: &str) -> Option<String> {
         let print = self.commands().on_member(due.first()?.0.seen, print);
         let new = format!("{KUBECONFIG}{}", self.temporary_suffix());

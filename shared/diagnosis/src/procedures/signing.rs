@@ -30,8 +30,8 @@ impl ClusterView<'_> {
         self.reissue(member, file, &[]).is_some()
     }
 
-    /// Returns `None` if no member's node has the CA's key. If another node has it, only the request
-    /// and the certificate leave their nodes.
+    /// Returns the command that issues `file` again, if a member's node has the CA's key. If that
+    /// is another node, only the request and the certificate leave their nodes.
     pub(super) fn reissue(
         &self,
         member: &MemberView<'_>,

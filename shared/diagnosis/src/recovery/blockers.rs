@@ -48,7 +48,7 @@ impl Evidence {
         members.any(|member| member.history == Lineage::Different)
     }
 
-    /// Only the user can know which history to keep.
+    /// Refuses until a source is given, because only the user can know which history to keep.
     fn different_histories(&self) -> Option<Refusal> {
         let group = |lineage| {
             let members = self.candidates.iter().filter(|m| m.history == lineage);

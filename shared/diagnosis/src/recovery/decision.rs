@@ -100,7 +100,8 @@ impl Evidence {
         !self.source().is_some_and(is_best) && (self.requested.is_some() || !self.is_split())
     }
 
-    /// A learner's log is never replayed: etcd cannot make a learner the only member.
+    /// Chooses the database on which to replay a member's log. A learner's log is never replayed:
+    /// etcd cannot make a learner the only member.
     pub(super) fn replay_of(&self, member: usize) -> Option<Source> {
         let log = self
             .log(member)
@@ -228,8 +229,9 @@ impl Evidence {
             .or_else(of_database)
     }
 
-    /// A quorum stored each acknowledged write, so one of the logs that were read has it. By
-    /// raft's election rule, so does every log that is at least as advanced.
+    /// Whether `log` has every acknowledged write. A quorum stored each acknowledged write, so one
+    /// of the logs that were read has it. By raft's election rule, so does every log that is at
+    /// least as advanced.
     pub(super) fn holds_every_write(&self, log: Log) -> bool {
         let voters = self
             .candidates

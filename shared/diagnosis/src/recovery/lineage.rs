@@ -143,7 +143,8 @@ pub fn writes_lost_by_force(
         .count()
 }
 
-/// In one history, the same entries lead to the same revision, and later entries never lower it.
+/// Whether two databases must be of different histories. In one history, the same entries lead to
+/// the same revision, and later entries never lower it.
 pub(super) fn differ(a: Database, b: Database) -> bool {
     let by_revision = a.revision.cmp(&b.revision);
     by_revision.is_ne() && by_revision != a.applied_index.cmp(&b.applied_index)

@@ -159,8 +159,9 @@ impl<'s> Membership<'s> {
         }
     }
 
-    /// The previous voters go on committing entries until the leader applies a change, and only a
-    /// further change shows when it did. Half of an even number of voters can lack those entries.
+    /// Whether the last change of voters makes it unsafe to count quorums. The previous voters go
+    /// on committing entries until the leader applies it, and only a further change shows when
+    /// it did. Half of an even number of voters can lack those entries.
     pub(super) fn may_miss_previous_quorum(&self) -> bool {
         let voters = self.entries.iter().filter(|entry| !entry.is_learner);
         let has_new_voters = self.changes().last().is_some_and(|change| {
@@ -194,7 +195,7 @@ impl<'s> Membership<'s> {
         })
     }
 
-    /// The id in a member's log identifies it even if it has moved. Without one, the address does.
+    /// Finds a member's entry by the id in its log, which survives a move, or else by address.
     pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
         let mut entries = self.entries.iter().rev();
         entries.find(|entry| match self.holder_of(entry) {

@@ -48,7 +48,6 @@ pub fn assess(observation: Observation) -> Assessment {
     }
 }
 
-/// The one word for these findings about this view.
 fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {
     if view.quorum_is_lost() {
         return Verdict::QuorumLost;

@@ -75,7 +75,7 @@ fn choice_texts(finding: &Finding) -> impl Iterator<Item = String> {
     finding.remedy.choices.iter().map(Choice::text)
 }
 
-/// A command that both end with, such as the next check, stays at the end.
+/// Adds the new commands. One that both lists end with, such as the next check, stays last.
 fn merge_commands(commands: &mut Vec<String>, more: &[String]) {
     let last = commands.pop_if(|last| more.last() == Some(last));
     add_new(commands, more.iter());

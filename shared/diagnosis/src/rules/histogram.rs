@@ -74,7 +74,7 @@ impl Timing {
     }
 }
 
-/// `labels` is empty, or a list such as `To="a"`.
+/// Sums a histogram over the window. `labels` is empty, or a list such as `To="a"`.
 pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timing> {
     let total = |suffix: &str| match labels {
         "" => growth(metrics, &format!("{name}_{suffix}")),

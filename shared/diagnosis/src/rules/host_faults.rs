@@ -26,7 +26,7 @@ impl<'a> MemberView<'a> {
     }
 }
 
-/// Other findings are returned unchanged.
+/// Adds advice to a `perm` or `disk-full` finding, and returns any other unchanged.
 pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
     let storage = member.storage();
     let ownership = storage.and_then(|it| Some((it.data_dir.as_str(), it.ownership.as_ref()?)));
@@ -186,7 +186,8 @@ pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
     is_full.then(|| advise_freeing_space(view, member, finding, system))
 }
 
-/// A member that has not run since its owner changed has logged no error, but no repair can start it.
+/// Puts the correction of a data directory's owner before any repair. A member that has not run
+/// since its owner changed has logged no error, but no repair can start it.
 pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
     postpone_recovery(view, findings);
     for member in view.members.iter().filter(|it| it.is_down()) {
@@ -218,7 +219,8 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
     }
 }
 
-/// A recovery refuses until the member has restarted with access, and that can bring the quorum back.
+/// Advises waiting instead of recovering while a member is denied access. A recovery refuses until
+/// the member has restarted with access, and that can bring the quorum back.
 fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let names = labels(view.members.iter().filter(|member| {
         let is_denied = |it: &Finding| it.id == "perm" && it.subject == member.subject();

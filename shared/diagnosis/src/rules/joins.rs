@@ -39,7 +39,7 @@ impl MemberView<'_> {
 }
 
 impl ClusterView<'_> {
-    /// For an entry that never started, and whose process does not run.
+    /// Advises finishing or cancelling the join of an unstarted entry whose process is down.
     pub(super) fn advise_finishing_join(
         &self,
         finding: Finding,

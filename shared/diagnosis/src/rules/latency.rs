@@ -120,7 +120,7 @@ impl<'v, 'a> Latency<'v, 'a> {
             || self.grown(LATE_HEARTBEATS) >= Some((self.seconds * 3.0).max(10.0))
     }
 
-    /// Also counts what only a figure of the node can attribute to this member.
+    /// Like `is_slow`, but includes delays that only the node's figures can attribute to it.
     pub fn may_be_slow(&self) -> bool {
         self.is_slow()
             || self.span_half_the_window(self.read_delays())

@@ -36,7 +36,6 @@ pub struct Rule {
     pub condition: &'static str,
     /// The source of the threshold.
     pub authority: &'static str,
-    /// What it means.
     pub meaning: &'static str,
     /// What to do in general.
     pub remedy: &'static str,

@@ -36,7 +36,7 @@ pub fn needs_window(view: &ClusterView<'_>) -> bool {
     SIGNS.iter().any(|sign| sign(view)) && !is_explained(view)
 }
 
-/// etcd logs each test of a link, so they are only tested if a member is cut off or lagging.
+/// Whether a member is cut off or lagging. Links are tested only then, because etcd logs it.
 pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
     has_lagging_member(view) && !is_explained(view)
 }

@@ -25,7 +25,7 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     all
 }
 
-/// A changed address can be why a member does not answer, so this applies to every member.
+/// Reports unread node addresses, even for a silent member, whose address may have changed.
 fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
     (member.host().is_some() && member.node_addresses().is_empty()).then(|| SkippedChecks {
         checks: vec!["address".to_owned()],

@@ -40,6 +40,7 @@ impl Answer {
         self.status.as_ref()?.as_ref().ok()
     }
 
+    /// Returns the state that this answer shows, with a description for the report.
     fn state(&self) -> Option<(SavedState, String)> {
         Some(match (&self.status, &self.health) {
             (Some(Ok(status)), None | Some(Err(_))) if status.leader.0 == 0 => (
@@ -84,9 +85,11 @@ impl Roster {
         self.is_complete = !list.is_empty();
     }
 
-    /// Adds the answers to what the logs show.
+    /// Updates the members' states, which so far come from the logs, with etcdctl's answers. A
+    /// member whose log and answer disagree becomes `Conflicting`.
     pub(super) fn add_answers(&mut self, answers: &[&Answer]) {
         let logged_states = Vec::from_iter(self.members.iter().map(|member| member.state));
+        // The leader of the newest term replaces `UNNAMED_LEADER` below.
         let statuses_naming_leader = answers
             .iter()
             .filter_map(|answer| answer.status())
@@ -99,7 +102,7 @@ impl Roster {
                 .iter()
                 .filter_map(|answer| Some((*answer, answer.state()?))),
         );
-        // An answer on one node outweighs a failed connection from another.
+        // Apply failed connections first, so that an answer on another node overwrites them.
         states.sort_by_key(|(_, (state, _))| *state != SavedState::Unreachable);
         for (answer, (state, detail)) in states {
             let id = answer
@@ -130,6 +133,7 @@ impl Roster {
                     SavedState::Conflicting,
                     "answered etcdctl, but is unreachable according to a peer's log",
                 ),
+                // Otherwise, a failure in the member's own log takes precedence.
                 Some(SavedState::Down | SavedState::NoLeader | SavedState::NotServing) => {}
                 _ => member.set(state, detail),
             }

@@ -101,7 +101,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     }
 }
 
-/// Returns `None` if no cluster has more members in the input than the others.
+/// Lists the members of the cluster that has the most in the input. Returns `None` for a tie.
 fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_second_hand()));
     let usable = outputs

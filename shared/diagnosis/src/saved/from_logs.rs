@@ -113,7 +113,7 @@ impl Roster {
         self.compare_voters(&latest);
     }
 
-    /// `--force-new-cluster` keeps the cluster ID, so only the voters show that a cluster has split.
+    /// Detects a split by comparing the voters, because `--force-new-cluster` keeps the cluster ID.
     fn compare_voters(&mut self, latest: &LatestLogs<'_>) {
         let voters = BTreeSet::from_iter(self.voters().filter_map(|member| member.id));
         let mut names = Vec::new();

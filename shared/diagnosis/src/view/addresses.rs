@@ -95,7 +95,7 @@ impl<'a> ClusterView<'a> {
         self.quorum.voters > 0 && self.voters().all(has_moved)
     }
 
-    /// A node need not have its advertised address, because that can be a public one behind NAT.
+    /// Whether the node has lost `address`. Its absence is no proof, because NAT may provide it.
     fn has_lost_address(&self, member: &MemberView<'_>, address: &str) -> bool {
         if member.has_address(address) != Some(false) {
             return false;

@@ -7,7 +7,7 @@ use base::shell::quote;
 use super::{ClusterView, MemberView, Target, host, is_loopback, parse_initial_cluster};
 use crate::model::Via;
 
-/// The settings may be years old, so its address can belong to another machine by now.
+/// A member that only settings name. Those may be old, so another machine can have its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingMember {
     pub name: String,
@@ -19,7 +19,7 @@ pub struct MissingMember {
 }
 
 impl ClusterView<'_> {
-    /// Those that are not listed, and whose nodes were not examined.
+    /// Returns the configured members that are not listed, and whose nodes were not examined.
     pub fn missing_members(&self) -> Vec<MissingMember> {
         let mut found: Vec<MissingMember> = Vec::new();
         for member in self.own().filter(|_| self.observation.has_current_list()) {

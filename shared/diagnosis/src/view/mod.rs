@@ -147,7 +147,7 @@ impl<'a> ClusterView<'a> {
                 || self.has_no_leader_for_login())
     }
 
-    /// A restarted member accepts connections but serves nothing until a leader is elected.
+    /// Whether it accepts connections but serves nothing, like a restarted member without a leader.
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
@@ -218,9 +218,8 @@ impl<'a> MemberView<'a> {
         &self.seen.label
     }
 
-    /// The name that `kubectl etcd-replace node` takes: the member's, its id where another has that
-    /// name, too; else the process's, else the node's, else its address (an entry that never started has
-    /// no name).
+    /// Returns the name for `kubectl etcd-replace node`, or the id if the name is not unique. An
+    /// unstarted entry has no name, so that of its process or node, or its address, is used.
     pub(crate) fn name_to_replace(&self) -> String {
         let seen = self.seen;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {

@@ -82,7 +82,8 @@ impl<'a> ClusterView<'a> {
             .collect()
     }
 
-    /// Two kubeadm nodes that accept the same client certificate belong to one cluster.
+    /// Whether two processes are configured as one cluster: one lists the other as a peer, or both
+    /// are kubeadm nodes that accept the same client certificate.
     pub(super) fn belong_together(&self, one: &MemberView<'_>, other: &MemberView<'_>) -> bool {
         let Some((a, b)) = one.seen.process.as_ref().zip(other.seen.process.as_ref()) else {
             return false;

@@ -43,8 +43,9 @@ pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
     })
 }
 
-/// The members answer at different times, so this compares bounds. An entry raises the revision by
-/// at most one, and etcd reads a status's revision before its raft indexes.
+/// Whether `member` cannot reach the revision of `other`. The members answer at different times, so
+/// this compares bounds. An entry raises the revision by at most one, and etcd reads a status's
+/// revision before its raft indexes.
 fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
     let (own, theirs) = (member.seen.status.value()?, other.seen.status.value()?);
     let revision = match &member.seen.hash_kv {

@@ -42,7 +42,7 @@ impl ClusterView<'_> {
         revisions.into_iter().take(self.quorum.quorum).next_back()
     }
 
-    /// The bootstrap gives every member its name, but only its own start adds a client URL.
+    /// Reports a member that has a name from the bootstrap, but no client URL from its own start.
     fn never_joined(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
         let has_not_joined = listed.is_started() && listed.client_urls.is_empty() && !member.is_own;

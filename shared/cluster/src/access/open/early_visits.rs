@@ -30,7 +30,8 @@ impl EarlyVisits {
 }
 
 impl Opener {
-    /// Also shortens the wait for the API server if too few members are running for a quorum.
+    /// Logs in to the cached nodes if the API server is slow. If too few members are running for a
+    /// quorum, this also shortens the wait for the API server.
     pub(super) async fn visit_cached_nodes(
         &mut self,
         discovery: &SshDiscovery<'_>,

@@ -92,6 +92,7 @@ impl Opener {
         }
     }
 
+    /// Builds the `Access` from what an access method found and from the cached topology.
     #[expect(
         clippy::too_many_arguments,
         reason = "the parts of one result, put together once"

@@ -112,7 +112,7 @@ impl Interval {
         })
     }
 
-    /// The columns are described in the kernel's Documentation/block/stat.rst.
+    /// Computes a disk's load from the columns in the kernel's Documentation/block/stat.rst.
     fn device(&self, directory: &str) -> Option<DeviceLoad> {
         let rate = |index| self.rate(&format!("{directory}/stat"), |it| column(it, index));
         let mut facts = self.now.get(&format!("{directory}/uevent"))?.lines();

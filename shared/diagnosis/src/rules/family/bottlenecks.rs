@@ -201,7 +201,8 @@ fn slow_writes(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> 
     }))
 }
 
-/// The kernel does not say to which disk a process writes, so the disk's own figures have to agree.
+/// Returns the program that keeps etcd's disk busy. The kernel does not say to which disk a process
+/// writes, so the disk's own figures have to agree.
 fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
     let least = (node.written_bytes_per_second? * 3.0).max(MIB);
     let writer = node

@@ -83,7 +83,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// The files come first, because they say what to renew.
+/// Lists a member's certificates. Files come before ports, because they show what to renew.
 fn sightings<'a>(member: &MemberView<'a>) -> Vec<Sighting<'a>> {
     let mut found: Vec<Sighting<'_>> = Vec::new();
     for file in member

@@ -184,7 +184,8 @@ fn split(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     view.advise_replacement(finding.remedied(FOREIGN.remedy), member)
 }
 
-/// The other side does not answer or is not ahead, so it may also have been removed on purpose.
+/// Reports former members of a lone founder. They do not answer or are not ahead, so they may also
+/// have been removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let founder = view.lone_founder()?.label();
     let others = view

@@ -135,7 +135,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     Some(finding.remedied(text).shown_by(source(process), state))
 }
 
-/// etcd ends with 0 after SIGTERM in a container, and with 143 elsewhere.
+/// Whether SIGTERM recently ended a short run. etcd then exits with 0 in a container, else 143.
 fn was_stopped_recently(view: &ClusterView<'_>, end: &Termination) -> bool {
     end.started_at
         .zip(end.finished_at)

@@ -89,8 +89,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Whether the flag has taken effect: the list has one member, although the settings or other processes
-/// name more.
+/// Reports that `force-new-cluster` has taken effect: the list has one member, although the
+/// settings or other processes name more.
 fn forced_restart_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,

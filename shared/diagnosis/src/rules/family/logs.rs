@@ -279,7 +279,7 @@ fn with_remedy(
     view.advise_replacement(finding, member)
 }
 
-/// A signature's remedy covers every situation, but a live check knows which one applies.
+/// Returns a signature's remedy without the sentences that do not apply to this cluster.
 fn applicable_remedy(view: &ClusterView<'_>, found: &LogFinding) -> String {
     use Distribution::{K3s, Kubeadm, Rke1, Rke2};
     let distribution = view.observation.distribution();

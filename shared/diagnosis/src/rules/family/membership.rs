@@ -377,8 +377,8 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     })
 }
 
-/// Members and nodes are matched by address. A cluster of which no member matches keeps its
-/// etcd elsewhere, and then nothing can be said.
+/// Reports members without a node and nodes without a member, matched by address. If no member
+/// matches, etcd runs elsewhere and nothing is reported.
 fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(kubernetes) = &view.observation.kubernetes else {
         return;
@@ -429,7 +429,7 @@ fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Only the node shows whether its member can be added again.
+/// Returns a check over ssh, because only the node shows whether its member can be added again.
 fn check_with_nodes(view: &ClusterView<'_>) -> Option<String> {
     let reaches_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Docker);
     (!reaches_nodes).then(|| view.commands().over_ssh("kubectl etcd-health"))

@@ -271,7 +271,7 @@ fn has_stale_pod_status(member: &MemberView<'_>, process: &ProcessObservation) -
     process.kind == ProcessKind::Pod && member.health.is_healthy()
 }
 
-/// "Restarting (2), 17 restarts, restart policy always".
+/// Formats the state, such as "Restarting (2), 17 restarts, restart policy always".
 fn state_text(process: &ProcessObservation) -> String {
     let mut text = if process.state_text.is_empty() {
         format!("{:?}", process.state).to_lowercase()
@@ -436,7 +436,7 @@ fn unlisted_process(
     )
 }
 
-/// "docker container etcd on ssh://…".
+/// Names the process as a source of evidence, such as "container etcd on ssh://…".
 pub(super) fn source(process: &ProcessObservation) -> String {
     use crate::model::ProcessKind;
     let kind = match process.kind {

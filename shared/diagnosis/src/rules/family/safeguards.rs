@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reports missing precautions: etcd's corruption check, and a container's restart policy.
+
 use crate::model::{Finding, ProcessKind, ProcessState, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
 
@@ -49,7 +51,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         let config = &etcd_process.config;
-        // What a configuration file holds was not read, so nothing is said about it.
+        // A configuration file may not have been read, and could enable the check.
         let has_all_settings = config.config_file.is_none() && !config.flags.is_empty();
         let has_feature_gate = config
             .get("feature-gates")
@@ -62,8 +64,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         {
             members_without_check.push(member.label());
         }
+        // An unknown policy is not reported.
         let policy = etcd_process.restart_policy.as_deref().unwrap_or("always");
-        // A kubelet starts its containers itself, and a policy of their own would bring dead ones back.
+        // The kubelet restarts its own containers. A Docker policy would also restart obsolete ones.
         if etcd_process.kind == ProcessKind::DockerContainer
             && !etcd_process.is_kubelet_managed()
             && etcd_process.state == ProcessState::Running

@@ -109,7 +109,7 @@ async fn with_systemd_unit(
     })
 }
 
-/// The last two paths are where a replacement keeps the manifest while the member is stopped.
+/// Reads kubeadm's manifest, also where a replacement keeps it while the member is stopped.
 async fn kubeadm(machine: &dyn Machine) -> Option<Installation> {
     for file in [
         "/etc/kubernetes/manifests/etcd.yaml",
@@ -202,8 +202,8 @@ async fn environment_file(
     })
 }
 
-/// RKE1 keeps only certificates on disk, named after the address with dashes (rke, pki/pki.go).
-/// Every node has those of all members, and any of them works for a client.
+/// Detects RKE1, which keeps only certificates on disk, named after the address with dashes (rke,
+/// pki/pki.go). Every node has those of all members, and any of them works for a client.
 async fn rke1(machine: &dyn Machine) -> Option<Installation> {
     let directory = "/etc/kubernetes/ssl";
     let names = machine.list(directory).await.ok()?;
@@ -227,7 +227,7 @@ async fn rke1(machine: &dyn Machine) -> Option<Installation> {
     })
 }
 
-/// The snap keeps one flag on each line.
+/// Reads the arguments of the Canonical Kubernetes snap, which has one flag on each line.
 async fn canonical(machine: &dyn Machine) -> Option<Installation> {
     let file = "/var/snap/k8s/common/args/etcd";
     let flags = read_assignments(machine, file).await;
@@ -243,7 +243,7 @@ async fn canonical(machine: &dyn Machine) -> Option<Installation> {
     })
 }
 
-/// k0s generates etcd's flags at every start and does not store them.
+/// Assumes the default settings of k0s, which generates etcd's flags and does not store them.
 async fn k0s(machine: &dyn Machine) -> Option<Installation> {
     let data = "/var/lib/k0s/etcd";
     machine.metadata(data).await.ok()?;

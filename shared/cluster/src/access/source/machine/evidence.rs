@@ -21,6 +21,8 @@ use crate::access::source::docker::container::{may_be_etcd, process_from_inspect
 const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 
 /// Observes the running or stopped processes of this installation, without those of other clusters.
+/// Uses the first source that shows etcd: Docker's files, a static pod's logs, the process list
+/// with the systemd unit, or the journal.
 pub async fn processes(
     machine: &dyn Machine,
     installation: &Installation,
@@ -76,6 +78,7 @@ pub async fn processes(
     }
 
     for server in &running {
+        // A server that the unit runs updates the unit's observation. Any other gets its own.
         let Some(mut unit_process) =
             service.take_if(|service| server.unit.as_ref() == Some(&service.name))
         else {
@@ -90,14 +93,14 @@ pub async fn processes(
         if server.is_suspended {
             (unit_process.state, unit_process.state_text) = state_of(server);
         }
-        // `config-file` is still a flag if the file that the process was started with is gone.
+        // Prefer the process's settings, unless its `config-file` is gone and so remains a flag.
         if server.config.get("config-file").is_none() {
             unit_process.config = server.config.clone();
         }
         unit_process.id = Some(server.pid.to_string());
         found.push(unit_process);
     }
-    // etcd is down, about to be restarted, or embedded in k3s.
+    // Only the unit can be reported if etcd is down, about to restart, or embedded in k3s.
     if running.is_empty()
         && let Some(mut service) = service
     {
@@ -117,7 +120,7 @@ pub async fn processes(
     found
 }
 
-/// The journal can still be read when systemd itself does not respond.
+/// Observes a unit through its journal alone, which is readable when systemd does not respond.
 async fn observe_from_journal(
     machine: &dyn Machine,
     installation: &Installation,
@@ -204,6 +207,7 @@ async fn observe_container(
     let mut stored: Value = serde_json::from_str(&text.ok()?).ok()?;
     let mut command = vec![stored["Path"].as_str().unwrap_or_default()];
     command.extend(stored["Args"].as_array()?.iter().filter_map(Value::as_str));
+    // Convert the stored JSON to the shape of Docker's API, so that its parsers apply.
     let list_entry = json!({
         "Names": [stored["Name"]],
         "Labels": stored["Config"]["Labels"],

@@ -39,7 +39,8 @@ struct CertificatePaths<'a> {
     ca: Option<&'a str>,
 }
 
-/// `None` for an etcd that may have its own network and files, because it was only found as a process.
+/// Reads the machine's facts. Returns `None` if etcd was only found as a process, because it may
+/// then have its own network and files.
 pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> Option<HostFacts> {
     if installation.file.starts_with("/proc/") {
         return None;
@@ -62,7 +63,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
     })
 }
 
-/// kube-proxy assigns the address of every Service to kube-ipvs0.
+/// Parses the global addresses in `ip address`, except kube-proxy's Service addresses.
 fn parse_addresses(text: &str) -> Vec<HostAddress> {
     let parse = |line: &str| {
         let words: Vec<_> = line.split_whitespace().collect();
@@ -96,7 +97,7 @@ async fn settings_files(machine: &dyn Machine, installation: &Installation) -> V
     files.into_iter().flatten().collect()
 }
 
-/// The URLs may be built from a variable that holds only the address.
+/// Whether a line sets a URL, or a bare address from which URLs may be built.
 fn sets_url(line: &str) -> bool {
     let line = line.trim();
     let value = line.rsplit('=').next().unwrap_or_default();
@@ -105,7 +106,7 @@ fn sets_url(line: &str) -> bool {
         && (line.contains("://") || value.trim_matches('"').parse::<std::net::IpAddr>().is_ok())
 }
 
-/// Also returns the paths of etcd's files that hold no certificate.
+/// Returns the configured certificates, and the paths of etcd's files that hold none.
 async fn certificates(
     machine: &dyn Machine,
     installation: &Installation,

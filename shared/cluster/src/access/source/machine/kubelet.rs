@@ -10,7 +10,8 @@ use machine::{Machine, cri};
 /// From this release on, the kubelet asks the runtime for its driver (`KubeletCgroupDriverFromCRI`).
 const DRIVER_FROM_RUNTIME_SINCE: Version = Version::new(1, 31, 0);
 
-/// `pod` is `namespace/name`, and `manifest` is the path of its definition.
+/// Reads the pod's last termination, its probe ports, and the cgroup drivers of the kubelet and the
+/// runtime. `pod` is `namespace/name`, and `manifest` is the path of its definition.
 pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Option<KubeletFacts> {
     let (_, name) = pod.split_once('/')?;
     let labels = [
@@ -28,6 +29,7 @@ pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Op
         .ok()
         .and_then(|text| configured_cgroup_driver(&text, &flags.unwrap_or_default()));
     let drivers_differ = configured_driver.is_some() && configured_driver != runtime.cgroup_driver;
+    // A mismatch is harmless if the kubelet ignores its own setting and asks the runtime.
     let uses_runtime_driver = drivers_differ
         && runtime.reports_driver
         && !kubelet_is_older_than(machine, DRIVER_FROM_RUNTIME_SINCE).await;
@@ -53,7 +55,7 @@ async fn kubelet_is_older_than(machine: &dyn Machine, release: Version) -> bool 
     version.is_some_and(|version: Version| version < release)
 }
 
-/// A flag overrides the configuration file. The default is cgroupfs.
+/// Returns the kubelet's cgroup driver from its flags, or else its configuration, or else cgroupfs.
 fn configured_cgroup_driver(config: &str, flags: &str) -> Option<CgroupDriver> {
     let config = base::yaml::parse(config).ok()?;
     let mut words = flags.split([' ', '"', '\n', '\r']);
@@ -64,6 +66,7 @@ fn configured_cgroup_driver(config: &str, flags: &str) -> Option<CgroupDriver> {
     })
 }
 
+/// Returns the ports of etcd's liveness and startup probes, with port names resolved.
 fn probe_ports(manifest: &str) -> Vec<u16> {
     let spec = pod_from_yaml(manifest).and_then(|pod| pod.spec);
     let containers = spec.iter().flat_map(|spec| &spec.containers);

@@ -77,7 +77,7 @@ pub(super) async fn read_config_file(
     )
 }
 
-/// systemd names a cgroup after its unit. A cgroup below that one belongs to a container.
+/// Returns the unit after which the cgroup is named. A cgroup below a unit's is a container's.
 pub(super) fn unit(cgroups: &str) -> Option<String> {
     let mut names = cgroups.lines().filter_map(|line| line.rsplit('/').next());
     names.find_map(|name| Some(name.strip_suffix(".service")?.to_owned()))

@@ -43,7 +43,8 @@ impl Environment {
     }
 }
 
-/// `None` for a process without such a fault, or if its directories cannot be located.
+/// Reads the storage of a process that is down, or has logged denied access or a full disk. Returns
+/// `None` for any other, or if its directories cannot be located.
 pub(super) async fn read(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
@@ -184,7 +185,7 @@ async fn pod_environment(
     })
 }
 
-/// Other files in the data directory, such as `lost+found`, do not matter to etcd.
+/// Checks that `user` can use etcd's files. Others, such as `lost+found`, do not matter.
 async fn ownership(
     machine: &dyn Machine,
     data_dir: &str,

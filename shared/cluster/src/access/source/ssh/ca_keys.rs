@@ -49,7 +49,7 @@ async fn check(machine: &dyn Machine, host: &mut HostFacts) {
     }
 }
 
-/// Returns false for an encrypted key too, and `None` if the node has no openssl.
+/// Whether `key` belongs to `ca`. False for an encrypted key, and `None` without openssl.
 async fn is_key_of(machine: &dyn Machine, key: &str, ca: &str) -> Option<bool> {
     let command = [
         "openssl", "pkey", "-passin", "pass:", "-pubout", "-outform", "DER", "-in", key,

@@ -37,7 +37,7 @@ struct ReachedNode {
 }
 
 impl ReachedNode {
-    /// A name counts only if it is that of a member. Any other could be an alias that only ssh knows.
+    /// Resolves an IP address or a member's name. Any other name could be an ssh alias.
     fn address_of(&self, host: &str) -> Option<String> {
         if host.parse::<IpAddr>().is_ok() {
             return Some(host.to_owned());
@@ -48,8 +48,8 @@ impl ReachedNode {
         address.parse::<IpAddr>().is_ok().then_some(address)
     }
 
-    /// Whether the peers still hear from a silent member takes seconds to show. With this sample, those
-    /// seconds pass during the dial.
+    /// Stores an early sample of a member's metrics. It takes seconds to see whether the peers
+    /// still hear from a silent member, and this lets those seconds pass during the dial.
     async fn sample(&self, settings: &Settings, host: String) -> Option<()> {
         let tunnel = DiscoveredNodes::default();
         tunnel.set(vec![self.node.clone()]);
@@ -82,6 +82,7 @@ pub(super) struct PortProbe {
 }
 
 impl PortProbe {
+    /// Makes this node the one to dial from, unless another was reached earlier.
     pub fn offer(&self, visit: &NodeVisit) {
         let found = || {
             let survey = visit.survey.as_ref()?;
