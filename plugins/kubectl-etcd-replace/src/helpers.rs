@@ -10,7 +10,7 @@ use kubernetes::helper_pod::remove_all;
 use node::remove_helper_containers;
 
 /// After this time, the user is told what the command is waiting for.
-const SOON: Duration = Duration::from_secs(2);
+const NOTICE_DELAY: Duration = Duration::from_secs(2);
 
 /// Removes the helper containers and pods of this program, and says which could not be.
 pub async fn remove_helpers(printer: Printer) {
@@ -26,21 +26,21 @@ pub async fn remove_helpers(printer: Printer) {
             "a helper container (label io.kubectl-etcd.run) may remain until it times out"
         ),
     }
-    let slow = async {
-        tokio::time::sleep(SOON).await;
+    let delayed_notice = async {
+        tokio::time::sleep(NOTICE_DELAY).await;
         printer.note("removing the helper pod from its node");
         std::future::pending::<()>().await;
     };
-    let left = "it exits within an hour. To remove it now, delete the pod and the ConfigMap of the same name";
+    let removal_advice = "it exits within an hour. To remove it now, delete the pod and the ConfigMap of the same name";
     tokio::select! {
-        () = slow => {}
+        () = delayed_notice => {}
         failed = remove_all() => {
             for (object, error) in failed {
-                printer.warning(&format!("{object} could not be removed: {error}; {left}"));
+                printer.warning(&format!("{object} could not be removed: {error}; {removal_advice}"));
             }
         }
         () = shutdown_signal() => printer.warning(&format!(
-            "a helper pod in kube-system (app.kubernetes.io/managed-by=kubectl-etcd) may be left: {left}"
+            "a helper pod in kube-system (app.kubernetes.io/managed-by=kubectl-etcd) may be left: {removal_advice}"
         )),
     }
 }

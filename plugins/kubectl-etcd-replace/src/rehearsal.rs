@@ -23,7 +23,7 @@ use crate::exit;
 use crate::show::{self, Format};
 
 /// The engine, directory and output settings of a rehearsal.
-pub struct Stage {
+pub struct RehearsalSetup {
     pub engine: Engine,
     /// Its address.
     pub address: DockerHostArg,
@@ -37,49 +37,49 @@ pub struct Stage {
 }
 
 /// Runs a rehearsal and returns the exit code.
-pub async fn hold(
-    stage: &Stage,
-    like: ClusterSpec,
+pub async fn run_and_clean_up(
+    setup: &RehearsalSetup,
+    spec: ClusterSpec,
     options: RehearsalOptions,
 ) -> Result<u8, ShownError> {
-    let printer = stage.printer;
+    let printer = setup.printer;
     // This contacts the engine first, so nothing is created if it is unreachable.
-    sweep(stage).await?;
+    remove_abandoned(setup).await?;
     let id = new_id();
-    let folder = Directory::make(&stage.root, &id, stage.engine.host())?;
-    let held = tokio::select! {
-        held = act(stage, &folder, &id, like, options) => Some(held),
+    let folder = Directory::make(&setup.root, &id, setup.engine.host())?;
+    let ending = tokio::select! {
+        ending = rehearse(setup, &folder, &id, spec, options) => Some(ending),
         () = shutdown_signal() => None,
     };
-    let code = match &held {
-        Some(Ok(Act::Played(_))) => exit::DONE,
-        Some(Ok(Act::Ended(code))) => *code,
+    let code = match &ending {
+        Some(Ok(Ending::Finished(_))) => exit::DONE,
+        Some(Ok(Ending::Exited(code))) => *code,
         Some(Err(error)) => exit::of_error(error.kind()),
         None => exit::STOPPED,
     };
-    if stage.keep && held.is_some() && !matches!(held, Some(Err(_))) {
+    if setup.keep && ending.is_some() && !matches!(ending, Some(Err(_))) {
         folder.keep()?;
         drop(folder);
-        say_kept(stage, &id);
-        if let Err(error) = disable_restarts(&stage.engine, &id).await {
+        print_kept_note(setup, &id);
+        if let Err(error) = disable_restarts(&setup.engine, &id).await {
             let text = format!("its members may come back when the engine starts again: {error}");
             printer.warning(&text);
         }
     } else {
-        if held.is_none() {
+        if ending.is_none() {
             printer.note("stopped: removing the rehearsal's cluster");
         }
         tokio::select! {
-            done = tear_down(stage, folder, &id) => done?,
+            done = tear_down(setup, folder, &id) => done?,
             () = shutdown_signal() => {
                 printer.warning("the cleanup is incomplete; the next rehearsal will finish it");
             }
         }
     }
-    match held {
-        Some(Ok(Act::Played(mut report))) => {
-            report.kept = stage.keep;
-            show::rehearsal(printer, stage.output, &report)?;
+    match ending {
+        Some(Ok(Ending::Finished(mut report))) => {
+            report.kept = setup.keep;
+            show::rehearsal(printer, setup.output, &report)?;
             Ok(code)
         }
         Some(Err(error)) => Err(error),
@@ -88,46 +88,48 @@ pub async fn hold(
 }
 
 /// How a rehearsal ended.
-enum Act {
+enum Ending {
     /// The rehearsal finished.
-    Played(Box<Report>),
+    Finished(Box<Report>),
     /// It has already printed its result.
-    Ended(u8),
+    Exited(u8),
 }
 
-async fn act(
-    stage: &Stage,
+async fn rehearse(
+    setup: &RehearsalSetup,
     folder: &Directory,
     id: &str,
-    like: ClusterSpec,
+    spec: ClusterSpec,
     options: RehearsalOptions,
-) -> Result<Act, ShownError> {
-    let printer = stage.printer;
-    let on = (&stage.engine, stage.address.clone());
+) -> Result<Ending, ShownError> {
+    let printer = setup.printer;
+    let on = (&setup.engine, setup.address.clone());
     let lost_quorum = options.lost_quorum;
-    let rehearsal = Rehearsal::prepare(folder, id, on, like, options, printer).await?;
+    let rehearsal = Rehearsal::prepare(folder, id, on, spec, options, printer).await?;
     if lost_quorum {
-        return Box::pin(recover(stage, &rehearsal)).await.map(Act::Ended);
+        return Box::pin(recover(setup, &rehearsal))
+            .await
+            .map(Ending::Exited);
     }
     let began = Instant::now();
     let mut replacement =
         Replacement::open(rehearsal.environment(printer), &rehearsal.member()).await?;
-    Ok(match run(stage, &mut replacement).await {
-        Ok(_) => Act::Played(Box::new(
+    Ok(match run(setup, &mut replacement).await {
+        Ok(_) => Ending::Finished(Box::new(
             rehearsal.report(&replacement.context.run(), began.elapsed())?,
         )),
-        Err(code) => Act::Ended(code),
+        Err(code) => Ending::Exited(code),
     })
 }
 
-async fn recover(stage: &Stage, rehearsal: &Rehearsal) -> Result<u8, ShownError> {
-    let (printer, began) = (stage.printer, Instant::now());
+async fn recover(setup: &RehearsalSetup, rehearsal: &Rehearsal) -> Result<u8, ShownError> {
+    let (printer, began) = (setup.printer, Instant::now());
     let choices = Choices {
-        etcdutl: stage.etcdutl.clone(),
+        etcdutl: setup.etcdutl.clone(),
         ..Choices::default()
     };
     let mut recovery = Recovery::open(rehearsal.environment(printer), choices).await?;
-    let mut report = match run(stage, &mut recovery).await {
+    let mut report = match run(setup, &mut recovery).await {
         Ok(report) => report,
         Err(code) => return Ok(code),
     };
@@ -135,17 +137,17 @@ async fn recover(stage: &Stage, rehearsal: &Rehearsal) -> Result<u8, ShownError>
     report.next = vec![format!(
         "All {keys} acknowledged keys were found in the recovered cluster."
     )];
-    output::report(printer, stage.output, &report, began.elapsed())?;
+    output::report(printer, setup.output, &report, began.elapsed())?;
     Ok(exit::DONE)
 }
 
 /// Runs an operation without a confirmation and without advice on resuming it. The error is the exit code.
-async fn run(stage: &Stage, operation: &mut impl Operation) -> Result<engine::Report, u8> {
+async fn run(setup: &RehearsalSetup, operation: &mut impl Operation) -> Result<engine::Report, u8> {
     let plan = Plan::of(operation);
-    if stage.output == Format::Text {
-        output::plan(stage.printer, &plan);
+    if setup.output == Format::Text {
+        output::plan(setup.printer, &plan);
     }
-    output::refusals(stage.printer, &plan.summary.refusals);
+    output::refusals(setup.printer, &plan.summary.refusals);
     if plan.is_refused() {
         return Err(exit::REFUSED);
     }
@@ -154,18 +156,18 @@ async fn run(stage: &Stage, operation: &mut impl Operation) -> Result<engine::Re
 }
 
 /// Announces and removes the leftovers of killed rehearsals.
-async fn sweep(stage: &Stage) -> Result<(), ShownError> {
-    let (engine, printer) = (&stage.engine, stage.printer);
-    let found = leftovers(engine, &stage.root).await?;
+async fn remove_abandoned(setup: &RehearsalSetup) -> Result<(), ShownError> {
+    let (engine, printer) = (&setup.engine, setup.printer);
+    let found = leftovers(engine, &setup.root).await?;
     for id in found.ended {
         // It may have been taken by another process meanwhile.
-        let Ok(folder) = Directory::take(&stage.root, &id) else {
+        let Ok(folder) = Directory::take(&setup.root, &id) else {
             continue;
         };
         printer.warning(&format!(
             "the rehearsal {id} was killed before it cleaned up; removing its cluster first"
         ));
-        tear_down(stage, folder, &id).await?;
+        tear_down(setup, folder, &id).await?;
     }
     for id in found.kept {
         printer.note(&format!(
@@ -185,20 +187,20 @@ async fn sweep(stage: &Stage) -> Result<(), ShownError> {
     Ok(())
 }
 
-async fn tear_down(stage: &Stage, folder: Directory, id: &str) -> Result<(), ShownError> {
+async fn tear_down(setup: &RehearsalSetup, folder: Directory, id: &str) -> Result<(), ShownError> {
     // A helper container that is still running keeps its volume in use.
-    crate::helpers::remove_helpers(stage.printer).await;
-    let removed = remove_all(&stage.engine, id).await?;
+    crate::helpers::remove_helpers(setup.printer).await;
+    let removed = remove_all(&setup.engine, id).await?;
     folder.remove()?;
     if removed.count() > 0 {
-        stage.printer.note(&format!("removed {removed}"));
+        setup.printer.note(&format!("removed {removed}"));
     }
     Ok(())
 }
 
-fn say_kept(stage: &Stage, id: &str) {
-    let host = stage.engine.host();
-    stage.printer.note(&format!(
+fn print_kept_note(setup: &RehearsalSetup, id: &str) {
+    let host = setup.engine.host();
+    setup.printer.note(&format!(
         "the cluster is kept: see it with `docker -H {host} ps -a --filter label=io.kubectl-etcd.rehearsal={id}`, remove it with `kubectl etcd-replace rehearse --on {host} --remove {id}`"
     ));
 }

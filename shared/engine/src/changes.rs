@@ -28,7 +28,7 @@ pub(crate) fn before_refusal(run: &Run, has_changed: bool) -> String {
 
 fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option<String> {
     use StepId::*;
-    let since = match id {
+    let disposition = match id {
         Observe | Analyze | Save | Choose | Verify | Unlock => return None,
         Snapshot => &format!("kept as {}", run.snapshot.as_ref()?.display()),
         Lock if !run.is_unfinished() => "undone",
@@ -43,7 +43,7 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
     let member = member
         .as_ref()
         .map_or_else(String::new, |it| format!(" {it}"));
-    Some(format!("{id}{member}: {state}, and {since}"))
+    Some(format!("{id}{member}: {state}, and {disposition}"))
 }
 
 #[cfg(test)]

@@ -26,12 +26,12 @@ use crate::{Backend, Options, endpoints};
 /// How long the members may be silent while only another cluster responds.
 const SILENCE_SECONDS: u32 = 10;
 /// A handshake takes milliseconds, and seconds on an overloaded machine.
-const SLOW_DIAL: Duration = Duration::from_secs(10);
+const SLOW_DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Cluster {
     backend: Rc<dyn Backend>,
     settings: Settings,
-    known: RefCell<Option<Discovery>>,
+    discovery: RefCell<Option<Discovery>>,
     avoids_helper_pod: bool,
 }
 
@@ -61,7 +61,7 @@ impl Cluster {
                 is_repair: true,
                 ..settings
             },
-            known: RefCell::new(None),
+            discovery: RefCell::new(None),
             avoids_helper_pod: false,
         }
     }
@@ -75,7 +75,7 @@ impl Cluster {
 
     /// The pods' etcdctl, if that is the only way to the members. [`client`](Self::client) then fails.
     pub fn etcdctl(&self) -> Option<PodEtcdctl> {
-        self.known.borrow().as_ref()?.etcdctl.clone()
+        self.discovery.borrow().as_ref()?.etcdctl.clone()
     }
 
     /// A cluster that is reached in the same way, and about which nothing is known yet.
@@ -108,8 +108,11 @@ impl Cluster {
 
     /// Verifies certificates against the CA in use, if there is one.
     pub fn ca(&self) -> Option<Arc<dyn rustls::client::danger::ServerCertVerifier>> {
-        let known = self.known.borrow();
-        let tls = &known.as_ref().filter(|known| known.tls.ca.is_some())?.tls;
+        let discovery = self.discovery.borrow();
+        let tls = &discovery
+            .as_ref()
+            .filter(|discovery| discovery.tls.ca.is_some())?
+            .tls;
         net::server_verifier(tls).ok()
     }
 
@@ -119,15 +122,17 @@ impl Cluster {
 
     /// The API server's address, if one was asked.
     pub fn api_server(&self) -> Option<String> {
-        let known = self.known.borrow();
-        let kubernetes = known.as_ref()?.kubernetes.as_ref()?;
+        let discovery = self.discovery.borrow();
+        let kubernetes = discovery.as_ref()?.kubernetes.as_ref()?;
         Some(kubernetes.server.clone())
     }
 
     /// Whether that API server responded.
     pub fn has_api_server(&self) -> bool {
-        let known = self.known.borrow();
-        let kubernetes = known.as_ref().and_then(|known| known.kubernetes.as_ref());
+        let discovery = self.discovery.borrow();
+        let kubernetes = discovery
+            .as_ref()
+            .and_then(|discovery| discovery.kubernetes.as_ref());
         kubernetes.is_some_and(|kubernetes| kubernetes.reachable == Some(Ok(())))
     }
 
@@ -172,7 +177,7 @@ impl Cluster {
             access.expected = ExpectedCluster::default();
         }
         let dialer = access.dialer()?;
-        let mut known = Discovery {
+        let mut discovery = Discovery {
             cluster: None,
             report: access.report.clone(),
             tls: access.tls.clone(),
@@ -189,42 +194,42 @@ impl Cluster {
         for member in &observation.members {
             if let Some(endpoint) = &member.endpoint
                 && let Ok(endpoint) = Endpoint::parse(endpoint, true)
-                && !known.seeds.contains(&endpoint)
+                && !discovery.seeds.contains(&endpoint)
             {
-                known.seeds.push(endpoint);
+                discovery.seeds.push(endpoint);
             }
-            known.processes.extend(member.process.clone());
+            discovery.processes.extend(member.process.clone());
         }
         let foreign = endpoints::of_other_clusters(&observation);
-        known.seeds.retain(|seed| !foreign.contains(seed));
-        known.cluster = ClusterView::new(&observation).answering_cluster();
-        known.kubernetes.clone_from(&observation.kubernetes);
-        *self.known.borrow_mut() = Some(known);
+        discovery.seeds.retain(|seed| !foreign.contains(seed));
+        discovery.cluster = ClusterView::new(&observation).answering_cluster();
+        discovery.kubernetes.clone_from(&observation.kubernetes);
+        *self.discovery.borrow_mut() = Some(discovery);
         Ok(observation)
     }
 
     /// Asks only the members again. With `hashes`, it compares their data.
     pub async fn observe_members(&self, hashes: bool) -> Result<Observation, ShownError> {
-        let known = self.known.borrow().clone();
-        let Some(known) = known else {
+        let discovery = self.discovery.borrow().clone();
+        let Some(discovery) = discovery else {
             return self.observe_fully().await;
         };
         let mut retry = Retry::for_seconds(SILENCE_SECONDS);
         loop {
-            let observation = ask_again(self.settings.clone(), known.clone(), hashes).await?;
-            let (Some(meant), Some(other)) = (
-                known.cluster,
+            let observation = ask_again(self.settings.clone(), discovery.clone(), hashes).await?;
+            let (Some(expected_id), Some(other)) = (
+                discovery.cluster,
                 ClusterView::new(&observation).answering_cluster(),
             ) else {
                 return Ok(observation);
             };
-            if other == meant {
+            if other == expected_id {
                 return Ok(observation);
             }
             // The target may have formed its own cluster while the others are electing a leader.
             if !retry.again() {
                 return Err(ShownError::failed(format!(
-                    "no member of cluster {meant} answers any more, only one of cluster {other}"
+                    "no member of cluster {expected_id} answers any more, only one of cluster {other}"
                 )));
             }
             tokio::time::sleep(PAUSE).await;
@@ -233,21 +238,25 @@ impl Cluster {
 
     /// Asks the members again, HashKV included, and gives each connection much more time.
     pub async fn observe_slowly(&self) -> Result<Observation, ShownError> {
-        let known = self.known.borrow().clone();
-        let Some(known) = known else {
+        let discovery = self.discovery.borrow().clone();
+        let Some(discovery) = discovery else {
             return self.observe_fully().await;
         };
         let settings = Settings {
-            dial_timeout: self.settings.dial_timeout.max(SLOW_DIAL),
+            dial_timeout: self.settings.dial_timeout.max(SLOW_DIAL_TIMEOUT),
             ..self.settings.clone()
         };
-        ask_again(settings, known, true).await
+        ask_again(settings, discovery, true).await
     }
 
     /// A client of the member at `endpoint`, logged in if a user is given.
     pub async fn client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let mut client = self.connect(endpoint).await?;
-        let login = self.known.borrow().as_ref().and_then(|it| it.login.clone());
+        let login = self
+            .discovery
+            .borrow()
+            .as_ref()
+            .and_then(|it| it.login.clone());
         if let Some(login) = login {
             client.authenticate(&login.name, &login.password).await?;
         }
@@ -258,14 +267,14 @@ impl Cluster {
     pub async fn connect(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let endpoint = Endpoint::parse(endpoint, true)?;
         let dialer = {
-            let known = self.known.borrow();
-            let Some(known) = known.as_ref() else {
+            let discovery = self.discovery.borrow();
+            let Some(discovery) = discovery.as_ref() else {
                 return Err(EtcdError::BadEndpoint {
                     text: endpoint.to_string(),
                     why: "the cluster has not been observed yet".to_owned(),
                 });
             };
-            known.dialer.clone()
+            discovery.dialer.clone()
         };
         EtcdClient::connect(&dialer, &endpoint, self.settings.command_timeout).await
     }
@@ -273,26 +282,26 @@ impl Cluster {
 
 async fn ask_again(
     settings: Settings,
-    known: Discovery,
+    discovery: Discovery,
     hashes: bool,
 ) -> Result<Observation, ShownError> {
     let (sender, processes) = mpsc::unbounded_channel();
-    for process in known.processes {
+    for process in discovery.processes {
         let _ = sender.send(cluster::access::SourceResult::Found(process));
     }
     drop(sender);
     let access = Access {
-        report: known.report,
-        seeds: known.seeds,
-        tls: known.tls,
-        streams: known.streams,
-        etcdctl: known.etcdctl.as_ref().map(PodEtcdctl::without_cache),
+        report: discovery.report,
+        seeds: discovery.seeds,
+        tls: discovery.tls,
+        streams: discovery.streams,
+        etcdctl: discovery.etcdctl.as_ref().map(PodEtcdctl::without_cache),
         manifest_folders: Vec::new(),
-        login: known.login,
+        login: discovery.login,
         processes,
         kubernetes: None,
         expected: ExpectedCluster::default(),
-        cache_keys: known.cache_keys,
+        cache_keys: discovery.cache_keys,
         silent: SilentHosts::default(),
         settings: Arc::new(settings),
     };
@@ -302,6 +311,6 @@ async fn ask_again(
         ..ObserveOptions::default()
     };
     let mut observation = observe(access, &options).await?;
-    observation.kubernetes = known.kubernetes;
+    observation.kubernetes = discovery.kubernetes;
     Ok(observation)
 }

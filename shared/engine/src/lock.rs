@@ -18,7 +18,7 @@ pub(crate) const TIME_TO_LIVE: Duration = Duration::from_secs(30);
 
 /// Reads the holder with a linearizable read.
 pub async fn holder(client: &EtcdClient) -> Result<Option<LockHolder>, EtcdError> {
-    Ok(value_of(client).await?.map(|value| read(&value)))
+    Ok(value_of(client).await?.map(|value| parse_holder(&value)))
 }
 
 async fn value_of(client: &EtcdClient) -> Result<Option<Vec<u8>>, EtcdError> {
@@ -31,7 +31,7 @@ async fn value_of(client: &EtcdClient) -> Result<Option<Vec<u8>>, EtcdError> {
 }
 
 /// A value that cannot be read is still a lock.
-fn read(value: &[u8]) -> LockHolder {
+fn parse_holder(value: &[u8]) -> LockHolder {
     serde_json::from_slice(value).unwrap_or_else(|_| LockHolder {
         run: "unknown".to_owned(),
         who: "an unknown user".to_owned(),
@@ -86,8 +86,8 @@ pub async fn take(
     }
     client.lease_revoke(lease).await?;
     // Another process was faster. If it has already released the lock, the next attempt gets it.
-    let faster = self::holder(client).await?;
-    Ok(Attempt::HeldBy(faster.unwrap_or_else(|| LockHolder {
+    let winner = self::holder(client).await?;
+    Ok(Attempt::HeldBy(winner.unwrap_or_else(|| LockHolder {
         run: holder.run.clone(),
         ..LockHolder::default()
     })))
@@ -99,10 +99,11 @@ fn other_holder(
     holder: &LockHolder,
     exited: &[String],
 ) -> Option<LockHolder> {
-    let left = read(found?);
+    let current_holder = parse_holder(found?);
     // The key has our own token if the response to an earlier attempt was lost.
-    let is_over = left.token == holder.token || exited.contains(&left.token);
-    (left.run != holder.run || !is_over).then_some(left)
+    let can_take_over =
+        current_holder.token == holder.token || exited.contains(&current_holder.token);
+    (current_holder.run != holder.run || !can_take_over).then_some(current_holder)
 }
 
 /// Deletes the lock if it `is_ours`.
@@ -113,7 +114,7 @@ pub async fn release(
     let Some(value) = value_of(client).await? else {
         return Ok(());
     };
-    if !is_ours(&read(&value)) {
+    if !is_ours(&parse_holder(&value)) {
         return Ok(());
     }
     let key = KEY.as_bytes().to_vec();
@@ -166,9 +167,9 @@ mod tests {
             ("another", "before", false),
             ("another", "now", false),
         ] {
-            let left = holder(run, token);
-            let value = serde_json::to_vec(&left).unwrap();
-            let want = (!is_free).then_some(left);
+            let current_holder = holder(run, token);
+            let value = serde_json::to_vec(&current_holder).unwrap();
+            let want = (!is_free).then_some(current_holder);
             assert_eq!(theirs(Some(&value)), want, "{run} {token}");
         }
         let unreadable = theirs(Some(b"mine!")).unwrap();

@@ -12,7 +12,7 @@ use indicatif::{ProgressBar, WeakProgressBar};
 use crate::StepId;
 
 /// A step that takes longer than this says what it is waiting for.
-const SILENCE: Duration = Duration::from_secs(2);
+const FIRST_MESSAGE_DELAY: Duration = Duration::from_secs(2);
 /// A message that changes all the time, such as a byte count, is printed at this interval.
 const CHANGED_INTERVAL: Duration = Duration::from_secs(10);
 const UNCHANGED_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,7 +42,7 @@ impl RunningStep {
     /// The line to print at `now`, if one is due.
     fn waiting_line(&mut self, message: String, now: Instant) -> Option<String> {
         let (since, interval) = match &self.printed {
-            None => (self.began, SILENCE),
+            None => (self.began, FIRST_MESSAGE_DELAY),
             Some((at, printed)) if *printed == message => (*at, UNCHANGED_INTERVAL),
             Some((at, _)) => (*at, CHANGED_INTERVAL),
         };
@@ -96,7 +96,7 @@ impl Progress {
     /// Prints what a slow step is waiting for, unless a bar on the terminal already shows it.
     pub async fn report_waits(&self, printer: Printer) -> Infallible {
         loop {
-            tokio::time::sleep(SILENCE / 8).await;
+            tokio::time::sleep(FIRST_MESSAGE_DELAY / 8).await;
             let (bar, mut steps) = (self.bar(), self.steps.borrow_mut());
             let is_shown = bar.as_ref().is_some_and(|bar| !bar.is_hidden());
             let Some(step) = steps.last_mut().filter(|_| !is_shown) else {

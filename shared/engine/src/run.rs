@@ -33,7 +33,7 @@ pub async fn execute<O: Operation>(operation: &mut O) -> Result<Report, Halt> {
         while let Some(step) = operation.steps().into_iter().nth(position) {
             position += 1;
             if !step.is_done(operation)
-                && let Err(failure) = take(operation, step.as_ref()).await
+                && let Err(failure) = run_step(operation, step.as_ref()).await
             {
                 let failure = after_failure(operation, failure).await;
                 let step = Some(step.id());
@@ -95,7 +95,7 @@ fn begin<O: Operation>(operation: &mut O) -> Result<(), ShownError> {
     operation.context().begin()
 }
 
-async fn take<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result<(), Failure> {
+async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result<(), Failure> {
     let (id, member) = (step.id(), step.member());
     operation.context().check_stop()?;
     operation.checkpoint(id)?;

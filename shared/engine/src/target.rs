@@ -115,10 +115,10 @@ pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Loca
         .find(|m| m.listed.is_some())
         .or(matching.first())
     else {
-        let is_known = is_node || is_of_node(observation, name);
+        let is_known = is_node || is_kubernetes_node(observation, name);
         return is_known
             .then(Located::default)
-            .ok_or_else(|| unknown(observation, name));
+            .ok_or_else(|| unknown_name_error(observation, name));
     };
     let process = process_of(member, observation).cloned();
     Ok(Located {
@@ -171,7 +171,7 @@ fn unique_label(member: &MemberObservation) -> String {
 }
 
 /// Whether `name` is a Kubernetes node. If it has neither an entry nor a process, its files name the member.
-fn is_of_node(observation: &Observation, name: &str) -> bool {
+fn is_kubernetes_node(observation: &Observation, name: &str) -> bool {
     let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
     let matches_name = |address: &String| address == name;
     nodes.any(|node| node.name == name || node.addresses.iter().any(matches_name))
@@ -269,7 +269,7 @@ fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
     }
 }
 
-fn unknown(observation: &Observation, name: &str) -> ShownError {
+fn unknown_name_error(observation: &Observation, name: &str) -> ShownError {
     if let Some(refusal) = ClusterView::new(observation).list_refusal() {
         return refusal.to_error();
     }

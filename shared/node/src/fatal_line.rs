@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /// The line of a log's end that says why it ended: the panic's or fatal one, else the last.
-pub fn last_words<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
+pub fn exit_log_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
     let last = || lines.iter().rev().find(|line| !line.is_empty()).copied();
     fatal_line(lines.iter().copied()).or_else(|| last().map(str::to_owned))
@@ -57,7 +57,7 @@ mod tests {
             "goroutine 1:",
             "",
         ];
-        assert_eq!(last_words(lines).as_deref(), Some("panic: freepages"));
+        assert_eq!(exit_log_line(lines).as_deref(), Some("panic: freepages"));
         assert_eq!(fatal_line(lines).as_deref(), Some("panic: freepages"));
     }
 
@@ -65,7 +65,7 @@ mod tests {
     fn without_one_the_last_line_is_the_last_word_but_not_a_fatal_one() {
         let lines = ["started", "received terminated signal", ""];
         assert_eq!(
-            last_words(lines).as_deref(),
+            exit_log_line(lines).as_deref(),
             Some("received terminated signal")
         );
         assert_eq!(fatal_line(lines), None);

@@ -48,16 +48,16 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
     } else {
         format!(": {notes}")
     };
-    let strays = strays(request);
-    if !strays.is_empty() {
+    let unmatched_processes = unmatched_processes(request);
+    if !unmatched_processes.is_empty() {
         why.push_str(&format!(
             "; these processes match no member's name or URL: {}",
-            strays.join(", ")
+            unmatched_processes.join(", ")
         ));
     }
     // Never advise a removal based on a member list that no quorum has confirmed.
     let is_current = request.observation.has_current_list();
-    let gone = if request.is_healthy() {
+    let removal_advice = if request.is_healthy() {
         "The member itself is healthy, so there is nothing to replace."
     } else if is_current {
         "Only if the machine is gone for good, remove the member and join a new node with your \
@@ -65,7 +65,7 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
     } else {
         "Do not remove, replace or wipe anything until a majority of the members responds."
     };
-    let rights = notes.contains("403 Forbidden").then(|| {
+    let rbac_command = notes.contains("403 Forbidden").then(|| {
         // The user can pass the roles on to an administrator.
         "kubectl etcd-health --rbac".to_owned()
     });
@@ -73,17 +73,17 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
     Refusal::new(
         RefusalId::NodeUnreachable,
         format!("cannot find the etcd process of \"{named}\", which may still run{why}"),
-        format!("{ACCESS_METHODS}\n{gone}"),
+        format!("{ACCESS_METHODS}\n{removal_advice}"),
     )
     .with(
         std::iter::once(health_command.to_owned())
-            .chain(rights)
+            .chain(rbac_command)
             .chain(removal),
     )
 }
 
 /// Processes that look like etcd but match no member, such as backup jobs and exporters.
-fn strays(request: &NodeRequest<'_>) -> Vec<String> {
+fn unmatched_processes(request: &NodeRequest<'_>) -> Vec<String> {
     let unlisted = request.observation.members.iter();
     unlisted
         .filter(|member| member.listed.is_none())

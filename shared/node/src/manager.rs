@@ -22,13 +22,13 @@ pub trait MemberManager {
     fn place(&self) -> String;
 
     /// Switches to the ID of a run that is being taken over.
-    fn work_for(&mut self, run: &str);
+    fn set_run_id(&mut self, run: &str);
 
     /// Inspects the process, its settings, its data and the locks.
     async fn observe(&self) -> Result<NodeView, NodeError>;
 
     /// Discards cached results, so that the next observation is current.
-    fn look_afresh(&self);
+    fn clear_cache(&self);
 
     /// The current definition of the process, with scripts that re-create it before and after the
     /// change.

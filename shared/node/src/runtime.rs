@@ -8,7 +8,7 @@ use crate::view::RuntimeState;
 
 /// A process with restarts this recent is crash-looping even if it is running, because etcd can scan its
 /// database for a long time before each panic.
-const WINDOW: SignedDuration = SignedDuration::from_mins(10);
+const RECENT_EXIT_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 
 /// The state according to the runtime alone.
 pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
@@ -17,7 +17,7 @@ pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
         ProcessState::Paused => RuntimeState::Paused,
         ProcessState::Exited | ProcessState::Created => RuntimeState::Stopped,
         ProcessState::Running | ProcessState::Unknown => {
-            if process.restart_count.unwrap_or(0) >= 2 && ended_lately(process, now) {
+            if process.restart_count.unwrap_or(0) >= 2 && exited_recently(process, now) {
                 RuntimeState::CrashLooping
             } else {
                 RuntimeState::Running
@@ -27,15 +27,15 @@ pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
 }
 
 /// Whether the process is running, but exited so recently that the reason still matters.
-pub fn restarted_lately(process: &ProcessObservation, now: Timestamp) -> bool {
+pub fn restarted_recently(process: &ProcessObservation, now: Timestamp) -> bool {
     let runs = matches!(process.state, ProcessState::Running | ProcessState::Unknown);
-    runs && process.restart_count.unwrap_or(0) >= 1 && ended_lately(process, now)
+    runs && process.restart_count.unwrap_or(0) >= 1 && exited_recently(process, now)
 }
 
-fn ended_lately(process: &ProcessObservation, now: Timestamp) -> bool {
+fn exited_recently(process: &ProcessObservation, now: Timestamp) -> bool {
     process
         .finished_at
-        .is_some_and(|at| now.duration_since(at) < WINDOW)
+        .is_some_and(|at| now.duration_since(at) < RECENT_EXIT_WINDOW)
 }
 
 /// Describes the state for the user.

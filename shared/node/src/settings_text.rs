@@ -41,27 +41,27 @@ pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
     }
     let mut lines: Vec<String> = Vec::new();
     let mut done = Vec::new();
-    let mut drops = false;
+    let mut skips_entry = false;
     for line in text.lines() {
         // An indented or empty line belongs to the entry above.
         let continues = line.starts_with([' ', '\t', '-']) || line.trim().is_empty();
         if continues {
-            if !drops || line.trim().is_empty() {
+            if !skips_entry || line.trim().is_empty() {
                 lines.push(line.to_owned());
             }
             continue;
         }
-        drops = false;
+        skips_entry = false;
         let Some(key) = key_of(line) else {
             lines.push(line.to_owned());
             continue;
         };
         if new.removed.iter().any(|flag| flag == key) {
-            drops = true;
+            skips_entry = true;
         } else if let Some((flag, value)) = set.iter().find(|(flag, _)| *flag == key) {
             lines.push(format!("{flag}: {}", json!(value)));
             done.push(*flag);
-            drops = true;
+            skips_entry = true;
         } else {
             lines.push(line.to_owned());
         }

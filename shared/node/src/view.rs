@@ -34,7 +34,7 @@ pub struct LockHolder {
 pub struct NodeView {
     /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
-    pub words: NodeTerms,
+    pub terms: NodeTerms,
     pub runtime: RuntimeState,
     /// Details of the state: status text, exit code and restart count.
     pub runtime_text: String,
@@ -45,19 +45,19 @@ pub struct NodeView {
     pub etcd_version: Option<Version>,
     pub data: DataView,
     /// The log line that explains why the process exited or recently restarted.
-    pub last_words: Option<String>,
+    pub exit_log_line: Option<String>,
     /// The holder of the lock file in the data directory.
     pub lock: Option<LockHolder>,
     pub obstacles: Vec<Obstacle>,
     /// A process definition that an earlier run set aside and that can serve as the template.
-    pub kept: Option<String>,
+    pub set_aside_definition: Option<String>,
     /// Whether the process's definition exists under its own name, and not only as one that was set
     /// aside.
-    pub has_current: bool,
+    pub has_current_definition: bool,
     /// The runtime's name for the restart policy.
     pub restart_policy: String,
     /// The current settings that must be removed for a new start.
-    pub forbidden: Vec<String>,
+    pub forbidden_flags: Vec<String>,
     /// The record of an unfinished run in the data directory.
     pub record: Option<RunRecord>,
     /// Whether the process adds its own member entry when it starts, as RKE2 and k3s do.
@@ -76,13 +76,13 @@ pub struct NodeTerms {
     /// How to change the image.
     pub change_image: String,
     /// How to resume a paused process.
-    pub unfreeze: String,
+    pub unpause_command: String,
     /// How to join a member whose definition is lost.
-    pub missing: String,
+    pub rejoin_advice: String,
     /// How to renew the certificates.
     pub certificates: String,
     /// What to do if the node does not start the process. Empty if the tool starts it directly.
-    pub not_started: String,
+    pub not_started_advice: String,
     /// How the new member is started, if its definition is not simply re-created.
     pub recreate: Option<String>,
 }
@@ -142,9 +142,9 @@ pub struct AsideView {
     /// The directory's path on the node.
     pub folder: String,
     /// The size of the copy.
-    pub takes_bytes: u64,
+    pub copy_bytes: u64,
     /// The space that removing the original frees on the data's file system.
-    pub frees_bytes: u64,
+    pub freed_bytes: u64,
 }
 
 /// One of etcd's own certificates.
@@ -213,7 +213,7 @@ impl LockHolder {
 impl DataView {
     /// Whether data that was set aside under `since` or later still has to be moved to `--aside-dir`.
     /// Stamps sort by time.
-    pub fn waits_to_leave(&self, since: &str) -> bool {
+    pub fn has_data_to_move(&self, since: &str) -> bool {
         let is_of_run = |path: &String| {
             let stamp = path.rsplit_once(".before-").map(|(_, stamp)| stamp);
             stamp.is_some_and(|stamp| stamp >= since)

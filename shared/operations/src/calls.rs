@@ -13,7 +13,7 @@ use engine::{Context, Failure};
 use etcd_api::{Endpoint, EtcdClient, EtcdError};
 
 /// A way to one member.
-pub struct Calls<'a> {
+pub struct MaintenanceClient<'a> {
     context: &'a Context,
     route: Route,
 }
@@ -23,7 +23,7 @@ enum Route {
     Etcdctl(PodEtcdctl, Endpoint),
 }
 
-impl<'a> Calls<'a> {
+impl<'a> MaintenanceClient<'a> {
     /// Fails unless the run may change the cluster.
     pub async fn to(context: &'a Context, endpoint: &str) -> Result<Self, Failure> {
         context.may_change().await?;

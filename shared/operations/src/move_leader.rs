@@ -17,11 +17,11 @@ use engine::{
 use node::view::LockHolder;
 use serde_json::json;
 
-use crate::calls::Calls;
+use crate::calls::MaintenanceClient;
 use crate::steps::{Lock, Observe, OnCluster};
 
 /// The time between the two samples from which the disks are compared.
-const SAMPLE: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// etcd abandons a transfer after one election timeout, but the request would keep waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const CONFIRMATION_SECONDS: u32 = 15;
@@ -120,7 +120,7 @@ async fn sample(cluster: &Cluster) -> Result<Observation, ShownError> {
     if first.members.iter().all(|it| it.metrics.value().is_none()) {
         return Ok(first);
     }
-    tokio::time::sleep(SAMPLE).await;
+    tokio::time::sleep(SAMPLE_INTERVAL).await;
     let mut second = cluster.observe_members(false).await?;
     for member in &mut second.members {
         let earlier = first.members.iter().find(|it| it.id() == member.id());
@@ -291,7 +291,7 @@ impl Step<LeaderMove> for HandOver {
         operation.recheck().await?;
         let (context, view) = (&operation.context, operation.view());
         let leader = view.current_leader().ok_or_else(|| context.no_survivor())?;
-        let calls = Calls::to(context, leader.endpoint()).await?;
+        let calls = MaintenanceClient::to(context, leader.endpoint()).await?;
         let cause = match tokio::time::timeout(REQUEST_TIMEOUT, calls.move_leader(self.to)).await {
             Ok(Ok(())) => {
                 "the transfer was confirmed, but an election may have followed".to_owned()

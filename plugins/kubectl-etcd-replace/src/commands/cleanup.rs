@@ -53,11 +53,11 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         Replacement::open(it, &args.name).await
     })
     .await?;
-    if let Some(refusal) = unfinished_run(&member)?.or_else(|| not_healthy(&member)) {
+    if let Some(refusal) = unfinished_run(&member)?.or_else(|| unhealthy_refusal(&member)) {
         show::refusals(printer, &[refusal]);
         return Ok(exit::REFUSED);
     }
-    if let Some(directory) = elsewhere(&member)? {
+    if let Some(directory) = earlier_aside_dir(&member)? {
         printer.note(&format!(
             "old data of this member went to \"{directory}\" on its node; list it with `--aside-dir {directory}`"
         ));
@@ -79,19 +79,19 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
                 .hinted(format!("these items are set aside: {}", known.join(", "))),
         );
     }
-    let mut kept = 0;
+    let mut kept_count = 0;
     for leftover in &leftovers {
         if args.confirm.contains(&leftover.name)
-            || (args.confirm.is_empty() && agrees(printer, leftover).await?)
+            || (args.confirm.is_empty() && confirm_removal(printer, leftover).await?)
         {
             member.node.remove_leftover(leftover).await?;
             printer.data(&format!("removed {}", leftover.name));
         } else {
-            kept += 1;
+            kept_count += 1;
             printer.data(&format!("kept    {}", leftover.name));
         }
     }
-    Ok(if kept == leftovers.len() {
+    Ok(if kept_count == leftovers.len() {
         let command = member
             .context
             .options
@@ -106,7 +106,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
 }
 
 /// The `--aside-dir` of an earlier run, unless that flag is given.
-fn elsewhere(member: &Replacement) -> Result<Option<String>, ShownError> {
+fn earlier_aside_dir(member: &Replacement) -> Result<Option<String>, ShownError> {
     if member.context.options.aside_dir.is_some() {
         return Ok(None);
     }
@@ -144,7 +144,7 @@ fn unfinished_run(member: &Replacement) -> Result<Option<Refusal>, ShownError> {
     }))
 }
 
-fn not_healthy(member: &Replacement) -> Option<Refusal> {
+fn unhealthy_refusal(member: &Replacement) -> Option<Refusal> {
     let name = &member.state.target.name;
     let healthy = member.state.target_health().is_some_and(|h| h.is_healthy());
     // A member that was removed on purpose is not expected to run.
@@ -166,7 +166,7 @@ fn not_healthy(member: &Replacement) -> Option<Refusal> {
     })
 }
 
-async fn agrees(printer: Printer, leftover: &Leftover) -> Result<bool, ShownError> {
+async fn confirm_removal(printer: Printer, leftover: &Leftover) -> Result<bool, ShownError> {
     if !io::stdin().is_terminal() {
         return Ok(false);
     }

@@ -92,10 +92,10 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
     }
     let settings = access::settings(&args.access)?;
     let login = settings.login.clone();
-    let mut like = likeness(args, settings, printer).await?;
+    let mut spec = cluster_spec(args, settings, printer).await?;
     if let Some(members) = args.members {
-        like.members = usize::from(members);
-        like.target = like.target.min(like.members - 1);
+        spec.members = usize::from(members);
+        spec.target = spec.target.min(spec.members - 1);
     }
     let options = RehearsalOptions {
         image: ImageChoice {
@@ -109,7 +109,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
         lost_quorum: args.lost_quorum,
         wait: args.wait,
     };
-    let stage = rehearsal::Stage {
+    let setup = rehearsal::RehearsalSetup {
         engine,
         address,
         root,
@@ -118,24 +118,24 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
         output: args.output,
         printer,
     };
-    rehearsal::hold(&stage, like, options).await
+    rehearsal::run_and_clean_up(&setup, spec, options).await
 }
 
 /// Describes the real cluster for the rehearsal to imitate. Uses defaults if none was named or found.
-async fn likeness(
+async fn cluster_spec(
     args: &RehearseArgs,
     settings: Settings,
     printer: Printer,
 ) -> Result<ClusterSpec, ShownError> {
     let is_named = args.name.is_some() || args.access.any_given();
-    match look(settings).await {
+    match observe_read_only(settings).await {
         Ok(observation) => {
-            let like = ClusterSpec::of(&observation, args.name.as_deref())?;
+            let spec = ClusterSpec::of(&observation, args.name.as_deref())?;
             printer.note(&format!(
                 "using the settings of the cluster reached by {}",
                 observation.access.source
             ));
-            Ok(like)
+            Ok(spec)
         }
         Err(error) if is_named => Err(error),
         Err(error) => {
@@ -149,7 +149,7 @@ async fn likeness(
 }
 
 /// Observes the cluster without creating a helper pod or requesting hashes.
-async fn look(settings: Settings) -> Result<Observation, ShownError> {
+async fn observe_read_only(settings: Settings) -> Result<Observation, ShownError> {
     let access = access::open(settings).await?;
     let options = ObserveOptions {
         without_hash: true,

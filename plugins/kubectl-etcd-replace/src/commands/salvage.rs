@@ -82,7 +82,7 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
     let etcd = etcd.or_else(|| std::path::absolute(which::which("etcd").ok()?).ok());
     let report = tokio::select! {
         biased;
-        () = hung_up() => return Err(ShownError::new(Kind::Interrupted, "stopped by SIGHUP: nothing was changed")),
+        () = wait_for_sighup() => return Err(ShownError::new(Kind::Interrupted, "stopped by SIGHUP: nothing was changed")),
         report = unless_stopped(rebuild(args, etcd.as_deref(), printer)) => report?,
     };
     match args.output {
@@ -140,9 +140,9 @@ async fn rebuild<'a>(
     let mut summary = salvage.summary();
     let is_agreed = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
     if is_agreed(&summary) {
-        (salvage, summary) = attempt(salvage, etcd, &draft, printer).await?;
+        (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
         if summary.differing_records > 0 && is_agreed(&summary) && salvage.retry() {
-            (salvage, summary) = attempt(salvage, etcd, &draft, printer).await?;
+            (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
         }
     }
     let mut review_file = None;
@@ -192,7 +192,7 @@ fn distribution_of(directory: &Path) -> Option<Distribution> {
 }
 
 /// Replays the log, if there is an etcd, and writes the result to `draft`.
-async fn attempt(
+async fn write_draft(
     mut salvage: Salvage,
     etcd: Option<&Path>,
     draft: &Path,
@@ -223,7 +223,7 @@ async fn attempt(
 
 /// Ends at a SIGHUP, unless `nohup` has set that signal to be ignored. Without this, the signal would
 /// leave the private directory behind when there is no terminal.
-async fn hung_up() {
+async fn wait_for_sighup() {
     #[cfg(target_os = "linux")]
     {
         use tokio::signal::unix::{SignalKind, signal};

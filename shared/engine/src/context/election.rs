@@ -13,7 +13,7 @@ use crate::Context;
 
 /// An election that needs every remaining vote can take several rounds, each of up to 10 s on RKE and
 /// kubespray clusters.
-const ELECTION: Duration = Duration::from_secs(60);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Context {
     /// Observes the members until they have a quorum, unless too few are running to elect a leader.
@@ -31,7 +31,7 @@ impl Context {
                 return Ok(observation);
             }
             self.no_quorum_since.set(Some(since));
-            if !may_elect(&view) || since.elapsed() > ELECTION || self.stop.is_set() {
+            if !may_elect(&view) || since.elapsed() > ELECTION_TIMEOUT || self.stop.is_set() {
                 return Ok(observation);
             }
             progress.get_or_insert_with(|| self.progress("waiting for an election", None));

@@ -12,7 +12,7 @@ use crate::Cluster;
 use crate::lock::TIME_TO_LIVE;
 
 /// The time that a renewal may take, regardless of `--command-timeout`.
-const ANSWER: Duration = Duration::from_secs(5);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub struct Lease {
@@ -25,10 +25,10 @@ pub struct Lease {
 impl Lease {
     /// A failed renewal is not reported here. The next check of the lock detects an expiry.
     pub async fn keep_alive(&self, cluster: &Cluster) -> std::convert::Infallible {
-        let mut is_kept = true;
+        let mut was_renewed = true;
         loop {
-            tokio::time::sleep(pause(is_kept)).await;
-            is_kept = match self.id.get() {
+            tokio::time::sleep(pause(was_renewed)).await;
+            was_renewed = match self.id.get() {
                 Some(lease) => self.renew(cluster, lease).await,
                 None => true,
             };
@@ -38,11 +38,11 @@ impl Lease {
     /// Asks all members at once, so that a silent one cannot use up the remaining time.
     async fn renew(&self, cluster: &Cluster, lease: i64) -> bool {
         let endpoints = self.endpoints.borrow().clone();
-        let asked = endpoints.iter().map(|endpoint| async move {
+        let renewals = endpoints.iter().map(|endpoint| async move {
             let client = cluster.client(endpoint).await?;
             client.lease_keep_alive(lease).await
         });
-        let mut answers: FuturesUnordered<_> = asked.collect();
+        let mut answers: FuturesUnordered<_> = renewals.collect();
         let first = async {
             while let Some(answer) = answers.next().await {
                 // An expired lease has no seconds left.
@@ -52,13 +52,15 @@ impl Lease {
             }
             false
         };
-        tokio::time::timeout(ANSWER, first).await.unwrap_or(false)
+        tokio::time::timeout(RENEWAL_TIMEOUT, first)
+            .await
+            .unwrap_or(false)
     }
 }
 
 /// The time until the next renewal. It is short after a failure, such as during an election.
-fn pause(is_kept: bool) -> Duration {
-    if is_kept {
+fn pause(was_renewed: bool) -> Duration {
+    if was_renewed {
         TIME_TO_LIVE / 4
     } else {
         Duration::from_secs(1)
@@ -73,7 +75,7 @@ mod tests {
     #[test]
     fn it_outlives_an_election() {
         let election = Duration::from_secs(10);
-        let last_kept_before = pause(true) + ANSWER;
-        assert!(last_kept_before + election + pause(false) + ANSWER < TIME_TO_LIVE);
+        let last_kept_before = pause(true) + RENEWAL_TIMEOUT;
+        assert!(last_kept_before + election + pause(false) + RENEWAL_TIMEOUT < TIME_TO_LIVE);
     }
 }

@@ -18,7 +18,7 @@ use crate::{Context, Failure, refuse};
 const RETRY_SECONDS: u32 = 15;
 
 /// The lease of a process that has exited expires within this time, even if a new leader restarts it.
-const EXPIRY: Duration = lock::TIME_TO_LIVE.saturating_mul(2);
+const MAX_EXPIRY_WAIT: Duration = lock::TIME_TO_LIVE.saturating_mul(2);
 
 impl Context {
     pub fn is_locked(&self) -> bool {
@@ -91,7 +91,7 @@ impl Context {
                 Ok(Attempt::HeldBy(other)) if other.run != self.holder.run => {
                     return refuse(other.refusal());
                 }
-                Ok(Attempt::HeldBy(other)) if began.elapsed() > EXPIRY => {
+                Ok(Attempt::HeldBy(other)) if began.elapsed() > MAX_EXPIRY_WAIT => {
                     return Err(self.taken_by(&other));
                 }
                 Ok(Attempt::HeldBy(_)) => {
@@ -116,14 +116,14 @@ impl Context {
     async fn write_lock_file(&mut self) -> Result<(), Failure> {
         // Without a lease, nothing shows whether the process that wrote the file is still running.
         if self.lease.id.get().is_none()
-            && let Some(left) = self.read_lock_file().await?
-            && left.run == self.holder.run
-            && left.token != self.holder.token
-            && !self.run().tokens.contains(&left.token)
+            && let Some(file_holder) = self.read_lock_file().await?
+            && file_holder.run == self.holder.run
+            && file_holder.token != self.holder.token
+            && !self.run().tokens.contains(&file_holder.token)
         {
             let error = ShownError::failed(format!(
                 "another process, started by {}, may still be running this {}",
-                left.who,
+                file_holder.who,
                 self.run().operation.noun()
             ));
             return Err(Failure::LockLost(Box::new(error.hinted(format!(
@@ -158,7 +158,7 @@ impl Context {
         let Some(node) = &self.node else {
             return Ok(Some(self.holder.clone()));
         };
-        node.look_afresh();
+        node.clear_cache();
         let view = node.observe().await?;
         if view.data.in_container_layer {
             return Ok(Some(self.holder.clone()));

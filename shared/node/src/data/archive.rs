@@ -71,24 +71,33 @@ pub async fn copy_away(
         {
             lock_aside_database(runner, &places.inside(&member.from, "snap/db")).await?;
         }
-        let whole = aside.copy(&stamp);
-        let stat = check(runner.place(), runner.run(&["stat", &whole], None).await?)?;
+        let final_path = aside.copy(&stamp);
+        let stat = check(
+            runner.place(),
+            runner.run(&["stat", &final_path], None).await?,
+        )?;
         let is_absent =
             |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
         let is_new = stat.iter().any(is_absent);
         let target = if is_new {
-            format!("{whole}{}", names::PARTIAL)
+            format!("{final_path}{}", names::PARTIAL)
         } else {
-            whole.clone()
+            final_path.clone()
         };
-        let (mut make, mut compare) = (Vec::new(), Vec::new());
+        let (mut copy_tasks, mut verify_tasks) = (Vec::new(), Vec::new());
         for source in &sources {
             let to = format!("{target}/{}", source.name);
             let entries = entries(runner, source).await?;
-            plan_copy(&source.from, &to, &entries, &mut make, &mut compare);
+            plan_copy(
+                &source.from,
+                &to,
+                &entries,
+                &mut copy_tasks,
+                &mut verify_tasks,
+            );
             copied.push((
                 source.from.clone(),
-                aside.named_on_node(&format!("{whole}/{}", source.name)),
+                aside.named_on_node(&format!("{final_path}/{}", source.name)),
             ));
         }
         if is_new {
@@ -100,14 +109,14 @@ pub async fn copy_away(
             let text = format!("{}\n", aside.origin);
             let lines = runner.run(&words, Some(text.as_bytes())).await?;
             check(runner.place(), lines)?;
-            make.append(&mut compare);
+            copy_tasks.append(&mut verify_tasks);
         }
         // A copy gets its final name only after it was verified. If it already has that name, verify it
         // again, because either side may have changed.
-        let tasks = if is_new { make } else { compare };
-        work(runner, &tasks, watch).await?;
+        let tasks = if is_new { copy_tasks } else { verify_tasks };
+        run_tasks(runner, &tasks, watch).await?;
         if is_new {
-            let lines = runner.run(&["rename", &target, &whole], None).await?;
+            let lines = runner.run(&["rename", &target, &final_path], None).await?;
             check(runner.place(), lines)?;
         }
     }
@@ -143,10 +152,10 @@ pub async fn remove_copied(
         files.sort_by_key(|(is_database, _)| *is_database);
         let files = files.into_iter().map(|(_, task)| task);
         let tasks: Vec<Task> = files.chain(folders.into_iter().rev()).collect();
-        work(runner, &tasks, &|_, _| true).await?;
+        run_tasks(runner, &tasks, &|_, _| true).await?;
     }
     // A removed file uses space until the lock holder closes it.
-    runner.end_holder().await
+    runner.stop_lock_holder().await
 }
 
 /// This member's copies in `--aside-dir`, including unfinished ones.
@@ -170,8 +179,8 @@ pub async fn copies(
         // The directory may also hold copies of another member on the same node.
         let note = format!("{}/{ORIGIN}", stat.path);
         let words = ["read", &note, "--if-there"];
-        let said = check(runner.place(), runner.run(&words, None).await?)?;
-        let text = node_helper::read_content(&said, &note).unwrap_or_default();
+        let output = check(runner.place(), runner.run(&words, None).await?)?;
+        let text = node_helper::read_content(&output, &note).unwrap_or_default();
         if text.trim_ascii_end() == aside.origin.as_bytes() {
             found.push(Leftover {
                 kind: LeftoverKind::Data,
@@ -245,28 +254,31 @@ async fn entries(
     Ok(found)
 }
 
-/// Appends the tasks that copy a directory to `make`, and those that verify it to `compare`.
+/// Appends the tasks that copy a directory to `copy_tasks`, and those that verify it to `verify_tasks`.
 fn plan_copy(
     from: &str,
     to: &str,
     entries: &[Stat],
-    make: &mut Vec<Task>,
-    compare: &mut Vec<Task>,
+    copy_tasks: &mut Vec<Task>,
+    verify_tasks: &mut Vec<Task>,
 ) {
-    make.push(Task::new(["mkdir", to]));
-    let mut alike = vec![Task::new(["like", from, to])];
+    copy_tasks.push(Task::new(["mkdir", to]));
+    let mut attribute_tasks = vec![Task::new(["like", from, to])];
     for stat in entries {
         let path = stat.path.as_str();
         let copy = format!("{to}{}", path.strip_prefix(from).unwrap_or_default());
-        alike.push(Task::new(["like", path, &copy]));
+        attribute_tasks.push(Task::new(["like", path, &copy]));
         if stat.kind == Kind::Folder {
-            make.push(Task::new(["mkdir", &copy]));
+            copy_tasks.push(Task::new(["mkdir", &copy]));
             continue;
         }
         let mut offset = 0;
         loop {
             let length = PART_BYTES.min(stat.size_bytes - offset);
-            for (verb, tasks) in [("copy-part", &mut *make), ("same", &mut *compare)] {
+            for (verb, tasks) in [
+                ("copy-part", &mut *copy_tasks),
+                ("same", &mut *verify_tasks),
+            ] {
                 let words = [verb, path, &copy, &offset.to_string(), &length.to_string()];
                 tasks.push(Task {
                     bytes: length,
@@ -281,7 +293,7 @@ fn plan_copy(
         }
     }
     // Set attributes last, because creating a file changes its directory's times.
-    make.extend(alike.into_iter().rev());
+    copy_tasks.extend(attribute_tasks.into_iter().rev());
 }
 
 /// Splits the tasks into requests.
@@ -304,7 +316,7 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     found
 }
 
-async fn work(
+async fn run_tasks(
     runner: &dyn HelperRunner,
     tasks: &[Task],
     watch: Watch<'_>,
@@ -360,9 +372,12 @@ mod tests {
         };
         let mut entries = vec![entry("db", 2 * PART_BYTES + 5)];
         entries.extend((0..200).map(|number| entry(&format!("{number}.snap"), 1000)));
-        let (mut make, mut compare) = (Vec::new(), Vec::new());
-        plan_copy("/d/a", "/c/a", &entries, &mut make, &mut compare);
-        let parts: Vec<String> = compare[..3].iter().map(|t| t.words.join(" ")).collect();
+        let (mut copy_tasks, mut verify_tasks) = (Vec::new(), Vec::new());
+        plan_copy("/d/a", "/c/a", &entries, &mut copy_tasks, &mut verify_tasks);
+        let parts: Vec<String> = verify_tasks[..3]
+            .iter()
+            .map(|t| t.words.join(" "))
+            .collect();
         assert_eq!(
             parts[1],
             format!("same /d/a/db /c/a/db {PART_BYTES} {PART_BYTES}")
@@ -371,7 +386,7 @@ mod tests {
             parts[2],
             format!("same /d/a/db /c/a/db {} 5", 2 * PART_BYTES)
         );
-        for tasks in [&make, &compare] {
+        for tasks in [&copy_tasks, &verify_tasks] {
             let batches = batches(tasks);
             let count: usize = batches.iter().map(|batch| batch.len()).sum();
             assert_eq!(count, tasks.len());

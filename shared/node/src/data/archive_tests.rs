@@ -104,7 +104,7 @@ impl HelperRunner for TestRunner {
         Ok(String::new())
     }
 
-    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let mut command = Command::new(program());
         let mut child = command.args(words).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
@@ -114,11 +114,11 @@ impl HelperRunner for TestRunner {
         Ok(node_helper::parse(&line).unwrap())
     }
 
-    async fn holder_runs(&self) -> Result<bool, NodeError> {
+    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
         Ok(self.holder.borrow().is_some())
     }
 
-    async fn end_holder(&self) -> Result<(), NodeError> {
+    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
         self.end();
         Ok(())
     }
@@ -252,7 +252,7 @@ async fn a_folder_on_the_datas_own_disk_is_refused() {
         "{obstacle:?}"
     );
     assert!(seen.view.member_present && seen.view.wal_present);
-    assert!(seen.view.aside.unwrap().takes_bytes > 300_000);
+    assert!(seen.view.aside.unwrap().copy_bytes > 300_000);
 
     scene.places.aside.as_mut().unwrap().path = scene.path("nowhere");
     let seen = inspect(&runner, &scene.places).await.unwrap();

@@ -51,10 +51,13 @@ impl AsideDir {
         }
     }
 
-    /// Why `takes` bytes from `device` cannot be copied to the directory.
-    fn fault(&self, answers: &[Outcome], device: Option<u64>, takes: u64) -> Option<Fault> {
+    /// Why `copy_size` bytes from `device` cannot be copied to the directory.
+    fn fault(&self, answers: &[Outcome], device: Option<u64>, copy_size: u64) -> Option<Fault> {
         if self.is_inside_data() {
-            return Some(("is in the data directory itself".to_owned(), ELSEWHERE));
+            return Some((
+                "is in the data directory itself".to_owned(),
+                OTHER_DISK_REMEDY,
+            ));
         }
         answers.iter().find_map(|answer| match answer {
             Outcome::Stat(stat) => match stat.kind {
@@ -63,35 +66,35 @@ impl AsideDir {
                     "omit `--aside-dir` to rename the data in place, which needs no space, or choose a directory on another disk",
                 )),
                 Kind::Folder => None,
-                Kind::Absent => Some(("is not there".to_owned(), MISSING)),
+                Kind::Absent => Some(("is not there".to_owned(), MISSING_REMEDY)),
                 Kind::Symlink => Some((
                     "is a symbolic link".to_owned(),
                     "name the directory that it leads to",
                 )),
-                Kind::File | Kind::Other => Some(("is not a directory".to_owned(), ELSEWHERE)),
+                Kind::File | Kind::Other => Some(("is not a directory".to_owned(), OTHER_DISK_REMEDY)),
             },
             Outcome::Space {
                 read_only: true, ..
-            } => Some(("is on a file system that is mounted read-only".to_owned(), ELSEWHERE)),
+            } => Some(("is on a file system that is mounted read-only".to_owned(), OTHER_DISK_REMEDY)),
             // Nothing is left to copy, or the copy has begun and already uses its space.
-            Outcome::Space { .. } | Outcome::Probe { .. } if takes == 0 => None,
+            Outcome::Space { .. } | Outcome::Probe { .. } if copy_size == 0 => None,
             Outcome::Space {
                 in_memory: true, ..
             } => Some((
                 "is in memory: a restart of the node would delete the data".to_owned(),
-                ELSEWHERE,
+                OTHER_DISK_REMEDY,
             )),
-            Outcome::Space { free_bytes, .. } if *free_bytes < takes.saturating_add(MARGIN) => {
+            Outcome::Space { free_bytes, .. } if *free_bytes < copy_size.saturating_add(MARGIN) => {
                 Some((
                     format!(
                         "has {} MB free, and the copy takes {} MB",
                         free_bytes / 1_000_000,
-                        takes.saturating_add(MARGIN).div_ceil(1_000_000)
+                        copy_size.saturating_add(MARGIN).div_ceil(1_000_000)
                     ),
-                    ELSEWHERE,
+                    OTHER_DISK_REMEDY,
                 ))
             }
-            Outcome::Probe { full: true, .. } => Some(("is full".to_owned(), ELSEWHERE)),
+            Outcome::Probe { full: true, .. } => Some(("is full".to_owned(), OTHER_DISK_REMEDY)),
             Outcome::Failed { tried, errno, .. } => Some((
                 format!(
                     "cannot hold the data, because {tried} fails: {}",
@@ -107,8 +110,8 @@ impl AsideDir {
 /// A problem with the directory, and its remedy.
 type Fault = (String, &'static str);
 
-const ELSEWHERE: &str = "name a directory on another disk of the node";
-const MISSING: &str =
+const OTHER_DISK_REMEDY: &str = "name a directory on another disk of the node";
+const MISSING_REMEDY: &str =
     "create or mount it on the node; the tool does not create it, in case a mount is missing";
 
 /// Returns the size of the copy and the obstacles to it. `lines` describe the data, and `answers`
@@ -124,7 +127,7 @@ pub(super) fn check(
         Outcome::Stat(stat) if stat.path == places.data_dir => Some(stat.device),
         _ => None,
     });
-    let loads = places.to_set_aside();
+    let data_paths = places.to_set_aside();
     let entries: Vec<&Stat> = lines
         .iter()
         .filter_map(|line| match line {
@@ -133,30 +136,33 @@ pub(super) fn check(
         })
         .filter(|stat| {
             let rest = |load: &String| stat.path.strip_prefix(load.as_str());
-            loads.iter().filter_map(rest).any(|r| r.starts_with('/'))
+            data_paths
+                .iter()
+                .filter_map(rest)
+                .any(|r| r.starts_with('/'))
         })
         .collect();
     let view = AsideView {
         folder: aside.on_node.clone(),
-        takes_bytes: entries.iter().map(|stat| takes(stat)).sum(),
-        frees_bytes: entries
+        copy_bytes: entries.iter().map(|stat| copy_size(stat)).sum(),
+        freed_bytes: entries
             .iter()
             .filter(|stat| Some(stat.device) == device)
             .map(|stat| stat.disk_bytes)
             .sum(),
     };
     let unfit = aside
-        .fault(answers, device, view.takes_bytes)
+        .fault(answers, device, view.copy_bytes)
         .map(|(what, remedy)| unfit(place, &aside.on_node, &what, remedy));
-    let odd = entries.iter().find_map(|stat| uncopyable(stat));
-    let odd = odd.map(|what| Obstacle {
+    let uncopyable_file = entries.iter().find_map(|stat| uncopyable(stat));
+    let uncopyable_file = uncopyable_file.map(|what| Obstacle {
         refusal: RefusalId::DataNotCopyable,
         sentence: format!("{place}: {what}, so `--aside-dir` cannot copy the data faithfully"),
         remedy:
             "move it out of the data directory, or omit `--aside-dir` to rename the data in place"
                 .to_owned(),
     });
-    (view, unfit.into_iter().chain(odd).collect())
+    (view, unfit.into_iter().chain(uncopyable_file).collect())
 }
 
 pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
@@ -168,11 +174,11 @@ pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
 }
 
 pub fn missing(place: &str, folder: &str) -> Obstacle {
-    unfit(place, folder, "is not there", MISSING)
+    unfit(place, folder, "is not there", MISSING_REMEDY)
 }
 
 /// The size of a copy. It is not sparse, even if the original has holes, as WAL segments do.
-fn takes(stat: &Stat) -> u64 {
+fn copy_size(stat: &Stat) -> u64 {
     match stat.kind {
         Kind::File => stat.size_bytes.next_multiple_of(BLOCK),
         _ => BLOCK,
@@ -245,8 +251,8 @@ mod tests {
     fn a_copy_takes_every_byte_and_frees_only_what_was_allocated() {
         let (view, found) = judged("", &answers(2, 90_000_000), "/mnt/b");
         assert_eq!(found, []);
-        assert_eq!(view.takes_bytes, 64_000_000 + 8192);
-        assert_eq!(view.frees_bytes, 4096 + 20480);
+        assert_eq!(view.copy_bytes, 64_000_000 + 8192);
+        assert_eq!(view.freed_bytes, 4096 + 20480);
     }
 
     #[test]

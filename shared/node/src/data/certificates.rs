@@ -9,7 +9,7 @@ use super::places::Places;
 use crate::view::OwnCertificate;
 
 /// The certificates in the helper's output. Unreadable ones are skipped.
-pub(super) fn found(lines: &[Outcome], places: &Places) -> Vec<OwnCertificate> {
+pub(super) fn from_output(lines: &[Outcome], places: &Places) -> Vec<OwnCertificate> {
     let read = |(setting, path): &(String, String)| {
         let text = node_helper::read_content(lines, path)?;
         // etcd's own certificate comes first, followed by the intermediates.

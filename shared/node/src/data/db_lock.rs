@@ -10,7 +10,7 @@ use crate::transport::{HelperRunner, check};
 /// Takes etcd's exclusive lock on the database, if there is one, in a process that outlives this one. A
 /// lock held by another process causes a refusal.
 pub async fn lock_database(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
-    if runner.holder_runs().await? {
+    if runner.has_lock_holder().await? {
         return Ok(());
     }
     take(runner, &places.database()).await
@@ -22,7 +22,7 @@ pub(super) async fn lock_aside_database(
     runner: &dyn HelperRunner,
     database: &str,
 ) -> Result<(), NodeError> {
-    runner.end_holder().await?;
+    runner.stop_lock_holder().await?;
     take(runner, database).await
 }
 
@@ -33,14 +33,14 @@ async fn take(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError
     if lines.iter().any(is_absent) {
         return Ok(());
     }
-    let said = runner.start_holder(&["lock", database]).await?;
-    match said.first() {
+    let output = runner.start_lock_holder(&["lock", database]).await?;
+    match output.first() {
         Some(Outcome::Lock { .. }) => Ok(()),
         Some(Outcome::Failed {
             held_by_another: true,
             ..
         }) => {
-            runner.end_holder().await?;
+            runner.stop_lock_holder().await?;
             Err(NodeError::Refused(Box::new(Refusal::new(
                 RefusalId::DataInUse,
                 format!(
@@ -51,8 +51,8 @@ async fn take(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError
             ))))
         }
         _ => {
-            let failed = check(runner.place(), said);
-            runner.end_holder().await?;
+            let failed = check(runner.place(), output);
+            runner.stop_lock_holder().await?;
             failed?;
             Err(NodeError::Unexpected {
                 place: runner.place().to_owned(),
@@ -96,7 +96,7 @@ mod tests {
         held.unlock().unwrap();
         lock_database(&runner, &places).await.unwrap();
         assert!(held.try_lock().is_err());
-        runner.end_holder().await.unwrap();
+        runner.stop_lock_holder().await.unwrap();
         held.try_lock().unwrap();
 
         // Shorter content replaces longer content completely.

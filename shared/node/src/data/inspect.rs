@@ -66,12 +66,12 @@ pub async fn inspect(
         commands.push(vec!["read", path, "--if-there"]);
     }
     let lines = runner.run(&commands.join(&"--"), None).await?;
-    let (of_aside, lines): (Vec<_>, Vec<_>) = lines
+    let (aside_lines, lines): (Vec<_>, Vec<_>) = lines
         .into_iter()
         .partition(|line| aside.is_some_and(|aside| aside.is_result(line)));
-    let mut seen = interpret(&lines, places, runner.place());
+    let mut inspection = interpret(&lines, places, runner.place());
     // A directory that was moved away is created again in its parent.
-    if seen.view.total_bytes == 0
+    if inspection.view.total_bytes == 0
         && let Some((above, _)) = data_dir.rsplit_once('/')
     {
         for line in runner.run(&["space", &format!("{above}/")], None).await? {
@@ -81,43 +81,46 @@ pub async fn inspect(
                 ..
             } = line
             {
-                (seen.view.free_bytes, seen.view.total_bytes) = (free_bytes, total_bytes);
+                (inspection.view.free_bytes, inspection.view.total_bytes) =
+                    (free_bytes, total_bytes);
             }
         }
     }
     if let Some(aside) = &places.aside {
-        let judged = aside_dir::check(aside, places, &lines, &of_aside, runner.place());
-        seen.view.aside = Some(judged.0);
-        seen.obstacles.extend(judged.1);
+        let aside_check = aside_dir::check(aside, places, &lines, &aside_lines, runner.place());
+        inspection.view.aside = Some(aside_check.0);
+        inspection.obstacles.extend(aside_check.1);
     }
-    seen.obstacles
+    inspection
+        .obstacles
         .extend(tls_files::missing(runner, &places.tls_files).await?);
     // An unreadable lock still counts as held.
-    seen.lock = node_helper::read_content(&lines, &lock).map(|bytes| run_files::read_lock(&bytes));
-    seen.view.certificates = certificates::found(&lines, places);
-    seen.record = node_helper::read_content(&lines, &record)
+    inspection.lock =
+        node_helper::read_content(&lines, &lock).map(|bytes| run_files::read_lock(&bytes));
+    inspection.view.certificates = certificates::from_output(&lines, places);
+    inspection.record = node_helper::read_content(&lines, &record)
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    if seen.view.member_present || seen.view.wal_present {
+    if inspection.view.member_present || inspection.view.wal_present {
         match node_helper::read_content(&lines, &wal) {
             Some(bytes) => {
-                seen.view.identity = identity::parse(&bytes);
-                if seen.view.identity.is_none() {
-                    seen.view.identity_error =
+                inspection.view.identity = identity::parse(&bytes);
+                if inspection.view.identity.is_none() {
+                    inspection.view.identity_error =
                         Some("its write-ahead log holds no readable metadata".to_owned());
                 }
             }
             None => {
-                seen.view.identity_error =
+                inspection.view.identity_error =
                     Some(format!("there is no readable write-ahead log in \"{wal}\""));
             }
         }
     }
-    Ok(seen)
+    Ok(inspection)
 }
 
 fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection {
     let member = places.member();
-    let mut seen = DataInspection {
+    let mut inspection = DataInspection {
         view: DataView {
             data_dir: places.data_dir.clone(),
             wal_dir: places.wal_dir.clone(),
@@ -149,17 +152,17 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 };
                 let device = device_of(above);
                 if let Some(obstacle) = stat_obstacle(stat, places, device, place) {
-                    seen.obstacles.push(obstacle);
+                    inspection.obstacles.push(obstacle);
                 }
                 if stat.path == member {
-                    seen.view.member_present = stat.kind != Kind::Absent;
+                    inspection.view.member_present = stat.kind != Kind::Absent;
                 }
             }
             Outcome::Entry(stat) => {
                 let is_mount = stat.kind == Kind::Folder
                     && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
                 if is_mount && hides_data(&stat.path, places) {
-                    seen.obstacles.push(mount_in_data(place, &stat.path));
+                    inspection.obstacles.push(mount_in_data(place, &stat.path));
                 }
                 let name = stat.path.rsplit('/').next().unwrap_or_default();
                 let parent = stat
@@ -167,11 +170,11 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                     .strip_suffix(name)
                     .map(|p| p.trim_end_matches('/'));
                 if stat.path.starts_with(&format!("{member}/")) {
-                    seen.view.disk_bytes += stat.disk_bytes;
+                    inspection.view.disk_bytes += stat.disk_bytes;
                 } else if names::is_aside(&stat.path, &member)
                     || names::is_aside(&stat.path, &places.beside(crate::RECOVERY_DIRECTORY))
                 {
-                    seen.view.set_aside.push(stat.path.clone());
+                    inspection.view.set_aside.push(stat.path.clone());
                 }
                 if let Some((folder, base)) = places
                     .wal_dir
@@ -180,30 +183,30 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                     && parent == Some(folder)
                     && names::is_aside(name, base)
                 {
-                    seen.view.set_aside.push(stat.path.clone());
+                    inspection.view.set_aside.push(stat.path.clone());
                 }
                 if places
                     .wal_dir
                     .as_ref()
                     .is_some_and(|wal| stat.path.starts_with(&format!("{wal}/")))
                 {
-                    seen.view.wal_present = true;
-                    seen.view.disk_bytes += stat.disk_bytes;
+                    inspection.view.wal_present = true;
+                    inspection.view.disk_bytes += stat.disk_bytes;
                 }
             }
             Outcome::Space {
                 path, free_bytes, ..
-            } if *path != places.data_dir => seen.view.wal_free_bytes = Some(*free_bytes),
+            } if *path != places.data_dir => inspection.view.wal_free_bytes = Some(*free_bytes),
             Outcome::Space {
                 free_bytes,
                 total_bytes,
                 read_only,
                 ..
             } => {
-                seen.view.free_bytes = *free_bytes;
-                seen.view.total_bytes = *total_bytes;
+                inspection.view.free_bytes = *free_bytes;
+                inspection.view.total_bytes = *total_bytes;
                 if *read_only {
-                    seen.obstacles.push(Obstacle {
+                    inspection.obstacles.push(Obstacle {
                         refusal: RefusalId::DataNotWritable,
                         sentence: format!(
                             "{place}: the file system of its data is mounted read-only"
@@ -224,18 +227,20 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 && !places.certificates.iter().any(|(_, own)| own == path) =>
             {
                 // An unreadable log or certificate does not prevent setting the data aside.
-                seen.obstacles
+                inspection
+                    .obstacles
                     .push(failure(place, command, path, tried, *errno));
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
             Outcome::Probe { path, full: true } if places.aside.is_none() => {
-                seen.obstacles
+                inspection
+                    .obstacles
                     .push(failure(place, "probe", path, "write", 28));
             }
             _ => {}
         }
     }
-    seen
+    inspection
 }
 
 /// Whether a mount below the data directory is inside a directory that is renamed, or above one, where
@@ -349,8 +354,8 @@ mod tests {
                 serde_json::json!({"did": "stat", "ok": true, "path": "/d", "kind": "folder", "device": 1}),
                 serde_json::json!({"did": "entry", "path": mount, "kind": "folder", "device": 2}),
             ));
-            let seen = interpret(&lines.unwrap(), &places, "here");
-            assert_eq!(seen.obstacles.len(), obstacles, "{mount}");
+            let inspection = interpret(&lines.unwrap(), &places, "here");
+            assert_eq!(inspection.obstacles.len(), obstacles, "{mount}");
         }
     }
 
@@ -372,10 +377,13 @@ mod tests {
             "{\"did\":\"probe\",\"path\":\"/d\",\"ok\":false,\"tried\":\"create\",\"errno\":30}\n",
         ))
         .unwrap();
-        let seen = interpret(&lines, &places, "here");
-        let ids: Vec<_> = seen.obstacles.iter().map(|o| o.refusal).collect();
+        let inspection = interpret(&lines, &places, "here");
+        let ids: Vec<_> = inspection.obstacles.iter().map(|o| o.refusal).collect();
         assert_eq!(ids, [RefusalId::DataSymlink, RefusalId::DataNotWritable]);
-        assert_eq!(seen.view.set_aside, ["/d/member.before-20261122T101530Z"]);
-        assert_eq!(seen.view.free_bytes, 5);
+        assert_eq!(
+            inspection.view.set_aside,
+            ["/d/member.before-20261122T101530Z"]
+        );
+        assert_eq!(inspection.view.free_bytes, 5);
     }
 }

@@ -15,11 +15,11 @@ pub async fn replace_settings_file(
     text: &str,
     stamp: &str,
 ) -> Result<String, NodeError> {
-    let kept = names::aside(path, stamp);
+    let backup_path = names::aside(path, stamp);
     let lines = check(
         runner.place(),
         runner
-            .run(&["stat", path, "--", "stat", &kept], None)
+            .run(&["stat", path, "--", "stat", &backup_path], None)
             .await?,
     )?;
     let kind_of = |wanted: &str| {
@@ -35,15 +35,23 @@ pub async fn replace_settings_file(
         });
     }
     // If an interrupted run made a backup, that one has the original content.
-    if kind_of(&kept) == Some(Kind::Absent) {
+    if kind_of(&backup_path) == Some(Kind::Absent) {
         // The backup is also written atomically, so that a partial one is never mistaken for the
         // original.
-        let words = ["write", &kept, "--from", path, "--like", path, "--new"];
+        let words = [
+            "write",
+            &backup_path,
+            "--from",
+            path,
+            "--like",
+            path,
+            "--new",
+        ];
         let lines = runner.run(&words, None).await?;
         check(runner.place(), lines)?;
     }
     let words = ["write", path, "--from", HELPER_INPUT];
     let lines = runner.run(&words, Some(text.as_bytes())).await?;
     check(runner.place(), lines)?;
-    Ok(kept)
+    Ok(backup_path)
 }

@@ -35,7 +35,7 @@ pub(super) async fn missing(
     runner: &dyn HelperRunner,
     files: &[String],
 ) -> Result<Option<Obstacle>, NodeError> {
-    let paths: BTreeSet<&str> = files.iter().flat_map(|file| from_the_root(file)).collect();
+    let paths: BTreeSet<&str> = files.iter().flat_map(|file| path_prefixes(file)).collect();
     if paths.is_empty() {
         return Ok(None);
     }
@@ -45,7 +45,7 @@ pub(super) async fn missing(
 }
 
 /// `/a`, `/a/b` and `/a/b/c` for the path `/a/b/c`.
-fn from_the_root(path: &str) -> impl Iterator<Item = &str> {
+fn path_prefixes(path: &str) -> impl Iterator<Item = &str> {
     let directories = path.match_indices('/').skip(1);
     directories.map(|(end, _)| &path[..end]).chain([path])
 }
@@ -58,7 +58,7 @@ fn obstacle(lines: &[Outcome], files: &[String], place: &str) -> Option<Obstacle
         })
     };
     let problem = |file: &String| {
-        let mut kinds = from_the_root(file).map(kind_of);
+        let mut kinds = path_prefixes(file).map(kind_of);
         match kinds.find(|kind| *kind != Some(Kind::Folder)) {
             Some(Some(Kind::Absent)) => Some(format!("\"{file}\" does not exist")),
             // Docker creates a directory in place of a mounted file that is missing.

@@ -18,11 +18,11 @@ pub struct Containers {
     pub kept: Option<Value>,
     pub kept_name: Option<String>,
     /// The names of all containers that runs set aside.
-    pub all_kept: Vec<String>,
+    pub set_aside_names: Vec<String>,
     /// The ID of the running container that holds the database lock.
     pub holder: Option<String>,
     /// The ID of a lock holder that has exited.
-    pub holder_ended: Option<String>,
+    pub exited_holder: Option<String>,
     /// Names of other containers that refer to the current one, and how.
     pub referring: Vec<String>,
 }
@@ -68,10 +68,10 @@ pub async fn find(
                 if listed["State"].as_str() == Some("running") {
                     found.holder = Some(id.clone());
                 } else {
-                    found.holder_ended = Some(id.clone());
+                    found.exited_holder = Some(id.clone());
                 }
             } else if names::is_kept(own, name) {
-                found.all_kept.push(own.to_owned());
+                found.set_aside_names.push(own.to_owned());
                 if kept.as_deref().is_none_or(|newest| newest < own) {
                     kept = Some(own.to_owned());
                 }

@@ -34,7 +34,7 @@ pub fn request_with_quota(source: &Source, bytes: u64) -> Result<Request, NotEdi
 
 /// The request that re-creates the container unchanged. Anonymous volumes are reused by name.
 pub(crate) fn request_unchanged(source: &Source) -> Result<Request, NotEditable> {
-    whole(&source.container)?;
+    check_complete(&source.container)?;
     let mut request = Request::from_source(source);
     request.keep_volumes();
     Ok(request)
@@ -42,7 +42,7 @@ pub(crate) fn request_unchanged(source: &Source) -> Result<Request, NotEditable>
 
 /// Checks from the inspect data alone that the container can be re-created with new settings.
 pub(crate) fn editable(inspect: &Value) -> Result<(), NotEditable> {
-    whole(inspect)?;
+    check_complete(inspect)?;
     let mut source = Source {
         container: inspect.clone(),
         ..Source::default()
@@ -50,7 +50,7 @@ pub(crate) fn editable(inspect: &Value) -> Result<(), NotEditable> {
     edit(&mut source, |words| words.change(&NewStart::default()))
 }
 
-fn whole(inspect: &Value) -> Result<(), NotEditable> {
+fn check_complete(inspect: &Value) -> Result<(), NotEditable> {
     for key in ["Config", "HostConfig"] {
         if !inspect[key].is_object() {
             return Err(NotEditable::Incomplete { key });

@@ -10,8 +10,8 @@ use super::{mounts, settings_file, view};
 use crate::NodeError;
 use crate::command_line::forbidden;
 use crate::data::{self, DataInspection, Places};
-use crate::fatal_line::{fatal_line, last_words};
-use crate::runtime::{restarted_lately, runtime, runtime_text};
+use crate::fatal_line::{exit_log_line, fatal_line};
+use crate::runtime::{restarted_recently, runtime, runtime_text};
 use crate::view::{DataView, NodeView, Obstacle, RuntimeState};
 
 /// The number of log lines that are searched for the reason of an exit.
@@ -26,20 +26,20 @@ impl DockerNode {
         let found = self.containers().await?;
         let mut seen = NodeView {
             place: self.name(),
-            words: view::terms(&self.container),
+            terms: view::terms(&self.container),
             runtime: RuntimeState::Absent,
             runtime_text: "there is no such container".to_owned(),
             restarts_by_itself: false,
             settings: EtcdConfig::default(),
             etcd_version: None,
             data: DataView::default(),
-            last_words: None,
+            exit_log_line: None,
             lock: None,
             obstacles: Vec::new(),
-            kept: found.kept_name.clone(),
-            has_current: found.current.is_some(),
+            set_aside_definition: found.kept_name.clone(),
+            has_current_definition: found.current.is_some(),
             restart_policy: String::new(),
-            forbidden: Vec::new(),
+            forbidden_flags: Vec::new(),
             record: None,
             joins_itself: false,
             dependent_api_server: None,
@@ -62,7 +62,7 @@ impl DockerNode {
         seen.restart_policy = policy;
         seen.obstacles = view::obstacles(&found, &seen.place);
         let template = self.template_of(found, inspect).await;
-        seen.forbidden = forbidden(&template.config);
+        seen.forbidden_flags = forbidden(&template.config);
         let data = self.data(&template).await?;
         if let (Some(file), Some(path)) = (&template.file, &template.config.config_file) {
             let in_layer = data.view.in_container_layer;
@@ -78,9 +78,9 @@ impl DockerNode {
             let since = process
                 .started_at
                 .filter(|_| seen.runtime == RuntimeState::Stopped);
-            seen.last_words = self.last_words(&template.inspect, since).await;
-        } else if found_current && restarted_lately(&process, Timestamp::now()) {
-            seen.last_words = self
+            seen.exit_log_line = self.exit_log_line(&template.inspect, since).await;
+        } else if found_current && restarted_recently(&process, Timestamp::now()) {
+            seen.exit_log_line = self
                 .fatal_line(&template.inspect, process.finished_at)
                 .await;
         }
@@ -162,12 +162,12 @@ impl DockerNode {
             }
             // Before Linux 5.8, only Docker reports mount points.
             let mut renamed = places.to_set_aside().into_iter();
-            let is_told = |seen: &data::DataInspection| {
+            let is_reported = |seen: &data::DataInspection| {
                 let mut obstacles = seen.obstacles.iter();
                 obstacles.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint)
             };
             if let Some(path) = renamed.find(|path| all.iter().any(|mount| mount.is_at(path)))
-                && !is_told(&seen)
+                && !is_reported(&seen)
             {
                 seen.obstacles.push(data::mount_point(&self.name(), &path));
             }
@@ -216,11 +216,11 @@ impl DockerNode {
     }
 
     /// The log line that explains the exit: a panic or fatal line, or else the last line.
-    async fn last_words(&self, inspect: &Value, since: Option<Timestamp>) -> Option<String> {
+    async fn exit_log_line(&self, inspect: &Value, since: Option<Timestamp>) -> Option<String> {
         let id = inspect["Id"].as_str()?;
         let lines = self.engine.logs_tail(id, LOG_LINES, None).await.ok()?;
         let lines = lines.iter().filter(|line| line.time >= since);
-        last_words(lines.map(|line| line.text.as_str()))
+        exit_log_line(lines.map(|line| line.text.as_str()))
     }
 
     /// The fatal line before the latest restart, if there is one.

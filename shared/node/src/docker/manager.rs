@@ -42,7 +42,7 @@ impl MemberManager for DockerNode {
         self.name()
     }
 
-    fn work_for(&mut self, run: &str) {
+    fn set_run_id(&mut self, run: &str) {
         run.clone_into(&mut self.run);
     }
 
@@ -50,7 +50,7 @@ impl MemberManager for DockerNode {
         self.view().await
     }
 
-    fn look_afresh(&self) {
+    fn clear_cache(&self) {
         self.invalidate();
         self.cache.borrow_mut().referring = None;
     }
@@ -136,12 +136,12 @@ impl MemberManager for DockerNode {
     }
 
     async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError> {
-        let whole = self.template().await?;
-        let found = &whole.containers;
+        let full_template = self.template().await?;
+        let found = &full_template.containers;
         self.unlock_database(found).await?;
-        if whole.file.is_some() && found.current.is_some() {
+        if full_template.file.is_some() && found.current.is_some() {
             self.invalidate();
-            return self.write_settings(&whole, new, stamp).await;
+            return self.write_settings(&full_template, new, stamp).await;
         }
         let template = found
             .template()
@@ -149,13 +149,16 @@ impl MemberManager for DockerNode {
         let process = process_from_inspect(template, self.engine.host());
         // If the data is in the container's own layer, only a container that this run created is free of
         // it, even if another one has the right settings.
-        let all = mounts::mounts(&whole.inspect);
-        let has_own_data = mounts::of_places(&all, &whole.places).is_empty();
-        let is_made = !has_own_data
+        let all = mounts::mounts(&full_template.inspect);
+        let has_own_data = mounts::of_places(&all, &full_template.places).is_empty();
+        let has_no_old_data = !has_own_data
             || found
-                .all_kept
+                .set_aside_names
                 .contains(&names::kept(&self.container, stamp));
-        if found.current.is_some() && is_made && command_line::is_new(&process.config.flags, new) {
+        if found.current.is_some()
+            && has_no_old_data
+            && command_line::is_new(&process.config.flags, new)
+        {
             return Ok(());
         }
         if found.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
@@ -168,7 +171,8 @@ impl MemberManager for DockerNode {
         if let Some(current) = &found.current {
             let id = current["Id"].as_str().unwrap_or_default();
             let now = base::stamp::stamp(Timestamp::now());
-            let kept = names::unused_kept_name(&self.container, stamp, &found.all_kept, &now);
+            let kept =
+                names::unused_kept_name(&self.container, stamp, &found.set_aside_names, &now);
             self.engine.rename_container(id, &kept).await?;
         }
         let created = create(
@@ -278,7 +282,7 @@ impl MemberManager for DockerNode {
         };
         let mut all: Vec<Leftover> = template
             .containers
-            .all_kept
+            .set_aside_names
             .iter()
             .map(|name| Leftover {
                 kind: LeftoverKind::Definition,
@@ -325,14 +329,14 @@ impl MemberManager for DockerNode {
 
     fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let cache = self.cache.borrow();
-        let typed = script::ManualCommands {
+        let manual = script::ManualCommands {
             container: &self.container,
             host: self.engine.host(),
             settings_file: cache.settings_file.as_deref(),
             restart: cache.restart.as_deref(),
-            lacking: &cache.lacking,
+            missing_flags: &cache.missing_flags,
         };
-        typed.commands(step)
+        manual.commands(step)
     }
 }
 
@@ -347,8 +351,8 @@ impl DockerNode {
     pub(super) async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
         if let Some(current) = &template.containers.current {
             let id = template.current_id().unwrap_or_default();
-            let comes_back = restarts(restart_policy(current).0);
-            if comes_back {
+            let has_restart_policy = restarts(restart_policy(current).0);
+            if has_restart_policy {
                 // An engine rejects this between two restarts (moby: "cannot update a stopped
                 // container"), so it is repeated after the stop.
                 let asked = self.engine.set_restart_policy(id, "no", 0).await;
@@ -365,7 +369,7 @@ impl DockerNode {
             }
             self.engine.stop_container(id, None).await?;
             self.engine.wait_container(id, false, STOP_DEADLINE).await?;
-            if comes_back {
+            if has_restart_policy {
                 self.engine.set_restart_policy(id, "no", 0).await?;
             }
         }
@@ -373,7 +377,7 @@ impl DockerNode {
     }
 
     pub(super) async fn unlock_database(&self, found: &Containers) -> Result<(), NodeError> {
-        for id in [&found.holder, &found.holder_ended].into_iter().flatten() {
+        for id in [&found.holder, &found.exited_holder].into_iter().flatten() {
             cleanup::remove_and_wait(&self.engine, id).await?;
         }
         Ok(())
@@ -387,20 +391,20 @@ impl DockerNode {
             filters: vec![("label".to_owned(), helper_names::LABEL.to_owned())],
         };
         let now = Timestamp::now().as_second();
-        for left in self.engine.list_containers(&filter).await? {
-            let is_of_this_run = left["Labels"][helper_names::LABEL].as_str() == Some(&self.run);
-            let is_forgotten = left["State"].as_str() == Some("created")
-                && left["Created"]
+        for helper in self.engine.list_containers(&filter).await? {
+            let is_of_this_run = helper["Labels"][helper_names::LABEL].as_str() == Some(&self.run);
+            let is_forgotten = helper["State"].as_str() == Some("created")
+                && helper["Created"]
                     .as_i64()
                     .is_some_and(|at| now - at > ABANDONED_SECONDS);
             if !is_of_this_run && !is_forgotten {
                 continue;
             }
-            let names = left["Names"].as_array().into_iter().flatten();
-            let is_at_work = names
+            let names = helper["Names"].as_array().into_iter().flatten();
+            let is_in_use = names
                 .filter_map(Value::as_str)
                 .any(|name| cleanup::is_tracked(name.trim_start_matches('/')));
-            if let Some(id) = left["Id"].as_str().filter(|_| !is_at_work) {
+            if let Some(id) = helper["Id"].as_str().filter(|_| !is_in_use) {
                 cleanup::remove_and_wait(&self.engine, id).await?;
             }
         }

@@ -46,12 +46,12 @@ pub fn mounts(inspect: &Value) -> Vec<Mount> {
 
 /// Only `HostConfig` has the subpath of the volume at `target`.
 fn subpath(inspect: &Value, target: &Value) -> String {
-    let mut wished = inspect["HostConfig"]["Mounts"]
+    let mut requested_mounts = inspect["HostConfig"]["Mounts"]
         .as_array()
         .into_iter()
         .flatten();
-    let wish = wished.find(|mount| mount["Target"] == *target);
-    let subpath = wish.and_then(|mount| mount["VolumeOptions"]["Subpath"].as_str());
+    let requested_mount = requested_mounts.find(|mount| mount["Target"] == *target);
+    let subpath = requested_mount.and_then(|mount| mount["VolumeOptions"]["Subpath"].as_str());
     subpath.unwrap_or_default().trim_matches('/').to_owned()
 }
 

@@ -10,11 +10,11 @@ use containers::recreate::parse_kept;
 pub(crate) fn unused_kept_name(
     container: &str,
     stamp: &str,
-    all_kept: &[String],
+    set_aside_names: &[String],
     now: &str,
 ) -> String {
     let name = kept(container, stamp);
-    if all_kept.contains(&name) {
+    if set_aside_names.contains(&name) {
         return kept(container, now);
     }
     name

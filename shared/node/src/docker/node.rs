@@ -38,7 +38,7 @@ pub(super) struct Cache {
     /// The restart policy, in the syntax of `docker update`.
     pub(super) restart: Option<String>,
     /// The settings for joining that the container does not have yet.
-    pub(super) lacking: Vec<&'static str>,
+    pub(super) missing_flags: Vec<&'static str>,
     program: Option<Result<Vec<u8>, String>>,
 }
 
@@ -96,9 +96,9 @@ impl DockerNode {
         let config = settings_file::settings(config, file.as_ref());
         let on_node = file.as_ref().and_then(|file| file.as_ref().ok());
         self.cache.borrow_mut().settings_file = on_node.and_then(|file| file.on_node.clone());
-        let mut lacking = vec!["initial-cluster-state", "initial-cluster"];
-        lacking.retain(|flag| config.get(flag).is_none());
-        self.cache.borrow_mut().lacking = lacking;
+        let mut missing_flags = vec!["initial-cluster-state", "initial-cluster"];
+        missing_flags.retain(|flag| config.get(flag).is_none());
+        self.cache.borrow_mut().missing_flags = missing_flags;
         let folder = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
         let mut places = Places::of(&config, if folder.is_empty() { "/" } else { folder });
         let all = mounts::mounts(&inspect);

@@ -56,7 +56,7 @@ pub struct ManualCommands<'a> {
     /// The restart policy, in the syntax of `docker update`.
     pub restart: Option<&'a str>,
     /// The settings for joining that the container does not have yet.
-    pub lacking: &'a [&'static str],
+    pub missing_flags: &'a [&'static str],
 }
 
 impl ManualCommands<'_> {
@@ -77,7 +77,7 @@ impl ManualCommands<'_> {
             NodeStep::Recreate { new, stamp } => {
                 let mut commands = match self.settings_file {
                     Some(file) => self.edit_file(file, new, stamp),
-                    None => self.make_again(new, stamp),
+                    None => self.recreate_commands(new, stamp),
                 };
                 if self.settings_file.is_some() {
                     commands.push(format!("{docker} start {name}"));
@@ -113,7 +113,7 @@ impl ManualCommands<'_> {
         .to_vec()
     }
 
-    fn make_again(&self, new: &NewStart, stamp: &str) -> Vec<String> {
+    fn recreate_commands(&self, new: &NewStart, stamp: &str) -> Vec<String> {
         let (host, name) = (quote(self.host), quote(self.container));
         let kept = quote(&names::kept(self.container, stamp));
         let mut edit = format!("docker-inspect-run --host {host} {kept}");
@@ -121,7 +121,7 @@ impl ManualCommands<'_> {
             ("initial-cluster-state", "existing"),
             ("initial-cluster", &new.initial_cluster),
         ] {
-            let set = if self.lacking.contains(&flag) {
+            let set = if self.missing_flags.contains(&flag) {
                 // A flag that does not exist cannot be edited, so it is set in the environment.
                 let variable = flag.to_uppercase().replace('-', "_");
                 format!(" --set-env ETCD_{variable}={}", quote(value))
@@ -169,7 +169,7 @@ mod tests {
             host,
             settings_file: None,
             restart: Some("on-failure:5"),
-            lacking: &["initial-cluster-state"],
+            missing_flags: &["initial-cluster-state"],
         };
         let stamp = "20261122T101530Z";
         let recreate = NodeStep::Recreate { new: &new, stamp };

@@ -51,7 +51,7 @@ impl SettingsFile {
         let mount = mounts::covering(&all, &path);
         Some(Ok(Self {
             on_node: mount.map(|mount| mount.on_node(&path)),
-            mount: mount.and_then(|mount| reachable(mount, &path)),
+            mount: mount.and_then(|mount| helper_mount(mount, &path)),
             path,
             text,
         }))
@@ -60,7 +60,7 @@ impl SettingsFile {
 
 /// An atomic replacement needs the file's directory. If only the file is mounted, that is its directory
 /// on the node.
-fn reachable(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
+fn helper_mount(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
     match mount.kind.as_str() {
         "bind" => {
             let on_node = mount.on_node(path);

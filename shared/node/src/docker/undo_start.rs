@@ -35,7 +35,7 @@ impl DockerNode {
         let kept = names::kept(&self.container, stamp);
         if let Some(id) = template.current_id()
             && Some(id) != saved.id.as_deref()
-            && template.containers.all_kept.contains(&kept)
+            && template.containers.set_aside_names.contains(&kept)
         {
             self.engine.remove_container(id, false, false).await?;
             let old = saved.id.as_deref().unwrap_or(&kept);

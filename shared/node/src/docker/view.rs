@@ -13,10 +13,10 @@ pub fn terms(container: &str) -> NodeTerms {
         process: "container".to_owned(),
         recreate: None,
         change_image: format!("docker-inspect-run --recreate {container} --image IMAGE"),
-        unfreeze: format!("docker unpause {container}"),
-        missing: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"
+        unpause_command: format!("docker unpause {container}"),
+        rejoin_advice: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"
             .to_owned(),
-        not_started: String::new(),
+        not_started_advice: String::new(),
         certificates: "renew it first with the distribution's own command (`rke cert rotate`, \
                        kubespray's `cluster.yml` playbook)"
             .to_owned(),
@@ -66,7 +66,7 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
             format!("{place} belongs to the compose project \"{project}\""),
             "if you override this refusal, remove the old container with `kubectl etcd-replace cleanup` before the next `docker compose` command",
         );
-    } else if is_held(template, Timestamp::now()) {
+    } else if may_be_run_by_service(template, Timestamp::now()) {
         add(
             RefusalId::HeldByAService,
             format!("{place} was not created with `--detach`, so a systemd service may manage it"),
@@ -93,14 +93,14 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
 /// Whether a client may be attached that would re-create the container when it exits, as with `docker
 /// run` without `--detach`. kubespray's unit does that after 15 s
 /// (roles/etcd/templates/etcd-docker.service.j2).
-fn is_held(inspect: &Value, now: Timestamp) -> bool {
-    const COMES_BACK: SignedDuration = SignedDuration::from_secs(30);
+fn may_be_run_by_service(inspect: &Value, now: Timestamp) -> bool {
+    const RECREATE_WINDOW: SignedDuration = SignedDuration::from_secs(30);
     let is = |at: &str| inspect.pointer(at).and_then(Value::as_bool) == Some(true);
     let ended = inspect.pointer("/State/FinishedAt").and_then(Value::as_str);
     let ended = ended.and_then(|at| at.parse::<Timestamp>().ok());
     let lives = is("/State/Running") || is("/State/Restarting");
     (is("/Config/AttachStdout") || is("/Config/AttachStderr"))
-        && (lives || ended.is_some_and(|at| now.duration_since(at).abs() < COMES_BACK))
+        && (lives || ended.is_some_and(|at| now.duration_since(at).abs() < RECREATE_WINDOW))
 }
 
 /// The etcd binary in this container.

@@ -6,7 +6,7 @@ use diagnosis::model::EtcdConfig;
 use machine::systemd::{EtcdService, RancherServer, UnitError};
 
 use super::drop_ins::{self, JOIN_DROP_IN};
-use super::service_type::{Program, Service};
+use super::state::{Program, Service};
 use crate::NewStart;
 
 const OTHER_PATHS: &str = "gives the service paths that differ from the node's";

@@ -7,7 +7,7 @@ use diagnosis::rules::member_health;
 use etcd_api::Endpoint;
 
 use super::control::UnitControl;
-use super::service_type::ServiceManager;
+use super::state::ServiceManager;
 use crate::{MemberManager, NodeKind, NodeRequest};
 
 /// A member that a systemd unit runs, on a node reached with `--ssh` or `--via local`.

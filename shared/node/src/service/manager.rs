@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::drop_ins::{self, NewFile};
 use super::rancher::{MANIFEST, kept_manifest};
-use super::service_type::{Program, Service, ServiceManager};
+use super::state::{Program, Service, ServiceManager};
 use crate::command_line::is_new;
 use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::HelperRunner as _;
@@ -29,14 +29,14 @@ impl MemberManager for ServiceManager {
     }
 
     /// Nothing on the node is named after the run.
-    fn work_for(&mut self, _: &str) {}
+    fn set_run_id(&mut self, _: &str) {}
 
     async fn observe(&self) -> Result<NodeView, NodeError> {
         self.view().await
     }
 
     /// Every observation is fresh.
-    fn look_afresh(&self) {}
+    fn clear_cache(&self) {}
 
     async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
         let (service, name) = (self.load().await?, &self.control.name);
@@ -103,7 +103,8 @@ impl MemberManager for ServiceManager {
     /// A guard that is still there stays: a rollback has then left the unit without a member, and
     /// its own settings could start a new cluster.
     async fn release(&self) -> Result<(), NodeError> {
-        let (service, ()) = futures_util::try_join!(self.load(), self.control.runner.end_holder())?;
+        let (service, ()) =
+            futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
         if service.is_set_to_join() && self.control.exists(&service.places.wal()).await? {
             self.control.remove(&service.join_paths()).await?;
         }
@@ -145,13 +146,13 @@ impl MemberManager for ServiceManager {
     }
 
     async fn start(&self, _: &MemberDefinition) -> Result<(), NodeError> {
-        self.control.runner.end_holder().await?;
+        self.control.runner.stop_lock_holder().await?;
         self.control.remove(&[self.guard_path()]).await?;
         self.control.start().await
     }
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
-        self.control.runner.end_holder().await?;
+        self.control.runner.stop_lock_holder().await?;
         if saved.definition["guarded"] == true {
             return Ok(());
         }

@@ -16,7 +16,7 @@ mod peer_settings;
 mod quota;
 mod rancher;
 mod readiness;
-mod service_type;
+mod state;
 mod view;
 
 pub use kind::SystemdService;

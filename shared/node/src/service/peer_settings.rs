@@ -8,7 +8,7 @@ use std::time::Duration;
 use diagnosis::model::RefusalId;
 use machine::systemd::{Mismatch, RancherServer, Unit};
 
-use super::service_type::ServiceManager;
+use super::state::ServiceManager;
 use crate::view::{NodeView, Obstacle};
 
 /// A peer's node can stop responding at any time, and must not hold up the replacement.

@@ -9,7 +9,7 @@ use diagnosis::model::RefusalId;
 use diagnosis::quota::FLAG;
 
 use super::drop_ins::{self, NewFile};
-use super::service_type::{Program, Service, ServiceManager};
+use super::state::{Program, Service, ServiceManager};
 use crate::NodeError;
 use crate::quota::{
     Direction, FileEdit, QuotaChange, QuotaPlan, VARIABLE, edit_config, replace_number, unsupported,
@@ -57,15 +57,15 @@ impl ServiceManager {
             let is_read = |name: &&String| name.ends_with(".conf") && !name.starts_with('.');
             let mut others = names.iter().filter(is_read).filter(|name| *name != DROP_IN);
             if let Some(name) = others.find(|name| !service.unit.has_drop_in(name)) {
-                return Err(
-                    self.unchecked(&format!("systemd has not loaded \"{directory}/{name}\""))
-                );
+                return Err(self.unchecked_settings_error(&format!(
+                    "systemd has not loaded \"{directory}/{name}\""
+                )));
             }
         }
         Ok(())
     }
 
-    fn unchecked(&self, why: &str) -> NodeError {
+    fn unchecked_settings_error(&self, why: &str) -> NodeError {
         self.refuse(Obstacle {
             refusal: RefusalId::UnitNotUnderstood,
             sentence: format!("{} would restart with settings that were not checked: {why}", self.control.runner.place),
@@ -170,7 +170,9 @@ impl ServiceManager {
             service.config.flags
         });
         if before != after {
-            return Err(self.unchecked("reloading systemd changed more than the quota"));
+            return Err(
+                self.unchecked_settings_error("reloading systemd changed more than the quota")
+            );
         }
         // This clears the start rate limit. It fails if the unit is not loaded, which needs no reset.
         let _ = control

@@ -15,7 +15,7 @@ use machine::systemd::{RancherServer, Source};
 use serde_json::json;
 
 use super::drop_ins::{JOIN_CONFIG, NewFile};
-use super::service_type::{Service, ServiceManager};
+use super::state::{Service, ServiceManager};
 use crate::view::Obstacle;
 use crate::{NodeError, data};
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use base::shell::join;
 use base::stop_flag::StopFlag;
 
-use super::service_type::ServiceManager;
+use super::state::ServiceManager;
 
 /// The server first defragments the new member's database.
 const DEADLINE: Duration = Duration::from_secs(300);

@@ -9,10 +9,10 @@ use jiff::Timestamp;
 use machine::systemd::UnitError;
 
 use super::rancher::permanent_config_note;
-use super::service_type::{Program, Service, ServiceManager};
+use super::state::{Program, Service, ServiceManager};
 use super::{checks, drop_ins};
 use crate::command_line::forbidden;
-use crate::runtime::{restarted_lately, runtime, runtime_text};
+use crate::runtime::{restarted_recently, runtime, runtime_text};
 use crate::transport::HelperRunner as _;
 use crate::view::{NodeTerms, NodeView, RuntimeState};
 use crate::{MemberManager as _, NodeError, data, fatal_line};
@@ -23,9 +23,9 @@ const LOG_LINES: u32 = 1000;
 impl ServiceManager {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
-        let (seen, is_held, etcd, etcd_version) = futures_util::try_join!(
+        let (seen, is_database_locked, etcd, etcd_version) = futures_util::try_join!(
             data::inspect(runner, &service.places),
-            runner.holder_runs(),
+            runner.has_lock_holder(),
             self.etcd_process(&service),
             async { Ok(self.etcd_version(&service).await) },
         )?;
@@ -33,7 +33,7 @@ impl ServiceManager {
         let is_pod = self.rancher == Some(Distribution::Rke2);
         let mut view = NodeView {
             place: self.place(),
-            words: self.words(),
+            terms: self.terms(),
             runtime: match &etcd {
                 Some(etcd) if etcd.is_suspended => RuntimeState::Paused,
                 Some(_) if is_pod && service.unit.is_down() => RuntimeState::Running,
@@ -47,24 +47,24 @@ impl ServiceManager {
             settings: service.config.clone(),
             etcd_version,
             data: seen.view,
-            last_words: None,
+            exit_log_line: None,
             lock: seen.lock,
             obstacles: seen.obstacles,
-            kept: None,
-            has_current: true,
+            set_aside_definition: None,
+            has_current_definition: true,
             restart_policy: String::new(),
-            forbidden: Vec::new(),
+            forbidden_flags: Vec::new(),
             record: seen.record,
             joins_itself: self.rancher.is_some(),
             dependent_api_server: None,
             notes: Vec::new(),
         };
         view.data.paths_on_node = service.places.to_set_aside();
-        view.data.locked_by_us = is_held;
+        view.data.locked_by_us = is_database_locked;
         let has_failed =
             service.unit.get("Result") != "success" || view.runtime == RuntimeState::CrashLooping;
-        if (has_failed && !service.is_guarded()) || restarted_lately(&process, now) {
-            view.last_words = self.last_words().await;
+        if (has_failed && !service.is_guarded()) || restarted_recently(&process, now) {
+            view.exit_log_line = self.exit_log_line().await;
         }
 
         // `config-file` is still a flag if the file that the process was started with is gone.
@@ -90,7 +90,7 @@ impl ServiceManager {
             .extend(problems.iter().map(|problem| self.not_understood(problem)));
 
         let Program::Rancher(server) = &service.program else {
-            view.forbidden = forbidden(&service.config);
+            view.forbidden_flags = forbidden(&service.config);
             return Ok(view);
         };
         view.notes.push(format!(
@@ -116,7 +116,7 @@ impl ServiceManager {
     }
 
     /// Why it ended. During the join, what the old member logged does not count.
-    async fn last_words(&self) -> Option<String> {
+    async fn exit_log_line(&self) -> Option<String> {
         let drop_in = drop_ins::path(&self.control.name, drop_ins::JOIN_DROP_IN);
         let lines = match self.control.machine().metadata(&drop_in).await {
             Ok(file) => self
@@ -166,7 +166,7 @@ impl ServiceManager {
         self.version.get()
     }
 
-    fn words(&self) -> NodeTerms {
+    fn terms(&self) -> NodeTerms {
         let unit = self.control.name.as_str();
         let recreate = match self.rancher {
             Some(distribution) => format!(
@@ -181,13 +181,13 @@ impl ServiceManager {
         NodeTerms {
             process: "service".to_owned(),
             change_image: format!("install that version for {unit}"),
-            unfreeze: match self.rancher {
+            unpause_command: match self.rancher {
                 Some(Distribution::Rke2) => "kill -CONT ETCD_PID".to_owned(),
                 _ => join(["systemctl", "kill", "--signal=CONT", unit]),
             },
-            missing: "run the installer for that node again".to_owned(),
+            rejoin_advice: "run the installer for that node again".to_owned(),
             certificates: "Issue a new certificate with the tool that installed etcd, and restart the service.".to_owned(),
-            not_started: format!("read its log on the node with `{}`", join(["journalctl", "--unit", unit])),
+            not_started_advice: format!("read its log on the node with `{}`", join(["journalctl", "--unit", unit])),
             recreate: Some(recreate),
         }
     }

@@ -11,8 +11,8 @@ use super::names;
 use super::node::StaticPodNode;
 use crate::command_line::forbidden;
 use crate::data::{self, DataInspection};
-use crate::fatal_line::{fatal_line, last_words};
-use crate::runtime::{restarted_lately, runtime, runtime_text};
+use crate::fatal_line::{exit_log_line, fatal_line};
+use crate::runtime::{restarted_recently, runtime, runtime_text};
 use crate::view::{DataView, NodeTerms, NodeView, Obstacle, RuntimeState};
 use crate::{NewStart, NodeError};
 
@@ -30,22 +30,22 @@ impl StaticPodNode {
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
         let mut view = NodeView {
             place: self.name(),
-            words: terms(),
+            terms: terms(),
             runtime,
             runtime_text,
             restarts_by_itself: !manifests.of_kubelet.is_empty(),
             settings: EtcdConfig::default(),
             etcd_version: None,
             data: DataView::default(),
-            last_words: None,
+            exit_log_line: None,
             lock: None,
             obstacles: manifests.obstacles.clone(),
             // A manifest from an earlier replacement may be years old, so it is never offered as a
             // template.
-            kept: None,
-            has_current: manifests.current().is_some(),
+            set_aside_definition: None,
+            has_current_definition: manifests.current().is_some(),
             restart_policy: String::new(),
-            forbidden: Vec::new(),
+            forbidden_flags: Vec::new(),
             record: None,
             joins_itself: false,
             dependent_api_server: manifests.api_servers.dependent(&self.node),
@@ -59,13 +59,13 @@ impl StaticPodNode {
         }
         view.obstacles
             .extend(self.watch.obstacle(&manifests.api_servers).await);
-        let Some(template) = manifests.current().or(manifests.last_kept.as_ref()) else {
+        let Some(template) = manifests.current().or(manifests.newest_backup.as_ref()) else {
             return Ok(view);
         };
         self.note_planned(&template.text);
         view.settings = template.config().clone();
-        view.forbidden = forbidden(template.config());
-        view.obstacles.extend(unchangeable(template, &view.place));
+        view.forbidden_flags = forbidden(template.config());
+        view.obstacles.extend(edit_obstacle(template, &view.place));
         match template.on_node() {
             Ok(on_node) => {
                 let on_node = self.mount_paths(on_node).await?;
@@ -75,7 +75,7 @@ impl StaticPodNode {
                 view.lock = seen.lock;
                 view.record = seen.record;
                 view.obstacles.extend(seen.obstacles);
-                view.data.locked_by_us = manifests.is_held;
+                view.data.locked_by_us = manifests.is_database_locked;
             }
             Err(error) => view.obstacles.push(Obstacle {
                 refusal: RefusalId::DataMountPoint,
@@ -97,12 +97,12 @@ impl StaticPodNode {
                 })
                 .await
         {
-            view.last_words = last_words(lines.iter().map(String::as_str));
+            view.exit_log_line = exit_log_line(lines.iter().map(String::as_str));
         } else if let Some(pod) = &pod
-            && restarted_lately(&pod.process, Timestamp::now())
+            && restarted_recently(&pod.process, Timestamp::now())
             && let Ok(lines) = self.watch.log(TWO_RUNS_LINES).await
         {
-            view.last_words = fatal_line(lines.iter().map(String::as_str));
+            view.exit_log_line = fatal_line(lines.iter().map(String::as_str));
         }
         Ok(view)
     }
@@ -129,13 +129,13 @@ impl StaticPodNode {
         // With `--helper-image`, the helper's image may contain a different etcd.
         let helpers = self.runner.image();
         let is_own = helpers.is_none_or(|image| template.image() == Some(image));
-        let told = if is_own {
+        let binary_version = if is_own {
             data::etcd_version(self.runner.as_ref(), &template.program()).await
         } else {
             None
         };
-        let logged = match told {
-            Some(_) => told,
+        let logged = match binary_version {
+            Some(_) => binary_version,
             None => data::logged_version(&self.watch.version_lines().await),
         };
         // The start of the log may have been rotated away.
@@ -172,7 +172,7 @@ fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String)
 }
 
 /// Why its settings cannot be changed.
-fn unchangeable(manifest: &Manifest, place: &str) -> Option<Obstacle> {
+fn edit_obstacle(manifest: &Manifest, place: &str) -> Option<Obstacle> {
     let (sentence, remedy) = if let Some(file) = &manifest.config().config_file {
         (
             format!("{place} takes its settings from the config file \"{file}\""),
@@ -198,8 +198,8 @@ fn terms() -> NodeTerms {
         process: "static pod".to_owned(),
         recreate: None,
         change_image: format!("edit `image` in {}", names::of_kubelet(names::FILE)),
-        unfreeze: "kill -CONT its process, or unpause its container, on the node".to_owned(),
-        missing: format!(
+        unpause_command: "kill -CONT its process, or unpause its container, on the node".to_owned(),
+        rejoin_advice: format!(
             "restore its manifest as {}, or run `kubeadm reset` and \
              `kubeadm join --control-plane`",
             names::of_kubelet(names::FILE)
@@ -215,7 +215,7 @@ fn terms() -> NodeTerms {
             .to_owned(),
         // Since 1.22, a kubelet starts a static pod only after it has cleaned up the old one, which it
         // does not do until it has reached its API server (kubernetes#116880).
-        not_started: "check that the node's kubelet is running; if it is waiting for its API server, run `systemctl restart kubelet`"
+        not_started_advice: "check that the node's kubelet is running; if it is waiting for its API server, run `systemctl restart kubelet`"
             .to_owned(),
     }
 }
@@ -231,7 +231,7 @@ mod tests {
                 "kind: Pod\nmetadata: {{name: etcd}}\nspec:\n  containers:\n  - name: etcd\n    \
                  command: {command}\n"
             );
-            let obstacle = unchangeable(&Manifest::parse(&text).unwrap(), "it");
+            let obstacle = edit_obstacle(&Manifest::parse(&text).unwrap(), "it");
             obstacle.map(|obstacle| (obstacle.refusal, obstacle.sentence))
         };
         assert_eq!(of("[etcd, --name=a]"), None);

@@ -40,15 +40,15 @@ impl MemberManager for StaticPodNode {
 
     /// Helper pods of this process keep their label. Those of the run that is taken over are removed by
     /// `release`.
-    fn work_for(&mut self, run: &str) {
-        self.watch.work_for(run);
+    fn set_run_id(&mut self, run: &str) {
+        self.watch.set_run_id(run);
     }
 
     async fn observe(&self) -> Result<NodeView, NodeError> {
         self.view().await
     }
 
-    fn look_afresh(&self) {
+    fn clear_cache(&self) {
         self.invalidate();
     }
 
@@ -88,7 +88,7 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn release(&self) -> Result<(), NodeError> {
-        self.runner.end_holder().await?;
+        self.runner.stop_lock_holder().await?;
         self.invalidate();
         let manifests = self.manifests().await?;
         let Some(template) = manifests.template() else {
@@ -128,12 +128,12 @@ impl MemberManager for StaticPodNode {
             // Keep the database locked, so that this pod cannot open it.
             return Err(self.unexpected_manifest());
         }
-        self.runner.end_holder().await?;
+        self.runner.stop_lock_holder().await?;
         self.invalidate();
         let manifests = self.manifests().await?;
         if let Some((_, manifest)) = manifests.of_kubelet.first() {
             if is_new(&manifest.config().flags, new) {
-                return self.keep_old(&manifests, stamp).await;
+                return self.back_up_old_manifest(&manifests, stamp).await;
             }
             return Err(self.unexpected_manifest());
         }
@@ -164,12 +164,12 @@ impl MemberManager for StaticPodNode {
             let lines = self.runner.run(&words, Some(text.as_bytes())).await?;
             check(self.runner.place(), lines)?;
         }
-        self.keep_old(&manifests, stamp).await
+        self.back_up_old_manifest(&manifests, stamp).await
     }
 
     /// Moves the staged manifest into the kubelet's directory, or else the stopped one.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
-        self.runner.end_holder().await?;
+        self.runner.stop_lock_holder().await?;
         self.invalidate();
         let manifests = self.manifests().await?;
         if let Some((_, current)) = manifests.of_kubelet.first() {
@@ -215,7 +215,7 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
-        self.runner.end_holder().await?;
+        self.runner.stop_lock_holder().await?;
         self.invalidate();
         let manifests = self.manifests().await?;
         if !saved.was_running || manifests.stopped.is_none() {
@@ -350,7 +350,7 @@ impl StaticPodNode {
                 let may_be_its_own = since.elapsed() < UNLOCK_DEADLINE;
                 if !may_be_its_own
                     || self.is_free(&database).await?
-                    || self.runner.holder_runs().await?
+                    || self.runner.has_lock_holder().await?
                 {
                     // If another process holds the lock, `lock_database` reports it.
                     return Ok(());
@@ -389,7 +389,11 @@ impl StaticPodNode {
         ))
     }
 
-    async fn keep_old(&self, manifests: &Manifests, stamp: &str) -> Result<(), NodeError> {
+    async fn back_up_old_manifest(
+        &self,
+        manifests: &Manifests,
+        stamp: &str,
+    ) -> Result<(), NodeError> {
         if manifests.stopped.is_none() {
             return Ok(());
         }

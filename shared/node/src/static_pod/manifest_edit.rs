@@ -36,7 +36,7 @@ pub fn edit_command_line(
     } else {
         (&before.command, &after.command)
     };
-    if let Some(text) = by_lines(&manifest.text, old, list)
+    if let Some(text) = replace_list_items(&manifest.text, old, list)
         && read(&text) == wanted
     {
         return Ok(text);
@@ -90,7 +90,7 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
 }
 
 /// Replaces the consecutive list items `before` with `after`. Returns `None` if they are not found.
-fn by_lines(text: &str, before: &[String], after: &[String]) -> Option<String> {
+fn replace_list_items(text: &str, before: &[String], after: &[String]) -> Option<String> {
     let lines: Vec<&str> = text.lines().collect();
     let items: Vec<Option<(&str, &str)>> = lines.iter().map(|line| item(line)).collect();
     let begin = items.windows(before.len().max(1)).position(|window| {
@@ -101,19 +101,19 @@ fn by_lines(text: &str, before: &[String], after: &[String]) -> Option<String> {
                 .all(|(item, word)| item.is_some_and(|(_, written)| written == word))
     })?;
     let (indent, _) = items.get(begin).copied().flatten()?;
-    let mut made: Vec<String> = lines.iter().take(begin).map(|l| (*l).to_owned()).collect();
-    let mut left = after.iter().peekable();
+    let mut new_lines: Vec<String> = lines.iter().take(begin).map(|l| (*l).to_owned()).collect();
+    let mut remaining_words = after.iter().peekable();
     for (line, word) in lines.iter().skip(begin).zip(before) {
-        if left.next_if(|next| *next == word).is_some() {
-            made.push((*line).to_owned());
-        } else if let Some(next) = left.next_if(|next| same_flag(next, word)) {
-            made.push(format!("{indent}- {}", scalar(next)));
+        if remaining_words.next_if(|next| *next == word).is_some() {
+            new_lines.push((*line).to_owned());
+        } else if let Some(next) = remaining_words.next_if(|next| same_flag(next, word)) {
+            new_lines.push(format!("{indent}- {}", scalar(next)));
         }
     }
-    made.extend(left.map(|word| format!("{indent}- {}", scalar(word))));
+    new_lines.extend(remaining_words.map(|word| format!("{indent}- {}", scalar(word))));
     let rest = lines.iter().skip(begin + before.len());
-    made.extend(rest.map(|line| (*line).to_owned()));
-    Some(made.join("\n") + "\n")
+    new_lines.extend(rest.map(|line| (*line).to_owned()));
+    Some(new_lines.join("\n") + "\n")
 }
 
 /// The indentation and content of a list item.

@@ -27,9 +27,9 @@ pub struct Manifests {
     /// The paths of the backups, oldest first.
     pub kept: Vec<String>,
     /// The newest backup. It is read only if there is no other manifest.
-    pub last_kept: Option<Manifest>,
+    pub newest_backup: Option<Manifest>,
     /// Whether a helper holds the database lock.
-    pub is_held: bool,
+    pub is_database_locked: bool,
     pub api_servers: ApiServers,
     pub obstacles: Vec<Obstacle>,
 }
@@ -49,7 +49,7 @@ impl Manifests {
         of_kubelet
             .or(self.stopped.as_ref())
             .or(self.staged.as_ref())
-            .or(self.last_kept.as_ref())
+            .or(self.newest_backup.as_ref())
     }
 
     /// The file name in the kubelet's directory.
@@ -68,7 +68,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     ];
     let lines = check(runner.place(), runner.run(&words.join(&"--"), None).await?)?;
     let mut found = Manifests {
-        is_held: lock_holders::any_found(&lines),
+        is_database_locked: lock_holders::any_found(&lines),
         ..Manifests::default()
     };
     let mut wanted: Vec<String> = Vec::new();
@@ -86,7 +86,9 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
                 if stat.kind == Kind::Symlink
                     && in_folder(&stat.path).is_some_and(|name| name.starts_with("etcd")) =>
             {
-                found.obstacles.push(linked(runner.place(), &stat.path));
+                found
+                    .obstacles
+                    .push(symlink_obstacle(runner.place(), &stat.path));
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
                 if in_folder(&stat.path).is_some_and(|name| !name.starts_with('.'))
@@ -110,7 +112,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     {
         let texts = self::texts(runner, std::slice::from_ref(last)).await?;
         let text = texts.first().map(|(_, text)| text.as_str());
-        found.last_kept = text.and_then(Manifest::parse);
+        found.newest_backup = text.and_then(Manifest::parse);
     }
     Ok(found)
 }
@@ -216,12 +218,12 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
         });
     }
     if found.stopped.is_some() && !found.of_kubelet.is_empty() {
-        found.obstacles.push(put_back(place));
+        found.obstacles.push(added_manifest_obstacle(place));
     }
 }
 
 /// Someone added a manifest while the tool kept the member stopped.
-pub fn put_back(place: &str) -> Obstacle {
+pub fn added_manifest_obstacle(place: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestEdited,
         sentence: format!(
@@ -236,7 +238,7 @@ pub fn put_back(place: &str) -> Obstacle {
 
 /// The kubelet follows symbolic links (k8s pkg/kubelet/config/file.go). A moved link may break, and its
 /// target may be outside the helper's mounts.
-fn linked(place: &str, path: &str) -> Obstacle {
+fn symlink_obstacle(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::ManifestFolder,
         sentence: format!("{place}: \"{path}\" is a symbolic link"),

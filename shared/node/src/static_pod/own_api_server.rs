@@ -18,7 +18,7 @@ use crate::view::Obstacle;
 const CONTROL_PLANE: [&str; 2] = ["control-plane", "master"];
 
 /// A name that is not resolved in this time is treated as unknown.
-const RESOLVE: Duration = Duration::from_secs(3);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The API servers that the files on the target's node refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,9 @@ impl ApiServers {
     /// The address of the API server on this node, if it uses only this node's member.
     pub(crate) fn dependent(&self, node: &str) -> Option<SocketAddr> {
         let address = SocketAddr::new(self.own.address.as_ref()?.parse().ok()?, self.own.port);
-        self.own.goes_down_with(&self.node(node)).then_some(address)
+        self.own
+            .depends_only_on(&self.node(node))
+            .then_some(address)
     }
 
     /// Whether the kubelet loses its API server when the member on this node stops.
@@ -56,7 +58,7 @@ impl ApiServers {
     async fn failing_server_of_kubelet(&self, node: &NodeObservation) -> Option<&str> {
         let server = self.of_kubelet.as_deref()?;
         let found = addresses(server, &self.hosts).await;
-        (self.own.goes_down_with(node) && is_own(server, &found, node, self.own.port, true))
+        (self.own.depends_only_on(node) && is_own(server, &found, node, self.own.port, true))
             .then_some(server)
     }
 }
@@ -113,7 +115,7 @@ impl OwnApiServer {
     }
 
     /// Whether it uses only the etcd on this node.
-    fn goes_down_with(&self, node: &NodeObservation) -> bool {
+    fn depends_only_on(&self, node: &NodeObservation) -> bool {
         let is_own =
             |url: &String| host_of(url).is_some_and(|host| is_node(&host, &[], node, true));
         self.etcd.iter().all(is_own)
@@ -140,19 +142,19 @@ pub async fn obstacle(
     server: &str,
     target: &NodeObservation,
     nodes: &[NodeObservation],
-    there: &ApiServers,
+    node_servers: &ApiServers,
 ) -> Option<Obstacle> {
-    if !there.own.goes_down_with(target) {
+    if !node_servers.own.depends_only_on(target) {
         return None;
     }
-    let port = there.own.port;
-    if let Some(of_kubelet) = there.failing_server_of_kubelet(target).await {
-        return Some(by_kubelet(of_kubelet, target));
+    let port = node_servers.own.port;
+    if let Some(of_kubelet) = node_servers.failing_server_of_kubelet(target).await {
+        return Some(kubelet_obstacle(of_kubelet, target));
     }
     let found = addresses(server, "").await;
     let is_here = machine_name().eq_ignore_ascii_case(&target.name);
     is_own(server, &found, target, port, is_here)
-        .then(|| by_kubeconfig(server, port, target, nodes))
+        .then(|| kubeconfig_obstacle(server, port, target, nodes))
 }
 
 /// Whether another machine, whose hosts file is `hosts`, reaches only `port` of `node` at `url`.
@@ -167,27 +169,27 @@ fn is_own(
     found: &[IpAddr],
     node: &NodeObservation,
     port: u16,
-    is_asked_there: bool,
+    is_client_on_node: bool,
 ) -> bool {
     let url_port = Url::parse(url)
         .ok()
         .and_then(|url| url.port_or_known_default());
     url_port == Some(port)
-        && host_of(url).is_some_and(|host| is_node(&host, found, node, is_asked_there))
+        && host_of(url).is_some_and(|host| is_node(&host, found, node, is_client_on_node))
 }
 
 /// Whether the host is this node, by its name or by all its addresses. A loopback address counts only if
 /// it is used on the node, because elsewhere it may be a tunnel to any server.
-fn is_node(host: &str, found: &[IpAddr], node: &NodeObservation, is_asked_there: bool) -> bool {
+fn is_node(host: &str, found: &[IpAddr], node: &NodeObservation, is_client_on_node: bool) -> bool {
     let is_address = |address: &IpAddr| {
         let mut own = node.addresses.iter().filter_map(|own| own.parse().ok());
-        (is_asked_there && address.is_loopback()) || own.any(|own: IpAddr| own == *address)
+        (is_client_on_node && address.is_loopback()) || own.any(|own: IpAddr| own == *address)
     };
     if let Ok(address) = host.parse() {
         return is_address(&address);
     }
     let mut names = std::iter::once(&node.name).chain(&node.addresses);
-    (is_asked_there && host.eq_ignore_ascii_case("localhost"))
+    (is_client_on_node && host.eq_ignore_ascii_case("localhost"))
         || names.any(|name| name.eq_ignore_ascii_case(host))
         || (!found.is_empty() && found.iter().all(is_address))
 }
@@ -208,7 +210,7 @@ async fn addresses(url: &str, hosts: &str) -> Vec<IpAddr> {
     if !listed.is_empty() {
         return listed;
     }
-    let found = tokio::time::timeout(RESOLVE, tokio::net::lookup_host((host, 0))).await;
+    let found = tokio::time::timeout(RESOLVE_TIMEOUT, tokio::net::lookup_host((host, 0))).await;
     match found {
         Ok(Ok(all)) => all.map(|address| address.ip()).collect(),
         _ => Vec::new(),
@@ -229,7 +231,7 @@ fn in_hosts(hosts: &str, name: &str) -> Vec<IpAddr> {
         .collect()
 }
 
-fn by_kubelet(server: &str, target: &NodeObservation) -> Obstacle {
+fn kubelet_obstacle(server: &str, target: &NodeObservation) -> Obstacle {
     let name = &target.name;
     Obstacle {
         refusal: RefusalId::OwnApiServer,
@@ -243,7 +245,7 @@ fn by_kubelet(server: &str, target: &NodeObservation) -> Obstacle {
     }
 }
 
-fn by_kubeconfig(
+fn kubeconfig_obstacle(
     server: &str,
     port: u16,
     target: &NodeObservation,
@@ -349,8 +351,8 @@ mod tests {
     #[tokio::test]
     async fn only_the_targets_own_api_server_is_refused_and_the_others_are_named() {
         let nodes = [node(1), node(2), node(3)];
-        let of = async |server: &str, there: &ApiServers| {
-            obstacle(server, &nodes[1], &nodes, there).await
+        let of = async |server: &str, node_servers: &ApiServers| {
+            obstacle(server, &nodes[1], &nodes, node_servers).await
         };
         let usual = ApiServers::default();
         let own = of("https://10.0.0.2:6443", &usual).await.unwrap();
@@ -397,7 +399,7 @@ mod tests {
                         command: [kube-apiserver, '--etcd-servers=https://127.0.0.1:2379', --secure-port=7443]\n";
         let own = OwnApiServer::parse(manifest).unwrap();
         assert_eq!(own.port, 7443);
-        assert!(own.goes_down_with(&node(2)));
+        assert!(own.depends_only_on(&node(2)));
         assert_eq!(OwnApiServer::parse("kind: Pod\n"), None);
     }
 }

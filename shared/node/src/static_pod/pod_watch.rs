@@ -28,7 +28,7 @@ pub trait PodWatch {
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
 
     /// Why this access method cannot complete a replacement, if it cannot.
-    async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle>;
+    async fn obstacle(&self, node_servers: &ApiServers) -> Option<Obstacle>;
 
     /// Stops the pod after its manifest was moved out, if that is faster than waiting for the kubelet.
     async fn stop(&self, _: &ApiServers) {}
@@ -45,7 +45,7 @@ pub trait PodWatch {
     async fn end_back_off(&self, _: &ApiServers) {}
 
     /// Switches to the ID of a run that is being taken over.
-    fn work_for(&self, _: &str) {}
+    fn set_run_id(&self, _: &str) {}
 
     /// Removes the helper pods that earlier processes of a finished run left behind.
     async fn remove_helper_pods(&self) {}
@@ -97,12 +97,12 @@ impl PodWatch for MirrorPod {
         log.map_err(failed)
     }
 
-    async fn obstacle(&self, there: &ApiServers) -> Option<Obstacle> {
+    async fn obstacle(&self, node_servers: &ApiServers) -> Option<Obstacle> {
         if let Some(known) = self.obstacle.get() {
             return known.clone();
         }
         let server = &self.target.server;
-        let found = own_api_server::obstacle(server, &self.node, &self.nodes, there).await;
+        let found = own_api_server::obstacle(server, &self.node, &self.nodes, node_servers).await;
         self.obstacle.get_or_init(|| found).clone()
     }
 
@@ -128,7 +128,7 @@ impl PodWatch for MirrorPod {
         node_readiness(&node.map_err(|error| error.to_string())?)
     }
 
-    fn work_for(&self, run: &str) {
+    fn set_run_id(&self, run: &str) {
         self.run.replace(run.to_owned());
     }
 

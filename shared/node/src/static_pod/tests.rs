@@ -33,7 +33,7 @@ const DATABASE: &str = "/var/lib/etcd/member/snap/db";
 struct Disk {
     files: RefCell<BTreeMap<String, String>>,
     /// Whether a helper holds the database lock.
-    is_held: Cell<bool>,
+    is_database_locked: Cell<bool>,
 }
 
 impl Disk {
@@ -106,16 +106,16 @@ impl Disk {
                 format!(r#"{{"did":"write","path":"{path}","ok":true,"bytes":1}}"#)
             }
             ["lock", path, "--test"] => {
-                if self.is_held.get() {
+                if self.is_database_locked.get() {
                     failed(11).replace("\"errno\"", "\"held_by_another\":true,\"errno\"")
                 } else {
                     format!(r#"{{"did":"lock","path":"{path}","ok":true}}"#)
                 }
             }
             ["holders", .., last] => {
-                let found = u8::from(self.is_held.get());
+                let found = u8::from(self.is_database_locked.get());
                 if last == "--end" {
-                    self.is_held.set(false);
+                    self.is_database_locked.set(false);
                 }
                 format!(r#"{{"did":"holders","ok":true,"found":{found}}}"#)
             }
@@ -171,20 +171,20 @@ impl HelperRunner for TestRunner {
         Ok(String::new())
     }
 
-    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let test: Vec<&str> = words.iter().copied().chain(["--test"]).collect();
         let said = node_helper::parse(&self.disk.run(&test)).unwrap();
         if matches!(said[..], [Outcome::Lock { .. }]) {
-            self.disk.is_held.set(true);
+            self.disk.is_database_locked.set(true);
         }
         Ok(said)
     }
 
-    async fn holder_runs(&self) -> Result<bool, NodeError> {
+    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
         lock_holders::any_running(self).await
     }
 
-    async fn end_holder(&self) -> Result<(), NodeError> {
+    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
         lock_holders::end(self).await
     }
 }
@@ -245,7 +245,7 @@ async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
     if runs.is_some_and(|(_, manifest)| is_new(&manifest.config().flags, &new)) {
         return Ok(());
     }
-    if !seen.is_held && seen.staged.is_none() {
+    if !seen.is_database_locked && seen.staged.is_none() {
         node.stop().await?;
     }
     node.write_start(&new, STAMP).await?;
@@ -267,7 +267,7 @@ async fn whoever_dies_between_two_effects_is_followed_by_one_who_ends_the_work()
         assert!(seen.obstacles.is_empty(), "{effects}: {:?}", seen.obstacles);
         let (_, current) = seen.of_kubelet.first().unwrap();
         assert!(is_new(&current.config().flags, &new_start()), "{effects}");
-        assert!(!seen.is_held, "{effects}");
+        assert!(!seen.is_database_locked, "{effects}");
         // Only the new manifest and the backup of the old one remain.
         let kept = names::kept(STAMP);
         let wanted = [&kept, &manifest(), HELPER_INPUT, DATABASE].map(str::to_owned);
@@ -281,11 +281,11 @@ async fn whoever_dies_between_two_effects_is_followed_by_one_who_ends_the_work()
 async fn a_lock_that_a_killed_run_left_is_taken_over_at_once() {
     let disk = Disk::new();
     disk.put(DATABASE, "data");
-    disk.is_held.set(true);
+    disk.is_database_locked.set(true);
     let began = Instant::now();
     node(&disk, usize::MAX).stop().await.unwrap();
     assert!(began.elapsed() < Duration::from_secs(10));
-    assert!(disk.is_held.get());
+    assert!(disk.is_database_locked.get());
 }
 
 /// With the old settings and no data it would create a new cluster, which the API server would serve.

@@ -99,18 +99,18 @@ impl HelperRunner for MachineRunner {
         Ok(String::new())
     }
 
-    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        if self.holder_runs().await? {
+    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        if self.has_lock_holder().await? {
             return Ok(Vec::new());
         }
         self.parse(&self.call(self.machine.detach_helper(words)).await?)
     }
 
-    async fn holder_runs(&self) -> Result<bool, NodeError> {
+    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
         lock_holders::any_running(self).await
     }
 
-    async fn end_holder(&self) -> Result<(), NodeError> {
+    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
         lock_holders::end(self).await
     }
 }

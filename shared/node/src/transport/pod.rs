@@ -168,11 +168,11 @@ impl HelperRunner for PodRunner {
             .await
     }
 
-    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        if self.holder_runs().await? {
+    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        if self.has_lock_holder().await? {
             return Ok(Vec::new());
         }
-        self.end_holder().await?;
+        self.stop_lock_holder().await?;
         let spec = self.spec(self.holder(), words, None);
         match HelperPod::start(&self.target, &spec, &self.program).await {
             Ok(pod) => {
@@ -184,20 +184,20 @@ impl HelperRunner for PodRunner {
             Err(HelperPodError::Ended { .. }) => {
                 let mut test = words.to_vec();
                 test.push("--test");
-                let said = self.run(&test, None).await?;
+                let output = self.run(&test, None).await?;
                 // If the lock has become free, the caller can try again.
-                let free = matches!(said.first(), Some(Outcome::Lock { .. }));
-                Ok(if free { Vec::new() } else { said })
+                let free = matches!(output.first(), Some(Outcome::Lock { .. }));
+                Ok(if free { Vec::new() } else { output })
             }
             Err(error) => Err(error.into()),
         }
     }
 
-    async fn holder_runs(&self) -> Result<bool, NodeError> {
+    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
         lock_holders::any_running(self).await
     }
 
-    async fn end_holder(&self) -> Result<(), NodeError> {
+    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
         lock_holders::end(self).await?;
         // The Pod object remains after its process has exited.
         let holder = self.holder();

@@ -41,12 +41,12 @@ pub trait HelperRunner {
 
     /// Starts a lock holder (`lock FILE`) that outlives this process, and returns its first output. If
     /// one is already running, it returns no lines.
-    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError>;
+    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError>;
 
-    async fn holder_runs(&self) -> Result<bool, NodeError>;
+    async fn has_lock_holder(&self) -> Result<bool, NodeError>;
 
     /// Ends the lock holder, if there is one.
-    async fn end_holder(&self) -> Result<(), NodeError>;
+    async fn stop_lock_holder(&self) -> Result<(), NodeError>;
 }
 
 /// Converts the first failure in the helper's output to an error.

@@ -17,7 +17,7 @@ use node::view::LockHolder;
 
 use super::analysis::Analyze;
 use super::quota::RaiseQuota;
-use super::quota_checks::Checked;
+use super::quota_checks::CheckedChange;
 use super::quota_record::{QuotaRecord, Voter};
 use super::space::Space;
 use super::steps::{Compact, Defragment, Disarm, Transfer, Verify};
@@ -38,14 +38,14 @@ pub struct Defrag {
     pub(super) contents: Option<Contents>,
     pub(super) quota: QuotaRecord,
     /// What the plan found on the nodes whose quota is raised.
-    pub(super) checked: Vec<Checked>,
+    pub(super) checked: Vec<CheckedChange>,
     pub(super) quota_refusals: Vec<Refusal>,
     /// Whether an earlier process got as far as the restarts, and the member that it did not finish.
     is_raising: bool,
     interrupted: Option<Voter>,
     foreign_lock: Option<LockHolder>,
     /// When this process began, for the name of its snapshot.
-    opened: String,
+    snapshot_stamp: String,
 }
 
 #[derive(Clone)]
@@ -145,7 +145,7 @@ impl Defrag {
             is_raising,
             quota,
             foreign_lock: lock.filter(|holder| holder.run != run.run),
-            opened: engine::stamp(jiff::Timestamp::now()),
+            snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             not_compared: None,
             members,
             had_alarm,
@@ -270,7 +270,7 @@ impl Operation for Defrag {
         if !self.uses_etcdctl() {
             steps.push(Box::new(Lock { data_dir: None }));
             steps.push(Box::new(Snapshot {
-                stamp: self.opened.clone(),
+                stamp: self.snapshot_stamp.clone(),
             }));
         }
         steps.push(Box::new(Analyze));

@@ -221,7 +221,7 @@ impl Defrag {
                         && (seen.runtime == RuntimeState::CrashLooping
                             || (seen.runtime == RuntimeState::Stopped && !seen.restarts_by_itself))
                     {
-                        break seen.last_words.unwrap_or(seen.runtime_text);
+                        break seen.exit_log_line.unwrap_or(seen.runtime_text);
                     }
                 }
                 _ => {}

@@ -16,9 +16,9 @@ use crate::member::refusals::certificate;
 use crate::nodes::{self, ReachedNode};
 
 /// These obstacles only concern moving the data.
-const IRRELEVANT: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
+const DATA_MOVE_OBSTACLES: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
 /// With these, the operator can still change the setting and restart the member.
-const ONLY_BY_HAND: [RefusalId; 5] = [
+const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
     RefusalId::ComposeProject,
     RefusalId::ConfigFile,
     RefusalId::HeldByAService,
@@ -27,7 +27,7 @@ const ONLY_BY_HAND: [RefusalId; 5] = [
 ];
 
 /// A change that is possible, unless the node has too little room.
-pub(super) struct Checked {
+pub(super) struct CheckedChange {
     pub change: Change,
     pub room: Room,
 }
@@ -77,7 +77,7 @@ impl Defrag {
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
-        node.manager.look_afresh();
+        node.manager.clear_cache();
         let seen = node.manager.observe().await?;
         seen.lock
             .as_ref()
@@ -120,7 +120,7 @@ impl Defrag {
         &self,
         voter: &Voter,
         node: &ReachedNode,
-    ) -> Result<Checked, Failure> {
+    ) -> Result<CheckedChange, Failure> {
         let (seen, view) = (self.check_start(voter, node).await?, self.view());
         let member = view.member(voter.id);
         // Established connections outlive a certificate.
@@ -144,10 +144,12 @@ impl Defrag {
         let obstacles = seen
             .obstacles
             .iter()
-            .filter(|it| !IRRELEVANT.contains(&it.refusal));
-        if let Some(obstacle) = obstacles.min_by_key(|it| ONLY_BY_HAND.contains(&it.refusal)) {
+            .filter(|it| !DATA_MOVE_OBSTACLES.contains(&it.refusal));
+        if let Some(obstacle) =
+            obstacles.min_by_key(|it| MANUAL_CHANGE_OBSTACLES.contains(&it.refusal))
+        {
             let why = obstacle.sentence.replace(" cannot be replaced safely", "");
-            return match ONLY_BY_HAND.contains(&obstacle.refusal) {
+            return match MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal) {
                 true => self.cannot_raise(&why),
                 false => self.unsafe_restart(voter, &why),
             };
@@ -165,7 +167,7 @@ impl Defrag {
             }
             other => other?,
         };
-        Ok(Checked {
+        Ok(CheckedChange {
             change: Change {
                 member: voter.clone(),
                 old_bytes,
@@ -179,7 +181,7 @@ impl Defrag {
         })
     }
 
-    pub(super) fn room_refusals(&self, checked: &Checked) -> Vec<Refusal> {
+    pub(super) fn room_refusals(&self, checked: &CheckedChange) -> Vec<Refusal> {
         let view = self.view();
         let member = view.member(checked.change.member.id);
         let found = member.map(|it| it.room_blockers(self.quota.bytes, checked.room));

@@ -63,7 +63,7 @@ impl Defrag {
                 "disk_free_bytes": selected(member).and_then(|it| it.space.free_bytes),
             })
         };
-        let among = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
+        let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
             Some(labels(
                 view.voters()
                     .filter(|m| selected(m).is_some() && is_wanted(m)),
@@ -73,19 +73,19 @@ impl Defrag {
         let refusals = self.refusals();
         let notes = [
             (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
-            among(&|_| view.quorum.voters < 3 && self.quota.members.is_empty()).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
-            among(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
-            among(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
+            selected_names(&|_| view.quorum.voters < 3 && self.quota.members.is_empty()).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
+            selected_names(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
+            selected_names(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
                 "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
                  then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
             )),
-            among(&|member| view.defrag_may_stop_k3s(member)).map(|names| format!(
+            selected_names(&|member| view.defrag_may_stop_k3s(member)).map(|names| format!(
                 "On a slow disk, the pause of {names} may exceed ten seconds. k3s then loses its \
                  controllers' leases and exits together with its etcd. In that case, stop k3s and use \
                  `etcdutl defrag`."
             )),
             view.left_by_defrag().filter(|_| !self.has_work() && refusals.is_empty()),
-            among(&|member| selected(member).is_some_and(|it| it.space.free_bytes.is_none())).map(|names| format!(
+            selected_names(&|member| selected(member).is_some_and(|it| it.space.free_bytes.is_none())).map(|names| format!(
                 "The free disk space of {names} was not checked, because that needs access to the node, \
                  as with `--ssh` or `--docker-host`. Each needs space for a second copy of its data."
             )),

@@ -34,17 +34,17 @@ impl Space {
     ) -> Self {
         let directory = context.options.snapshot_dir();
         let directory = std::path::absolute(&directory).unwrap_or(directory);
-        let here = || {
+        let local_free_bytes = || {
             directory
                 .ancestors()
                 .find_map(|path| cli::system::free_bytes(path).ok()?)
         };
-        let before = here();
+        let before = local_free_bytes();
         let free_bytes = match free_on_node(context, observation, member).await {
             None => free_for_process(context, member).await,
             known => known,
         };
-        let shared_bytes = before.zip(here()).and_then(|(before, after)| {
+        let shared_bytes = before.zip(local_free_bytes()).and_then(|(before, after)| {
             // Paths and device numbers cannot be compared across ssh and containers.
             let same = before.min(after).saturating_sub(DRIFT_BYTES)
                 ..before.max(after).saturating_add(DRIFT_BYTES);

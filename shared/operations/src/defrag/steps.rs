@@ -14,12 +14,12 @@ use engine::{Failure, Step, StepId, StepText, refuse};
 
 use super::Defrag;
 use super::operation::Member;
-use crate::calls::{Calls, test_write};
+use crate::calls::{MaintenanceClient, test_write};
 use crate::steps::{MoveLeader, OnCluster as _};
 
 /// How long the members may take to agree on a revision at which their hashes can be compared.
 const COMPARE_SECONDS: u32 = 10;
-const GROWING_COMMITS: u32 = 4;
+const TEST_WRITE_COUNT: u32 = 4;
 
 /// Discards old revisions during an alarm. Otherwise that is left to the API server, because watchers
 /// that lag behind a compaction must list everything again.
@@ -53,7 +53,7 @@ impl Step<Defrag> for Compact {
             .revision()
             .ok_or_else(|| defrag.context.no_survivor())?;
         for member in view.voters() {
-            let calls = Calls::to(&defrag.context, member.endpoint()).await?;
+            let calls = MaintenanceClient::to(&defrag.context, member.endpoint()).await?;
             calls.compact(revision).await?;
         }
         defrag.observe(false).await
@@ -81,7 +81,7 @@ impl Step<Defrag> for Transfer {
         let view = defrag.view();
         let leader = self.0.from.and_then(|id| view.member(id));
         if let Some((leader, successor)) = leader.zip(self.0.successor(defrag)) {
-            let calls = Calls::to(&defrag.context, leader.endpoint()).await?;
+            let calls = MaintenanceClient::to(&defrag.context, leader.endpoint()).await?;
             if let Err(error) = calls.move_leader(successor.id()).await {
                 defrag.context.warn(&format!(
                     "the leader could not be moved, so requests may wait during its pause: {}",
@@ -141,7 +141,7 @@ impl Step<Defrag> for Defragment {
         let member = view
             .member(*id)
             .ok_or_else(|| Failure::failed(format!("{name} is no longer a member")))?;
-        let calls = Calls::to(context, member.endpoint()).await?;
+        let calls = MaintenanceClient::to(context, member.endpoint()).await?;
         // The member continues after a client's timeout, so an error must never lead to the next one.
         let failed = |error: ShownError| {
             ShownError::failed(format!("the defragmentation of {name} did not finish"))
@@ -204,7 +204,7 @@ impl Step<Defrag> for Disarm {
             .into_iter()
             .filter(|alarm| alarm.kind == AlarmKind::NoSpace)
         {
-            let calls = Calls::to(context, context.survivor_endpoint()?).await?;
+            let calls = MaintenanceClient::to(context, context.survivor_endpoint()?).await?;
             calls.disarm(alarm).await?;
             context.write(Event::Disarmed {
                 id: alarm.member_id,
@@ -232,7 +232,7 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
     if defrag.view().voters().all(is_small) {
         return test_write(&mut defrag.context).await;
     }
-    for _ in 0..GROWING_COMMITS {
+    for _ in 0..TEST_WRITE_COUNT {
         let written = test_write(&mut defrag.context).await;
         // etcd commits every 100 ms.
         defrag.context.pause().await?;

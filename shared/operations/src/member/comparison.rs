@@ -18,10 +18,10 @@ impl ReplacementState {
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
         // Only its files show whether a stopped member was restored from a later backup.
         let is_stopped_member =
-            self.node.runtime == RuntimeState::Stopped && self.data_is_the_entrys();
+            self.node.runtime == RuntimeState::Stopped && self.data_matches_entry();
         // A wiped first member serves clients alone, and panics once the leader reaches it.
         let may_have_run_alone = self.node.runtime == RuntimeState::CrashLooping
-            && self.data_is_the_entrys()
+            && self.data_matches_entry()
             && self.view().initial_peers(&self.node.settings) == InitialPeers::None;
         let may_differ = is_stopped_member
             || may_have_run_alone
@@ -31,7 +31,7 @@ impl ReplacementState {
                 || Some(identity.cluster) != self.observation.cluster_id
                 || self.view().member(identity.member).is_none()
         });
-        let Some(identity) = identity.filter(|_| self.earlier.is_none()) else {
+        let Some(identity) = identity.filter(|_| self.unfinished_run.is_none()) else {
             return;
         };
         let located = Located {

@@ -36,7 +36,7 @@ pub struct ReplacementState {
     /// What its files showed before the run began, if it was stopped or they have another cluster id.
     pub(crate) other_data: Option<crate::member_files::forced::OtherData>,
     /// `None` until the run has begun.
-    pub earlier: Option<UnfinishedRun>,
+    pub unfinished_run: Option<UnfinishedRun>,
 }
 
 /// What the journal of an unfinished run adds to the observation.
@@ -105,7 +105,7 @@ impl ReplacementState {
             ca: cluster.ca(),
             unreplicated_writes: 0,
             other_data: None,
-            earlier: None,
+            unfinished_run: None,
             observation,
             target,
             node,
@@ -113,7 +113,7 @@ impl ReplacementState {
     }
 
     pub(crate) fn continue_run(&mut self, run: &Run) {
-        self.earlier = Some(UnfinishedRun::of(run));
+        self.unfinished_run = Some(UnfinishedRun::of(run));
         self.foreign_lock.take_if(|holder| holder.run == run.run);
     }
 
@@ -130,10 +130,10 @@ impl ReplacementState {
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
         let is_unlisted = self.node.data.identity.is_some_and(|identity| {
             // A member that was wiped and started alone usually gets another cluster id.
-            let is_new_here = self.earlier.is_none() && self.entry().is_none();
+            let is_new_here = self.unfinished_run.is_none() && self.entry().is_none();
             (Some(identity.cluster) == self.observation.cluster_id || is_new_here)
                 && self.view().member(identity.member).is_none()
-                && self.earlier.as_ref().and_then(|run| run.old_id) != Some(identity.member)
+                && self.unfinished_run.as_ref().and_then(|run| run.old_id) != Some(identity.member)
         });
         Candidate {
             process: match self.process_state() {
@@ -143,8 +143,8 @@ impl ReplacementState {
                 _ => model::ProcessState::Running,
             },
             removes: self.id_to_remove(),
-            is_new_member: self.entry_is_ours(),
-            is_resumed: self.earlier.is_some(),
+            is_new_member: self.entry_is_successor(),
+            is_resumed: self.unfinished_run.is_some(),
             has_unlisted_data: is_unlisted,
             also_remove: options.choices.also_remove.clone(),
             no_learner: options.choices.no_learner,
@@ -172,7 +172,9 @@ impl ReplacementState {
     /// The runtime's report takes precedence over the response at the member's address.
     pub fn process_state(&self) -> ProcessState {
         match self.node.runtime {
-            RuntimeState::Absent if self.node.kept.is_some() => ProcessState::Stopped,
+            RuntimeState::Absent if self.node.set_aside_definition.is_some() => {
+                ProcessState::Stopped
+            }
             RuntimeState::Absent => ProcessState::Absent,
             RuntimeState::Stopped => ProcessState::Stopped,
             RuntimeState::CrashLooping => ProcessState::CrashLooping,
@@ -181,7 +183,9 @@ impl ReplacementState {
             RuntimeState::Running => match self.view().responder(&self.target) {
                 Responder::ThisCluster => ProcessState::RunningAsMember,
                 Responder::OtherCluster => ProcessState::RunningForeign,
-                Responder::Nobody if self.node.last_words.is_some() => ProcessState::CrashLooping,
+                Responder::Nobody if self.node.exit_log_line.is_some() => {
+                    ProcessState::CrashLooping
+                }
                 Responder::Nobody => ProcessState::RunningSilent,
             },
         }
@@ -211,7 +215,7 @@ impl ReplacementState {
     }
 
     /// Whether the data on the node belongs to the entry that is listed now.
-    pub(crate) fn data_is_the_entrys(&self) -> bool {
+    pub(crate) fn data_matches_entry(&self) -> bool {
         match (self.entry(), self.node.data.identity) {
             (Some(entry), Some(identity)) => {
                 identity.member == entry.id && Some(identity.cluster) == self.observation.cluster_id
@@ -221,14 +225,14 @@ impl ReplacementState {
     }
 
     /// Whether the data on the node is already the new member's.
-    pub(crate) fn old_data_has_left(&self) -> bool {
-        self.id_to_remove().is_none() && self.data_is_the_entrys()
+    pub(crate) fn has_successor_data(&self) -> bool {
+        self.id_to_remove().is_none() && self.data_matches_entry()
     }
 
     /// The target's entry, unless that is already the new member and can continue.
     pub(crate) fn id_to_remove(&self) -> Option<MemberId> {
         let entry = self.entry()?;
-        if !entry.is_started() || (self.entry_is_ours() && self.can_continue(entry)) {
+        if !entry.is_started() || (self.entry_is_successor() && self.can_continue(entry)) {
             return None;
         }
         Some(entry.id)
@@ -247,12 +251,12 @@ impl ReplacementState {
             // The log cannot be read there, but a new container can only have the new member's data.
             return self.definition_is_new();
         }
-        self.data_is_the_entrys() && !self.has_died()
+        self.data_matches_entry() && !self.has_died()
     }
 
     /// Whether the process crash-loops, or has exhausted a restart policy such as `on-failure:5`.
     fn has_died(&self) -> bool {
-        let last = self.node.last_words.as_deref();
+        let last = self.node.exit_log_line.as_deref();
         match self.node.runtime {
             RuntimeState::CrashLooping => true,
             RuntimeState::Stopped => last.is_some_and(|last| fatal_line([last]).is_some()),
@@ -262,8 +266,8 @@ impl ReplacementState {
 
     /// Whether the entry was added by this replacement: it is not the one that it set out to
     /// remove.
-    pub(crate) fn entry_is_ours(&self) -> bool {
-        match (self.entry(), &self.earlier) {
+    pub(crate) fn entry_is_successor(&self) -> bool {
+        match (self.entry(), &self.unfinished_run) {
             (Some(entry), Some(earlier)) => {
                 earlier.old_id.is_some_and(|old| old != entry.id)
                     || (earlier.old_id.is_none() && entry.is_started())
@@ -297,7 +301,7 @@ impl ReplacementState {
     pub(crate) fn new_start(&self, options: &Options) -> node::NewStart {
         node::NewStart {
             initial_cluster: self.initial_cluster(options),
-            removed: self.node.forbidden.clone(),
+            removed: self.node.forbidden_flags.clone(),
         }
     }
 
@@ -310,8 +314,8 @@ impl ReplacementState {
             parts
         };
         let settings = &self.node.settings;
-        self.node.has_current
-            && self.node.forbidden.is_empty()
+        self.node.has_current_definition
+            && self.node.forbidden_flags.is_empty()
             && settings.get("initial-cluster-state") == Some("existing")
             && (self.node.joins_itself
                 || settings
@@ -323,16 +327,16 @@ impl ReplacementState {
     pub(crate) fn is_joining(&self) -> bool {
         (self.entry().is_some() || self.node.joins_itself)
             && self.id_to_remove().is_none()
-            && (self.data_is_clear() || self.data_is_the_entrys())
+            && (self.data_is_clear() || self.data_matches_entry())
     }
 
     /// Whether the process is, or will be at its next start, the member that the entry waits for.
-    pub(crate) fn starts_as_it_should(&self) -> bool {
+    pub(crate) fn runs_successor(&self) -> bool {
         let state = self.process_state();
         self.is_joining()
             && state != ProcessState::RunningForeign
             && (self.definition_is_new()
-                || (self.data_is_the_entrys() && state == ProcessState::RunningAsMember))
+                || (self.data_matches_entry() && state == ProcessState::RunningAsMember))
     }
 
     /// Whether the new member would start without old data.

@@ -118,7 +118,9 @@ impl MemberFiles {
         if listing == self.listing {
             return Ok(None);
         }
-        match (workspace.inspect_member(&listing).await?).and_then(|it| if_listed(it, &listing)) {
+        match (workspace.inspect_member(&listing).await?)
+            .and_then(|it| check_against_listing(it, &listing))
+        {
             Ok(summary) => {
                 (self.listing, self.summary) = (listing, Some(summary));
                 self.note_changes(workspace).await.map(|()| None)
@@ -196,7 +198,10 @@ impl MemberFiles {
 }
 
 /// A recovery can only use the files that it has listed, so the summary must be about those.
-fn if_listed(summary: MemberSummary, listing: &Listing) -> Result<MemberSummary, String> {
+fn check_against_listing(
+    summary: MemberSummary,
+    listing: &Listing,
+) -> Result<MemberSummary, String> {
     let segments = summary.log.iter().flat_map(|log| &log.segments);
     let replay = summary.log.iter().flat_map(|log| &log.replay);
     let starts = replay.flat_map(|replay| &replay.starts);

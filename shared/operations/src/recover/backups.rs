@@ -32,14 +32,14 @@ const DIRECTORIES: [&str; 4] = [
 ];
 /// kubespray and `kubeadm upgrade` make a directory for each backup: its parent, the start of its
 /// name, and the file in it.
-const DATED: [(&str, &str, &str); 2] = [
+const DATED_DIRECTORIES: [(&str, &str, &str); 2] = [
     ("/var/backups", "etcd-", "snapshot.db"),
     ("/etc/kubernetes/tmp", "kubeadm-backup-etcd-", BARE_DATABASE),
 ];
 /// kubeadm copies the data directory, so this file has no checksum.
 const BARE_DATABASE: &str = "etcd/member/snap/db";
 /// Each check downloads a file, so the search ends after this many usable backups, or this many files.
-const ENOUGH: usize = 3;
+const MAX_USABLE_BACKUPS: usize = 3;
 const MAX_CHECKS: usize = 20;
 
 struct Backup {
@@ -147,7 +147,7 @@ impl Recovery {
                 best = Some((backup, revision));
             }
             usable += 1;
-            if usable == ENOUGH {
+            if usable == MAX_USABLE_BACKUPS {
                 break;
             }
         }
@@ -261,7 +261,7 @@ impl Recovery {
         let report = report?;
         let database = sound(&report)
             .ok_or_else(|| ShownError::failed("it is damaged or is not a snapshot"))?;
-        if !self.owns(&report) {
+        if !self.is_own_backup(&report) {
             return Err(ShownError::failed("it belongs to another cluster"));
         }
         if !report.has_checksum {
@@ -276,7 +276,7 @@ impl Recovery {
     }
 
     /// Nobody chose this file, so it needs an id or an address in common with the members.
-    fn owns(&self, report: &DatabaseSummary) -> bool {
+    fn is_own_backup(&self, report: &DatabaseSummary) -> bool {
         report.identity.as_ref().is_some_and(|identity| {
             let mut members = self.members.iter();
             members.any(|member| {
@@ -361,7 +361,7 @@ async fn files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, Metadat
         let files = node.files(&directory).await.unwrap_or_default().into_iter();
         found.extend(files.map(|(name, metadata)| (format!("{directory}/{name}"), metadata)));
     }
-    for (parent, prefix, file) in DATED {
+    for (parent, prefix, file) in DATED_DIRECTORIES {
         let names = crate::member_files::workspace::in_time(node.machine.list(parent)).await;
         for name in names
             .unwrap_or_default()

@@ -26,13 +26,13 @@ pub(crate) async fn read_server(
     let installation = node.installation.as_ref()?;
     let distribution = installation.distribution.filter(|it| it.joins_itself())?;
     let unit = installation.unit.clone()?;
-    let loaded = Unit::list(machine, &[&unit]).await.ok()?.pop()?;
-    let settings = RancherServer::load(machine, distribution, Some(&loaded));
+    let loaded_unit = Unit::list(machine, &[&unit]).await.ok()?.pop()?;
+    let settings = RancherServer::load(machine, distribution, Some(&loaded_unit));
     let settings = settings.await.ok()?;
     let mut endpoint = Endpoint::parse(target.peer_urls.first()?, true).ok()?;
     (endpoint.tls, endpoint.port) = (true, settings.join_port());
     let join_file = Source::File(format!("{}/{JOIN_CONFIG}", settings.drop_in_directory));
-    let fixed = settings
+    let server_override = settings
         .setting("server")
         .filter(|(_, source)| **source > join_file);
     let reset = settings.reset_command();
@@ -44,7 +44,7 @@ pub(crate) async fn read_server(
         data_directory: settings.path(""),
         drop_in_directory: settings.drop_in_directory.clone(),
         snapshot_directory: settings.get("etcd-snapshot-dir").map(str::to_owned),
-        fixed_server: fixed.map(|(value, source)| (value.to_owned(), source.to_string())),
+        fixed_server: server_override.map(|(value, source)| (value.to_owned(), source.to_string())),
         reset_command: reset.words,
         omitted: reset.omitted,
         has_token: settings
@@ -85,7 +85,7 @@ pub(crate) fn refusal<'a>(
         return Some(refusal(reset::RESTORE_IN_RANCHER.to_owned()));
     }
     let best = evidence.best_intact_member();
-    let choice = match best {
+    let source_advice = match best {
         Some(best) => format!("{} is the most advanced member with intact files", best.name),
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
             let mut refusal = refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned());
@@ -97,7 +97,7 @@ pub(crate) fn refusal<'a>(
         None => "find the member with the highest term and then index, by running this command with `--ssh` or `kubectl etcd-health db` on each data directory".to_owned(),
     };
     let remedy = format!(
-        "{choice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {steps}"
+        "{source_advice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {steps}"
     );
     let mut refusal = refusal(remedy).with(commands);
     if distribution.joins_itself() {

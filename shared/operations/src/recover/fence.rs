@@ -51,13 +51,13 @@ impl Recovery {
             "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
         );
         // Health cannot read the files, so it would only advise this dry run again.
-        let doubted = self.members.iter().find(|member| {
+        let outvoted_member = self.members.iter().find(|member| {
             let seen = view.member_of(&member.record.target);
             evidence.is_some()
                 && member.node.is_some()
                 && seen.is_some_and(|seen| view.outvoted(seen).is_some())
         });
-        let Some(name) = doubted.map(|member| base::shell::quote(member.name())) else {
+        let Some(name) = outvoted_member.map(|member| base::shell::quote(member.name())) else {
             return refuse(refusal.with([self.context.options.health_command()]));
         };
         let remedy = format!(
@@ -75,11 +75,11 @@ impl Recovery {
     pub(crate) async fn check_unreached_are_silent(&self) -> Result<(), Failure> {
         let unreached = self.members.iter().filter(|member| member.node.is_none());
         let responses = join_all(unreached.clone().map(|member| self.probe(member))).await;
-        let loudest = unreached
+        let strongest_response = unreached
             .zip(responses)
             .max_by_key(|(_, response)| *response);
         let reach = "make its node reachable with `--ssh USER@HOST` or `--docker-host URL`";
-        match loudest {
+        match strongest_response {
             None | Some((_, Response::None)) => Ok(()),
             Some((member, Response::Running)) => refuse(Refusal::new(
                 RefusalId::NodeUnreachable,

@@ -67,9 +67,9 @@ impl Recovery {
                     _ => ShownError::failed(format!(
                         "{}: {}",
                         view.runtime_text,
-                        view.last_words
+                        view.exit_log_line
                             .as_deref()
-                            .map_or(view.words.not_started, node::log_message)
+                            .map_or(view.terms.not_started_advice, node::log_message)
                     )),
                 })
             })
@@ -137,7 +137,7 @@ impl Recovery {
     }
 
     /// Stops the old members again after an interruption, and withdraws the proof if they have run.
-    pub(crate) async fn hold_again(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
         let mut changed = Vec::new();
         for (position, node) in self.nodes() {
             if node.is_locked_by(&self.context.holder.run)

@@ -17,7 +17,7 @@ use super::Recovery;
 use super::member::Member;
 
 /// A member that was restarted without a quorum answers nothing, so only silence shows that state.
-const SILENCE: Duration = Duration::from_secs(60);
+const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Recovery {
     /// Removes the destroyed members that had begun to join. If they took the new cluster's quorum
@@ -33,7 +33,7 @@ impl Recovery {
             return Ok(());
         }
         self.check_unreached_are_silent().await?;
-        let retry = SILENCE.min(self.context.options.wait());
+        let retry = NO_QUORUM_TIMEOUT.min(self.context.options.wait());
         let began = Instant::now();
         let (list, has_quorum) = self
             .context

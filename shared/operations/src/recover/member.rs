@@ -60,7 +60,7 @@ pub(crate) fn advertised(entry: &ListedMember, seen: &MemberObservation) -> List
 
 impl Node {
     pub async fn refresh(&mut self) -> Result<(), ShownError> {
-        self.manager.look_afresh();
+        self.manager.clear_cache();
         self.view = self.manager.observe().await?;
         // A lock file that could not be read must not be taken for a missing one.
         let mut obstacles = self.view.obstacles.iter();
@@ -174,7 +174,7 @@ impl Member {
             }
         };
         let view = manager.observe().await?;
-        if view.runtime == RuntimeState::Absent && view.kept.is_none() {
+        if view.runtime == RuntimeState::Absent && view.set_aside_definition.is_none() {
             self.absence = Some(view.runtime_text);
             return Ok(());
         }

@@ -89,7 +89,7 @@ impl Operation for Recovery {
 
     fn rollback_refusal(&self) -> Option<Refusal> {
         // After an attempt to start the new cluster, only its log shows whether it is too late.
-        self.too_late().filter(|_| !self.is_start_pending())
+        self.too_late_refusal().filter(|_| !self.is_start_pending())
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {

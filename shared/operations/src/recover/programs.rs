@@ -32,7 +32,7 @@ const DIRECTORIES: [&str; 7] = [
 const MAX_BINARY_BYTES: u64 = 100 << 20;
 const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
 /// The searches for the two programs take turns at the mount point.
-static MOUNT_TURN: Mutex<()> = Mutex::const_new(());
+static MOUNT_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// Finding the programs changes nothing on the node, so they are known to run before anything is stopped.
 #[derive(Default)]
@@ -135,8 +135,10 @@ impl Programs {
                 return Ok(Self::default());
             }
             let (node, workspace) = member.reached()?;
-            let (etcd, can_inspect) =
-                tokio::join!(server(member, choices, needs), workspace.can_inspect());
+            let (etcd, can_inspect) = tokio::join!(
+                find_replay_etcd(member, choices, needs),
+                workspace.can_inspect()
+            );
             let etcd = etcd?;
             let help = etcd.ask(workspace, &["--help"]).await?;
             Ok::<_, Failure>(Self {
@@ -219,7 +221,7 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bo
         .view
         .etcd_version
         .filter(|version| *version >= Version::new(3, 5, 0));
-    refuse(download(
+    refuse(download_refusal(
         sentence,
         version.unwrap_or(Version::new(3, 5, 30)),
         "etcdutl",
@@ -227,7 +229,11 @@ async fn restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bo
     ))
 }
 
-async fn server(member: &Member, choices: &Choices, needs: Needs) -> Result<Program, Failure> {
+async fn find_replay_etcd(
+    member: &Member,
+    choices: &Choices,
+    needs: Needs,
+) -> Result<Program, Failure> {
     let (node, workspace) = member.reached()?;
     let Some(own) = node.view.etcd_version else {
         return refuse(Refusal::new(
@@ -239,22 +245,23 @@ async fn server(member: &Member, choices: &Choices, needs: Needs) -> Result<Prog
     if let Some(refusal) = too_old(member.name(), own, needs.oldest_etcd) {
         return refuse(refusal);
     }
-    let fixed = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
-    let fixed = |version| fixed(version).filter(|_| needs.replays_a_learner);
+    let required_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
+    let required_fix = |version| required_fix(version).filter(|_| needs.replays_a_learner);
     for program in candidates(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
         let version = version_in(&program.ask(workspace, &["--version"]).await?);
-        if version.is_some_and(|v| v.minor_pair() == own.minor_pair() && fixed(v).is_none()) {
+        if version.is_some_and(|v| v.minor_pair() == own.minor_pair() && required_fix(v).is_none())
+        {
             return isolate(program, workspace, needs.peers_use_tls).await;
         }
     }
-    let (name, wanted) = (member.name(), fixed(own).unwrap_or(own));
+    let (name, wanted) = (member.name(), required_fix(own).unwrap_or(own));
     let sentence = match wanted == own {
         true => {
             format!("no etcd {own} binary could be run on the node of {name} to replay the log")
         }
         false => format!("the log adds a learner, and etcd {own} on {name} cannot replay that"),
     };
-    refuse(download(sentence, wanted, "etcd", "--etcd-binary"))
+    refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
 /// The first member has the oldest etcd, so it can be older than the one that wrote the log.
@@ -311,7 +318,7 @@ pub fn etcd_download(version: Version, architecture: &str) -> (String, String) {
     (command, release)
 }
 
-fn download(sentence: String, version: Version, program: &str, flag: &str) -> Refusal {
+fn download_refusal(sentence: String, version: Version, program: &str, flag: &str) -> Refusal {
     let (command, release) = etcd_download(version, "amd64");
     let remedy = format!(
         "download etcd's Linux release to this machine (arm64 for ARM nodes), then run this command again with `{flag} {release}/{program}`"
@@ -331,7 +338,7 @@ async fn candidates(
     let (node, workspace) = member.reached()?;
     let mut programs = Vec::new();
     if let Some(image) = node.manager.pod_image().await? {
-        let _turn = MOUNT_TURN.lock().await;
+        let _turn = MOUNT_LOCK.lock().await;
         let found = in_time(from_image(workspace, &image, names)).await;
         programs.extend(found.map_err(|error| workspace.error("read etcd's image", error))?);
     }

@@ -31,7 +31,10 @@ impl Recovery {
     }
 
     /// Returns a snapshot of the source on this machine, and its revision.
-    pub(crate) async fn materialize(&self, source: Source) -> Result<(PathBuf, i64), ShownError> {
+    pub(crate) async fn snapshot_of_source(
+        &self,
+        source: Source,
+    ) -> Result<(PathBuf, i64), ShownError> {
         let base = self.evidence()?.base(source);
         let path = self.snapshot_path("");
         match (source.log, source.base) {

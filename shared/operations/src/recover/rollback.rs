@@ -21,7 +21,7 @@ impl Recovery {
         self.record.step >= StepId::Start
     }
 
-    pub(super) fn too_late(&self) -> Option<Refusal> {
+    pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
         (self.has_started() && !self.is_new_cluster_destroyed()).then(|| {
             Refusal::new(
                 RefusalId::TooLate,
@@ -105,7 +105,7 @@ impl Recovery {
         if self.is_start_pending() {
             self.undo_start().await?;
         }
-        self.too_late().map_or(Ok(()), refuse)?;
+        self.too_late_refusal().map_or(Ok(()), refuse)?;
         self.undo().await?;
         if self.has_started() {
             let name = self.first().name();
@@ -143,12 +143,12 @@ impl Recovery {
             node.manager.release().await?;
         }
         self.check_none_was_lost()?;
-        self.name_snapshots();
+        self.report_kept_snapshots();
         Ok(())
     }
 
     /// They are kept, because one of them may be the only sound copy of the data.
-    fn name_snapshots(&self) {
+    fn report_kept_snapshots(&self) {
         let live = (0..self.members.len()).map(|position| format!("-live-{position}"));
         let paths = live.chain([String::new()]).map(|s| self.snapshot_path(&s));
         for path in paths.filter(|path| path.exists()) {

@@ -38,7 +38,7 @@ impl Recovery {
             auth_was_off: self.record.choices.auth_was_off,
         };
         let read = move |watch: Watch<'_>| Ok(Salvage::read(&paths, options, watch));
-        self.salvage = Some(match self.salvaging(read).await? {
+        self.salvage = Some(match self.run_with_progress(read).await? {
             Ok(salvage) => Ok(salvage),
             Err(error) => Err(refusal_of(error)?),
         });
@@ -148,9 +148,9 @@ impl Recovery {
         };
         let accepts_data_loss = self.record.choices.accept_data_loss;
         let draft = self.copies.path.join("salvaged.db");
-        let (mut salvage, mut summary) = self.attempt(salvage, &draft).await?;
+        let (mut salvage, mut summary) = self.write_draft(salvage, &draft).await?;
         if summary.differing_records > 0 && accepts_data_loss && salvage.retry() {
-            (salvage, summary) = self.attempt(salvage, &draft).await?;
+            (salvage, summary) = self.write_draft(salvage, &draft).await?;
         }
         evidence.salvage = Some(facts(&salvage, &summary));
         if let Some(refusal) = evidence.lossy_salvage().filter(|_| !accepts_data_loss) {
@@ -170,7 +170,7 @@ impl Recovery {
     }
 
     /// Replays the log with the first member's etcd, and writes the result to `draft`.
-    async fn attempt(
+    async fn write_draft(
         &self,
         mut salvage: Salvage,
         draft: &Path,
@@ -182,13 +182,13 @@ impl Recovery {
             let directory = local.clone();
             let stage = move |watch: Watch<'_>| Ok((salvage.stage(&directory, watch)?, salvage));
             let end;
-            (end, salvage) = self.salvaging(stage).await?;
+            (end, salvage) = self.run_with_progress(stage).await?;
             self.upload_staged(&local).await?;
             std::fs::remove_dir_all(&local).map_err(local_error(&local))?;
             self.replay_to_snapshot(end, replayed).await?;
         }
         let draft = draft.to_owned();
-        self.salvaging(move |watch| {
+        self.run_with_progress(move |watch| {
             let summary = salvage.finish(replayed.as_deref(), &draft, None, watch)?;
             Ok((salvage, summary))
         })
@@ -213,7 +213,7 @@ impl Recovery {
         Ok(())
     }
 
-    async fn salvaging<T: Send + 'static>(
+    async fn run_with_progress<T: Send + 'static>(
         &self,
         work: impl FnOnce(Watch<'_>) -> Result<T, SalvageError> + Send + 'static,
     ) -> Result<T, ShownError> {

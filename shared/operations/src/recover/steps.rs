@@ -30,7 +30,7 @@ impl Recovery {
             self.undo_swap().await?;
             return self.prepare(&mut Plan::default()).await;
         }
-        self.hold_again().await?;
+        self.stop_old_members_again().await?;
         if !self.is_only_member_unreachable() {
             self.remove_destroyed().await?;
         }
@@ -120,7 +120,7 @@ impl Recovery {
                 (self.snapshot_path(""), revision, None)
             }
             _ => {
-                let (snapshot, revision) = self.materialize(source).await?;
+                let (snapshot, revision) = self.snapshot_of_source(source).await?;
                 (snapshot, revision, None)
             }
         };
@@ -246,7 +246,7 @@ impl Recovery {
     pub(crate) fn new_start(&self, node: &Node) -> NewStart {
         NewStart {
             initial_cluster: self.first().peers(),
-            removed: node.view.forbidden.clone(),
+            removed: node.view.forbidden_flags.clone(),
         }
     }
 

@@ -96,7 +96,7 @@ impl Removal {
     }
 
     /// Says what stops working together with the member.
-    pub(super) fn also_stops(&self) -> Option<String> {
+    pub(super) fn dependents_warning(&self) -> Option<String> {
         let (node, view) = (&self.record.node, &self.state.node);
         if view.joins_itself {
             return Some(format!(

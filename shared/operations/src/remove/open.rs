@@ -177,7 +177,7 @@ impl Removal {
                 NodeView::default(),
             )
             .await,
-            opened: engine::stamp(jiff::Timestamp::now()),
+            snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             machine: Machine::Unreachable,
             definition: None,
             api_servers: None,
@@ -212,7 +212,7 @@ impl Removal {
         };
         let view = node.manager.observe().await?;
         let is_absent = view.runtime == RuntimeState::Absent
-            && view.kept.is_none()
+            && view.set_aside_definition.is_none()
             && view.obstacles.is_empty();
         if is_absent || (is_optional && !view.obstacles.is_empty()) {
             return Ok(());

@@ -35,7 +35,7 @@ pub struct Removal {
     pub(super) has_cluster_api: bool,
     pub(super) definition: Option<MemberDefinition>,
     /// When this process began, for the name of its snapshot.
-    pub(super) opened: String,
+    pub(super) snapshot_stamp: String,
     /// `None` if no API server's flags could be read.
     pub(super) api_servers: Option<Vec<ApiServer>>,
     pub(super) api_clients: ApiClients,
@@ -71,7 +71,7 @@ impl Operation for Removal {
                 from: self.removals().pop(),
             }),
             Box::new(Snapshot {
-                stamp: self.opened.clone(),
+                stamp: self.snapshot_stamp.clone(),
             }),
         ];
         if let Some(node) = node {
@@ -191,7 +191,7 @@ impl OnCluster for Removal {
         if let Some(node) = &self.context.node {
             self.state.node = node.observe().await?;
         }
-        self.state.earlier = Some(UnfinishedRun::of(&self.context.run()));
+        self.state.unfinished_run = Some(UnfinishedRun::of(&self.context.run()));
         Ok(())
     }
 }

@@ -43,13 +43,13 @@ impl Removal {
         {
             notes.push("The members' metrics could not be read, so it is unknown whether one of them is still connected to it.".to_owned());
         }
-        notes.extend(self.also_stops());
+        notes.extend(self.dependents_warning());
         if self.record.is_shrink && (view.joins_itself || view.dependent_api_server.is_some()) {
             notes.push(
                 "Drain the node first, because its kubelet may not report afterwards.".to_owned(),
             );
         }
-        notes.extend(self.may_return());
+        notes.extend(self.rejoin_warning());
         facts.push((
             "failures tolerated",
             format!("{} now, {} afterwards", now.max(0), after.max(0)),
@@ -116,8 +116,8 @@ impl Removal {
                 options.health_command()
             ));
         }
-        report.warnings.extend(self.also_stops());
-        report.warnings.extend(self.may_return());
+        report.warnings.extend(self.dependents_warning());
+        report.warnings.extend(self.rejoin_warning());
         let stale = self.stale_api_servers();
         match &stale {
 _ if self.old_hosts().is_empty() => {}
@@ -167,7 +167,7 @@ _ if self.old_hosts().is_empty() => {}
     }
 
     /// A removed k3s or RKE2 server writes a tombstone file, and discards its data when it next starts.
-    fn may_return(&self) -> Option<String> {
+    fn rejoin_warning(&self) -> Option<String> {
         let distribution = self.state.observation.distribution()?;
         (distribution.joins_itself() && self.machine != Machine::Reached).then(|| format!(
             "If that machine can start again, disable its {} service first. A removed server sets its \

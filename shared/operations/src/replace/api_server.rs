@@ -11,7 +11,7 @@ use engine::Cluster;
 use kubernetes::{KubeTarget, is_ready};
 
 /// How long the API server may take to reconnect.
-const SECONDS: u32 = 20;
+const READY_TIMEOUT_SECONDS: u32 = 20;
 
 /// Polls `/readyz` if a kubeconfig is in use, and returns a sentence, as an error if the server is not
 /// ready. A server that did not respond before the run is asked only once.
@@ -24,7 +24,11 @@ pub(crate) async fn readiness(
         Ok(target) => target,
         Err(error) => return Some(Err(error.to_string())),
     };
-    let mut retry = Retry::for_seconds(if cluster.has_api_server() { SECONDS } else { 0 });
+    let mut retry = Retry::for_seconds(if cluster.has_api_server() {
+        READY_TIMEOUT_SECONDS
+    } else {
+        0
+    });
     loop {
         let Err(error) = is_ready(&target).await else {
             return Some(Ok(format!("the API server {server} is ready")));
@@ -37,13 +41,13 @@ pub(crate) async fn readiness(
 }
 
 /// The response has a line for each check. Only the failed ones are quoted.
-fn describe(server: &str, said: &str) -> String {
-    let failed: Vec<&str> = said
+fn describe(server: &str, response: &str) -> String {
+    let failed: Vec<&str> = response
         .lines()
         .filter_map(|line| Some(line.split_once("[-]")?.1.trim()))
         .collect();
     if failed.is_empty() {
-        return said.lines().next().unwrap_or_default().to_owned();
+        return response.lines().next().unwrap_or_default().to_owned();
     }
     format!(
         "the API server {server} is not ready: {}",
@@ -57,10 +61,10 @@ mod tests {
 
     #[test]
     fn the_checks_that_failed_are_named_and_the_others_are_not() {
-        let said = "the API server https://a answered its readiness with 500 : [+]ping ok\n\
+        let response = "the API server https://a answered its readiness with 500 : [+]ping ok\n\
                     [-]etcd failed: reason withheld\n[+]log ok\nreadyz check failed";
         assert_eq!(
-            describe("https://a", said),
+            describe("https://a", response),
             "the API server https://a is not ready: etcd failed: reason withheld"
         );
         assert_eq!(describe("https://a", "no\nway"), "no");

@@ -103,7 +103,7 @@ impl Step<Replacement> for Recreate {
         );
         let policy = definition.as_ref().map(|saved| &saved.restart_policy);
         let has_its_policy = policy.is_none_or(|policy| *policy == state.node.restart_policy);
-        state.starts_as_it_should() && runs && has_its_policy
+        state.runs_successor() && runs && has_its_policy
     }
 
     fn describe(&self, replacement: &Replacement) -> StepText {
@@ -113,7 +113,7 @@ impl Step<Replacement> for Recreate {
             &replacement.context.run().stamp,
         );
         let commands = replacement.node.commands(NodeStep::Recreate { new, stamp });
-        if let Some(effect) = &view.words.recreate {
+        if let Some(effect) = &view.terms.recreate {
             return StepText::new(effect, commands);
         }
         if replacement.state.definition_is_new() {
@@ -158,10 +158,10 @@ impl Step<Replacement> for Recreate {
 }
 
 /// A kubelet starts a new manifest's pod within seconds.
-const NOT_STARTED: Duration = Duration::from_secs(45);
+const START_WARNING_DELAY: Duration = Duration::from_secs(45);
 
 /// After this time, the absence of a leader is no longer explained by an election.
-const ELECTION: u32 = 30;
+const ELECTION_SECONDS: u32 = 30;
 
 pub struct Wait;
 
@@ -187,8 +187,8 @@ impl Step<Replacement> for Wait {
         if replacement.candidate().adds_learner() {
             effect.push_str(" Then promote it to a voting member.");
             // If the target is the leader now, another member will be by then.
-            let mut heirs = state.survivors().into_iter();
-            let leader = heirs.find(|peer| Some(peer.id()) == state.leader());
+            let mut survivors = state.survivors().into_iter();
+            let leader = survivors.find(|peer| Some(peer.id()) == state.leader());
             let leader = leader.or_else(|| state.most_advanced());
             let leader = leader.map(|peer| peer.id());
             commands.push(state.commands().etcdctl(leader, "member promote NEW_ID"));
@@ -206,9 +206,9 @@ impl Step<Replacement> for Wait {
 
 async fn wait(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(), Failure> {
     let begun = Instant::now();
-    let mut not_promoted = None;
-    let mut is_told = false;
-    let mut election = Retry::for_seconds(ELECTION);
+    let mut promotion_error = None;
+    let mut has_warned = false;
+    let mut election = Retry::for_seconds(ELECTION_SECONDS);
     loop {
         replacement.observe(false).await?;
         if Wait.is_done(replacement) {
@@ -227,7 +227,7 @@ async fn wait(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(
             Some(entry) if entry.is_started() && entry.is_learner => {
                 match request_promotion(replacement, entry.id).await {
                     Ok(()) => continue,
-                    Err(Failure::Failed(error)) => not_promoted = Some(error),
+                    Err(Failure::Failed(error)) => promotion_error = Some(error),
                     Err(other) => return Err(other),
                 }
             }
@@ -242,44 +242,44 @@ async fn wait(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(
             _ => {}
         }
         if may_have_quorum(&replacement.state) {
-            election = Retry::for_seconds(ELECTION);
+            election = Retry::for_seconds(ELECTION_SECONDS);
         } else if !election.again() {
             return Err(replacement.context.no_survivor().into());
         }
         if begun.elapsed() > replacement.context.options.wait() {
-            return Err(too_long(
+            return Err(timeout_failure(
                 &replacement.state,
                 &replacement.context.options,
                 &awaited,
-                not_promoted,
+                promotion_error,
             ));
         }
         // The member may still start, but the user should know why the wait is long.
         let view = &replacement.state.node;
-        let words = view
-            .last_words
+        let log_line = view
+            .exit_log_line
             .as_deref()
             .map(node::log_message)
             .unwrap_or_default();
         // A new pod can inherit the restart count of the old one before it has logged anything.
-        let has_crashed = !words.is_empty() || begun.elapsed() > NOT_STARTED;
-        if view.runtime == RuntimeState::CrashLooping && has_crashed && !is_told {
+        let has_crashed = !log_line.is_empty() || begun.elapsed() > START_WARNING_DELAY;
+        if view.runtime == RuntimeState::CrashLooping && has_crashed && !has_warned {
             let text = format!(
-                "{awaited}; {} is {}: {words}",
+                "{awaited}; {} is {}: {log_line}",
                 view.place, view.runtime_text
             );
             replacement.context.warn(&text);
-            is_told = true;
+            has_warned = true;
         }
-        let advice = &view.words.not_started;
+        let advice = &view.terms.not_started_advice;
         if view.runtime == RuntimeState::Stopped
-            && !is_told
+            && !has_warned
             && !advice.is_empty()
-            && begun.elapsed() > NOT_STARTED
+            && begun.elapsed() > START_WARNING_DELAY
         {
             let text = format!("{} does not start: {advice}", view.place);
             replacement.context.warn(&text);
-            is_told = true;
+            has_warned = true;
         }
         progress.set_message(awaited);
         replacement.context.pause().await?;
@@ -340,17 +340,17 @@ pub(crate) fn awaited(state: &ReplacementState) -> String {
     )
 }
 
-fn too_long(
+fn timeout_failure(
     state: &ReplacementState,
     options: &Options,
     awaited: &str,
-    not_promoted: Option<Box<ShownError>>,
+    promotion_error: Option<Box<ShownError>>,
 ) -> Failure {
     let mut error = ShownError::failed(format!(
         "the new member is not in sync after {} s: {awaited}",
         options.wait().as_secs()
     ));
-    if let Some(why) = not_promoted {
+    if let Some(why) = promotion_error {
         error = error.caused_by(why.message());
     }
     if state.node.runtime != RuntimeState::Running {
@@ -359,10 +359,10 @@ fn too_long(
             state.node.place, state.node.runtime_text
         ));
     }
-    if let Some(words) = &state.node.last_words {
-        error = error.caused_by(node::log_message(words));
+    if let Some(log_line) = &state.node.exit_log_line {
+        error = error.caused_by(node::log_message(log_line));
     }
-    let advice = &state.node.words.not_started;
+    let advice = &state.node.terms.not_started_advice;
     if state.node.runtime == RuntimeState::Stopped && !advice.is_empty() {
         error = error.hinted(advice);
     }

@@ -46,14 +46,14 @@ impl Repair {
     /// A working learner is promoted, unless it is part of an unfinished replacement or the user
     /// insists on replacing it.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
-        let found = Found::locate(environment.clone(), name, false).await?;
+        let found = LocatedMember::locate(environment.clone(), name, false).await?;
         let candidate = Candidate::new(
             ClusterView::new(&found.observation),
             found.located.target.clone(),
         );
         if found.unfinished.is_none()
             && !environment.options.overrides(RefusalId::TargetHealthy)
-            && let Some(run) = Promotion::run_for(&candidate, name, &environment)?
+            && let Some(run) = Promotion::find_or_create_run(&candidate, name, &environment)?
         {
             let promotion =
                 Promotion::new(environment, found.cluster, found.observation, run).await;
@@ -70,7 +70,7 @@ impl Repair {
 }
 
 /// The member and its unfinished replacement, before its node is opened.
-struct Found {
+struct LocatedMember {
     environment: Environment,
     cluster: Cluster,
     observation: Observation,
@@ -79,7 +79,7 @@ struct Found {
     unfinished: Option<Run>,
 }
 
-impl Found {
+impl LocatedMember {
     async fn locate(
         mut environment: Environment,
         name: &str,
@@ -145,7 +145,7 @@ impl Replacement {
     ) -> Result<Self, ShownError> {
         let replacement = Self::find(environment, name, true).await?;
         let Self { context, state, .. } = &replacement;
-        if state.earlier.is_none() {
+        if state.unfinished_run.is_none() {
             return Err(
                 ShownError::usage(format!("no replacement of \"{name}\" is unfinished"))
                     .hinted("start one with `kubectl etcd-replace node NAME`"),
@@ -208,7 +208,9 @@ impl Replacement {
                 .cluster_id
                 .map(|id| id.to_string())
                 .unwrap_or_default();
-            run.old_id = state.id_to_remove().filter(|_| state.earlier.is_none());
+            run.old_id = state
+                .id_to_remove()
+                .filter(|_| state.unfinished_run.is_none());
         }
         let others = state.others();
         Self {
@@ -216,7 +218,7 @@ impl Replacement {
                 .iter()
                 .map(|m| (m.id(), m.label().to_owned()))
                 .collect(),
-            opened: stamp(Timestamp::now()),
+            snapshot_stamp: stamp(Timestamp::now()),
             is_rejoin: false,
             api_server: None,
             context,
@@ -233,15 +235,19 @@ impl Replacement {
         takes_over: bool,
     ) -> Result<Self, ShownError> {
         Self::on_node(
-            Found::locate(environment, name, takes_over).await?,
+            LocatedMember::locate(environment, name, takes_over).await?,
             name,
             takes_over,
         )
         .await
     }
 
-    async fn on_node(found: Found, name: &str, takes_over: bool) -> Result<Self, ShownError> {
-        let Found {
+    async fn on_node(
+        found: LocatedMember,
+        name: &str,
+        takes_over: bool,
+    ) -> Result<Self, ShownError> {
+        let LocatedMember {
             environment,
             cluster,
             observation,
@@ -272,11 +278,11 @@ impl Replacement {
         } else if let Some(record) = state.node.record.as_ref().filter(|_| takes_over) {
             check_same_cluster(&record.member, &record.cluster, cluster_id)?;
             run = from_record(record, name);
-            node.work_for(&run.run);
+            node.set_run_id(&run.run);
             state.continue_run(&run);
         }
-        settle(&cluster, &mut state).await?;
-        let definition = match state.earlier {
+        retry_incomplete_probes(&cluster, &mut state).await?;
+        let definition = match state.unfinished_run {
             Some(_) => update_run(&mut run, &state)?,
             None => None,
         };
@@ -311,7 +317,7 @@ async fn open_node(
     match cluster.open_node(&request, options).await? {
         Opened::Ready(mut node) => {
             options.remember_node(&request);
-            node.work_for(&run.run);
+            node.set_run_id(&run.run);
             Ok(node)
         }
         Opened::Refused(mut refusal) => {
@@ -329,7 +335,10 @@ async fn open_node(
 }
 
 /// Repeats the parts of the first observation that a busy cluster can spoil.
-async fn settle(cluster: &Cluster, state: &mut ReplacementState) -> Result<(), ShownError> {
+async fn retry_incomplete_probes(
+    cluster: &Cluster,
+    state: &mut ReplacementState,
+) -> Result<(), ShownError> {
     if state.hangs_in_a_handshake() {
         // A busy machine responds late, and a frozen one does not respond at all.
         state.observation = cluster.observe_slowly().await?;
@@ -435,7 +444,7 @@ fn is_finished_elsewhere(run: &Run, state: &ReplacementState) -> bool {
         .iter()
         .all(|o| !unreadable.contains(&o.refusal));
     let is_clean = node.lock.is_none() && node.record.is_none() && !node.data.in_container_layer;
-    idle > Some(IDLE_SECONDS) && is_voter && state.entry_is_ours() && is_read && is_clean
+    idle > Some(IDLE_SECONDS) && is_voter && state.entry_is_successor() && is_read && is_clean
 }
 
 /// The definition in the node's record. After a run has started again with its own new member, the

@@ -31,7 +31,7 @@ pub struct Replacement {
     /// Whether the member joins a recovered cluster, so that it must never run its old settings again.
     pub(super) is_rejoin: bool,
     /// When this process began, for the name of its snapshot.
-    pub(super) opened: String,
+    pub(super) snapshot_stamp: String,
     /// The other members when this process began.
     pub(super) others: Vec<(MemberId, String)>,
     /// What the API server reports at the end. It is an error if the server is not ready.
@@ -66,7 +66,7 @@ impl Operation for Replacement {
                 from: self.state.id_to_remove(),
             }),
             Box::new(Snapshot {
-                stamp: self.opened.clone(),
+                stamp: self.snapshot_stamp.clone(),
             }),
             Box::new(Save { node: node() }),
             Box::new(stop.clone()),
@@ -126,7 +126,7 @@ impl OnCluster for Replacement {
         let (observation, view) =
             futures_util::join!(self.context.observe(hashes), self.node.observe());
         (self.state.observation, self.state.node) = (observation?, view?);
-        self.state.earlier = Some(UnfinishedRun::of(&self.context.run()));
+        self.state.unfinished_run = Some(UnfinishedRun::of(&self.context.run()));
         Ok(())
     }
 
@@ -142,7 +142,7 @@ impl OnCluster for Replacement {
         self.context.journal()?.keep_earlier_definition(&stamp)?;
         self.context.write(Event::BegunAgain { old_id, stamp })?;
         self.definition = None;
-        self.state.earlier = Some(UnfinishedRun::of(&self.context.run()));
+        self.state.unfinished_run = Some(UnfinishedRun::of(&self.context.run()));
         Ok(())
     }
 }
@@ -186,11 +186,11 @@ impl OnMember for Replacement {
     }
 
     fn runs_successor(&self) -> bool {
-        self.state.starts_as_it_should()
+        self.state.runs_successor()
     }
 
     fn has_successor_data(&self) -> bool {
-        self.state.old_data_has_left()
+        self.state.has_successor_data()
     }
 }
 

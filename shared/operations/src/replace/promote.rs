@@ -20,7 +20,7 @@ use super::verify::new_voter_fault;
 use crate::steps::{Lock, Observe, OnCluster};
 
 /// How long each step is repeated. The members may be electing a leader.
-const SECONDS: u32 = 30;
+const STEP_TIMEOUT_SECONDS: u32 = 30;
 
 pub struct Promotion {
     context: Context,
@@ -32,16 +32,16 @@ pub struct Promotion {
 
 impl Promotion {
     /// The unfinished promotion of a working member, or a new one if it is a learner.
-    pub(crate) fn run_for(
+    pub(crate) fn find_or_create_run(
         candidate: &Candidate<'_>,
-        named: &str,
+        given_name: &str,
         environment: &Environment,
     ) -> Result<Option<Run>, ShownError> {
         let view = &candidate.view;
-        let working = candidate
+        let healthy_member = candidate
             .member()
             .filter(|it| it.health.is_healthy() && !view.has_wrong_data(it.id()));
-        let Some((entry, cluster)) = working
+        let Some((entry, cluster)) = healthy_member
             .and_then(MemberView::listed)
             .zip(view.observation.cluster_id)
         else {
@@ -51,7 +51,7 @@ impl Promotion {
             cluster: cluster.to_string(),
             member: entry.name.clone(),
             old_id: Some(entry.id),
-            ..Run::new(Kind::Promote, named)
+            ..Run::new(Kind::Promote, given_name)
         };
         let run = environment.resume_or_begin(new)?;
         Ok((run.begun_at.is_some() || candidate.awaits_promotion()).then_some(run))
@@ -88,21 +88,22 @@ impl Promotion {
 
     fn notes(&self) -> Vec<String> {
         let candidate = self.candidate();
-        let fixed = candidate
+        let fixed_version = candidate
             .versions()
             .filter_map(|it| UNSAFE_LEARNERS.fixed_in(it))
             .max();
-        let defect = fixed.map(|fixed| {
+        let defect_note = fixed_version.map(|fixed_version| {
             format!(
-                "This etcd release may not store a promotion correctly. Upgrade to {fixed} or later \
+                "This etcd release may not store a promotion correctly. Upgrade to {fixed_version} or later \
                  before you upgrade to the next minor version."
             )
         });
         let voters = candidate.other_voters().count() + 1;
-        let even = format!("An even number of voting members ({voters}) adds no fault tolerance.");
-        defect
+        let even_voters_note =
+            format!("An even number of voting members ({voters}) adds no fault tolerance.");
+        defect_note
             .into_iter()
-            .chain(voters.is_multiple_of(2).then_some(even))
+            .chain(voters.is_multiple_of(2).then_some(even_voters_note))
             .collect()
     }
 }
@@ -245,7 +246,7 @@ impl Step<Promotion> for Promote {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        engine::poll(promotion, SECONDS, async |promotion| {
+        engine::poll(promotion, STEP_TIMEOUT_SECONDS, async |promotion| {
             // etcd also promotes a learner that has just stopped, which can cost the quorum.
             promotion.recheck().await?;
             // The response to an earlier attempt may have been lost.
@@ -299,7 +300,7 @@ impl Step<Promotion> for Verify {
     }
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
-        engine::poll(promotion, SECONDS, async |promotion| {
+        engine::poll(promotion, STEP_TIMEOUT_SECONDS, async |promotion| {
             promotion.observe(true).await?;
             // A refusal closes the run, so that its lock does not block the repair.
             let candidate = promotion.candidate();

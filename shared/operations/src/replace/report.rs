@@ -30,7 +30,7 @@ impl Replacement {
             _ => "no quorum".to_owned(),
         };
         let mut facts = vec![("process", format!("{}: {}", view.place, view.runtime_text))];
-        let message = view.last_words.as_deref().map(node::log_message);
+        let message = view.exit_log_line.as_deref().map(node::log_message);
         facts.extend(message.map(|message| ("last log message", message)));
         facts.push((
             "failures tolerated",
@@ -70,7 +70,7 @@ impl Replacement {
                 "entry": entry,
                 "process": process,
                 "process_text": view.runtime_text,
-                "last_words": view.last_words,
+                "last_words": view.exit_log_line,
                 "start": start(entry, process),
                 "initial_cluster": new.initial_cluster,
                 "removed_settings": new.removed,

@@ -12,7 +12,7 @@ use crate::member::state::ReplacementState;
 use crate::steps::{OnCluster as _, disarm_stale_alarms};
 
 /// The members may be electing a leader, or the new one may serve clients late.
-const SECONDS: u32 = 30;
+const VERIFY_TIMEOUT_SECONDS: u32 = 30;
 
 pub struct Verify;
 
@@ -69,7 +69,7 @@ impl Step<Replacement> for Verify {
 
 async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     let progress = replacement.context.progress("checking the members", None);
-    engine::poll(replacement, SECONDS, async |replacement| {
+    engine::poll(replacement, VERIFY_TIMEOUT_SECONDS, async |replacement| {
         replacement.observe(true).await?;
         if disarm_stale_alarms(replacement).await? {
             // Only now are writes accepted again.

@@ -63,7 +63,7 @@ impl MemberManager for SimulatedNode {
         format!("the stand-in on node {}", self.position + 1)
     }
 
-    fn work_for(&mut self, _: &str) {}
+    fn set_run_id(&mut self, _: &str) {}
 
     async fn observe(&self) -> Result<NodeView, NodeError> {
         let node = self.read(Node::clone).await;
@@ -87,14 +87,14 @@ impl MemberManager for SimulatedNode {
                 free_bytes: 1 << 40,
                 ..DataView::default()
             },
-            has_current: true,
+            has_current_definition: true,
             lock: node.lock,
             record: node.record,
             ..NodeView::default()
         })
     }
 
-    fn look_afresh(&self) {}
+    fn clear_cache(&self) {}
 
     async fn definition(&self, _: &NewStart) -> Result<MemberDefinition, NodeError> {
         Ok(self

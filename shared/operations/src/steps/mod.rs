@@ -47,7 +47,7 @@ pub(crate) trait OnCluster: Operation {
     /// Observes without using anything that was cached about the node.
     async fn observe_again(&mut self, hashes: bool) -> Result<(), Failure> {
         if let Some(node) = &self.context().node {
-            node.look_afresh();
+            node.clear_cache();
         }
         self.observe(hashes).await
     }

@@ -16,7 +16,7 @@ use node::{MemberDefinition, MemberManager, NodeStep};
 use super::{OnCluster, OnMember};
 
 /// An older observation is repeated, because the user may have taken a long time to confirm.
-const FRESH: SignedDuration = SignedDuration::from_secs(10);
+const MAX_OBSERVATION_AGE: SignedDuration = SignedDuration::from_secs(10);
 
 /// Checks every refusal.
 pub struct Observe {
@@ -44,7 +44,7 @@ impl<O: OnCluster> Step<O> for Observe {
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         let age = Timestamp::now().duration_since(operation.candidate().view.now());
         let is_refused = Failure::unless_overridden(operation.refusals()).is_err();
-        if is_refused || age.is_negative() || age > FRESH {
+        if is_refused || age.is_negative() || age > MAX_OBSERVATION_AGE {
             operation.recheck().await?;
         }
         operation.after_first_check()
@@ -190,7 +190,7 @@ impl<O: OnMember> Step<O> for Save {
         if !definition.was_running && !operation.view().restarts_by_itself {
             let runs = load_all(&context.options.runs)?;
             let is_same = |other: &&Run| other.member == run.member && other.cluster == run.cluster;
-            if let Some(earlier) = left_stopped(runs.iter().filter(is_same)) {
+            if let Some(earlier) = definition_before_stop(runs.iter().filter(is_same)) {
                 definition.restart_policy = earlier.restart_policy;
                 definition.restart_maximum = earlier.restart_maximum;
             }
@@ -207,7 +207,7 @@ impl<O: OnMember> Step<O> for Save {
 
 /// The definition that the member had before its latest run, if that run left it stopped. Only that
 /// definition has the original restart policy. `runs` are the member's runs, the newest first.
-fn left_stopped<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinition> {
+fn definition_before_stop<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinition> {
     // A run that was refused early has saved nothing and changed nothing.
     let mut saved = runs.filter_map(|run| Some((run, definition_in(&run.folder).ok()??)));
     let (last, definition) = saved.next()?;
@@ -242,7 +242,8 @@ mod tests {
         let refused = run("refused", None, Some(Outcome::Refused));
         let withdrawn = run("withdrawn", Some("always"), Some(Outcome::Withdrawn));
         let replaced = run("replaced", Some("on-failure"), Some(Outcome::Replaced));
-        let policy = |runs: &[&Run]| Some(left_stopped(runs.iter().copied())?.restart_policy);
+        let policy =
+            |runs: &[&Run]| Some(definition_before_stop(runs.iter().copied())?.restart_policy);
         let all = [&now, &refused, &withdrawn, &replaced];
         assert_eq!(policy(&all).as_deref(), Some("always"));
         assert_eq!(policy(&[&now, &replaced, &withdrawn]), None);

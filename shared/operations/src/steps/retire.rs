@@ -199,7 +199,7 @@ impl<O: OnMember> Step<O> for SetAside {
     fn is_done(&self, operation: &O) -> bool {
         let data = &operation.view().data;
         data.in_container_layer
-            || (!data.member_present && !data.wal_present && !data.waits_to_leave(&self.stamp))
+            || (!data.member_present && !data.wal_present && !data.has_data_to_move(&self.stamp))
             || operation.has_successor_data()
     }
 
@@ -215,8 +215,8 @@ impl<O: OnMember> Step<O> for SetAside {
                 "Copy {paths} to \"{}\" ({} MB) and verify the copy. Then delete the original, \
                  which frees {} MB.",
                 aside.folder,
-                aside.takes_bytes / 1_000_000,
-                aside.frees_bytes / 1_000_000
+                aside.copy_bytes / 1_000_000,
+                aside.freed_bytes / 1_000_000
             ),
         };
         StepText::new(

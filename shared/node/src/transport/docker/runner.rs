@@ -67,15 +67,15 @@ impl HelperRunner for DockerRunner<'_> {
         .await
     }
 
-    async fn start_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let holder = names::holder(self.container);
         let id = match self.create(&holder, words, Lifetime::UntilRemoved).await {
             // An earlier lock holder has the name. It may be running or have exited.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {
-                if self.holder_runs().await? {
+                if self.has_lock_holder().await? {
                     return Ok(Vec::new());
                 }
-                self.end_holder().await?;
+                self.stop_lock_holder().await?;
                 self.create(&holder, words, Lifetime::UntilRemoved).await?
             }
             created => created?,
@@ -84,7 +84,7 @@ impl HelperRunner for DockerRunner<'_> {
         self.holder_result(&holder).await
     }
 
-    async fn holder_runs(&self) -> Result<bool, NodeError> {
+    async fn has_lock_holder(&self) -> Result<bool, NodeError> {
         let holder = names::holder(self.container);
         match self.engine.inspect_container(&holder).await {
             Ok(inspect) => Ok(inspect["State"]["Running"].as_bool() == Some(true)),
@@ -93,7 +93,7 @@ impl HelperRunner for DockerRunner<'_> {
         }
     }
 
-    async fn end_holder(&self) -> Result<(), NodeError> {
+    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
         let holder = names::holder(self.container);
         Ok(cleanup::remove_and_wait(self.engine, &holder).await?)
     }
@@ -126,9 +126,9 @@ impl DockerRunner<'_> {
                 .iter()
                 .map(|line| format!("{}\n", line.text))
                 .collect();
-            let said = node_helper::parse(&text).map_err(|error| self.unexpected(error))?;
-            if !said.is_empty() {
-                return Ok(said);
+            let output = node_helper::parse(&text).map_err(|error| self.unexpected(error))?;
+            if !output.is_empty() {
+                return Ok(output);
             }
             tokio::time::sleep(HOLDER_PAUSE).await;
         }

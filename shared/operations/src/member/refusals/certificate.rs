@@ -25,7 +25,7 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
             "the certificate of {} is not valid: {why}",
             state.target.name
         ),
-        &*state.node.words.certificates,
+        &*state.node.terms.certificates,
     ))
 }
 

@@ -30,14 +30,13 @@ pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
 fn writes_in_files(state: &ReplacementState) -> Option<String> {
     let (data, name) = (state.other_data.as_ref()?, &state.target.name);
     let WalIdentity { member, cluster } = state.node.data.identity?;
-    let here = state.view().revision()?;
+    let cluster_revision = state.view().revision()?;
     let is_same_cluster = Some(cluster) == state.observation.cluster_id;
-    if let Some(there) = data
-        .revision
-        .filter(|there| *there > here && (data.is_database_sound || !is_same_cluster))
-    {
+    if let Some(member_revision) = data.revision.filter(|member_revision| {
+        *member_revision > cluster_revision && (data.is_database_sound || !is_same_cluster)
+    }) {
         return Some(format!(
-            "{name} has other data at revision {there}, and the cluster is only at revision {here}"
+            "{name} has other data at revision {member_revision}, and the cluster is only at revision {cluster_revision}"
         ));
     }
     let is_alone = matches!(&data.members[..], [only] if only.id == member);
@@ -48,7 +47,10 @@ fn writes_in_files(state: &ReplacementState) -> Option<String> {
         if !has_split_off {
             return None;
         }
-    } else if !is_alone && !data.is_restored && supersedes(here, data.revision.unwrap_or(0)) {
+    } else if !is_alone
+        && !data.is_restored
+        && supersedes(cluster_revision, data.revision.unwrap_or(0))
+    {
         // A recovery has already decided against the data of the members that it left out.
         return None;
     }

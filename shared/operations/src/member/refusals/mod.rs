@@ -36,8 +36,8 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     for obstacle in obstacles {
         // Some obstacles concern only one step, and no longer matter once it is done.
         let is_past = match obstacle.refusal {
-            RefusalId::AsideDir | RefusalId::DataNotCopyable => state.old_data_has_left(),
-            RefusalId::HeldByAService => state.starts_as_it_should(),
+            RefusalId::AsideDir | RefusalId::DataNotCopyable => state.has_successor_data(),
+            RefusalId::HeldByAService => state.runs_successor(),
             _ => false,
         };
         if !is_past {
@@ -50,7 +50,9 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     }
     for refusal in &mut found {
         if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
-            refusal.commands.push(state.node.words.unfreeze.clone());
+            refusal
+                .commands
+                .push(state.node.terms.unpause_command.clone());
         }
     }
     let found = found

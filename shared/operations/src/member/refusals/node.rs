@@ -16,7 +16,10 @@ const MB: u64 = 1_000_000;
 const WAL_BYTES: u64 = 2 * 64 * MB;
 
 pub(super) fn another_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
-    let (node, ours) = (&state.node, state.earlier.as_ref().map(|run| &run.run));
+    let (node, ours) = (
+        &state.node,
+        state.unfinished_run.as_ref().map(|run| &run.run),
+    );
     let mut holders = state.foreign_lock.iter().chain(&node.lock);
     let mut refusal = holders.find(|holder| Some(&holder.run) != ours)?.refusal();
     // Taking over needs the record, which is written before anything is stopped.
@@ -38,7 +41,8 @@ pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Op
     let place = &state.node.place;
     let Some(own) = state.node.etcd_version else {
         // A resumed run checked it at its start, and the pod may be gone since.
-        let is_needed = state.earlier.is_none() && state.process_state() != ProcessState::Absent;
+        let is_needed =
+            state.unfinished_run.is_none() && state.process_state() != ProcessState::Absent;
         let sentence = format!("cannot run `etcd --version` for {place}");
         let remedy = "Check that its etcd version matches the cluster's.";
         return is_needed.then(|| Refusal::new(RefusalId::ImageVersionUnknown, sentence, remedy));
@@ -56,7 +60,7 @@ pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Op
     };
     let remedy = format!(
         "Change it to the cluster's version first: `{}`",
-        state.node.words.change_image
+        state.node.terms.change_image
     );
     Some(Refusal::new(id, sentence, remedy))
 }
@@ -67,7 +71,7 @@ pub(super) fn unsupported_flags(state: &ReplacementState) -> Option<Refusal> {
         .settings
         .on_command_line
         .iter()
-        .filter(|flag| !node.forbidden.contains(flag))
+        .filter(|flag| !node.forbidden_flags.contains(flag))
         .filter(|flag| flag_removed_in(flag).is_some_and(|removed| removed <= version))
         .map(|flag| format!("--{flag}"))
         .collect();
@@ -80,7 +84,7 @@ pub(super) fn unsupported_flags(state: &ReplacementState) -> Option<Refusal> {
 }
 
 pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
-    let (data, has_left) = (&state.node.data, state.old_data_has_left());
+    let (data, has_left) = (&state.node.data, state.has_successor_data());
     let refusal = |directory: &str, free: u64, needed: u64| {
         let (free, needed) = (free / MB, needed.div_ceil(MB));
         let sentence = format!(
@@ -107,7 +111,7 @@ pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
     // A resumed run may be in the middle of moving the old data away.
     if data.in_container_layer
         || data.total_bytes == 0
-        || (!data.member_present && state.earlier.is_some())
+        || (!data.member_present && state.unfinished_run.is_some())
     {
         return None;
     }
@@ -118,7 +122,7 @@ pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
     let gained = match &data.aside {
         // What the new member has already received needs no more space.
         _ if has_left => data.disk_bytes,
-        Some(aside) => aside.frees_bytes,
+        Some(aside) => aside.freed_bytes,
         None => 0,
     };
     let room = data.free_bytes.saturating_add(gained);

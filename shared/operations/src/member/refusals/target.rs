@@ -17,11 +17,11 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
         let removal = member.and_then(|m| candidate.removal(m.listed()?.id));
         let sentence = format!(
             "the node of {} has no etcd {}",
-            target.name, node.words.process
+            target.name, node.terms.process
         );
         let remedy = format!(
             "If it is permanently gone, remove the member and join the node again ({}).",
-            node.words.missing
+            node.terms.rejoin_advice
         );
         return Some(Refusal::new(RefusalId::ProcessAbsent, sentence, remedy).with(removal));
     }
@@ -55,8 +55,8 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
 }
 
 /// A run that has locked the node passed these checks before it stopped the member or moved its data.
-fn has_passed(state: &ReplacementState) -> bool {
-    let lock = state.node.lock.as_ref().zip(state.earlier.as_ref());
+fn was_checked_by_this_run(state: &ReplacementState) -> bool {
+    let lock = state.node.lock.as_ref().zip(state.unfinished_run.as_ref());
     lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
 }
 
@@ -67,7 +67,7 @@ fn other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<Str
         .listed()
         .flat_map(|(e, _)| e.peer_urls.clone())
         .collect();
-    if has_passed(state)
+    if was_checked_by_this_run(state)
         || state.target.is_at(&listed)
         || node.data.identity.is_some_and(|id| id.cluster == cluster)
     {
@@ -120,7 +120,7 @@ fn other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<S
     });
     let list = (live.and_then(|seen| seen.member_list.value()))
         .or(state.other_data.as_ref().map(|data| &data.members));
-    if has_passed(state)
+    if was_checked_by_this_run(state)
         || list.is_some_and(|list| candidate.view.is_list_of_these_nodes(list, &state.target))
     {
         return None;

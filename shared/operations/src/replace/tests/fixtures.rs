@@ -136,7 +136,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             client_urls: vec!["https://10.0.0.2:2379".to_owned()],
         },
         node: NodeView {
-            words: NodeTerms::default(),
+            terms: NodeTerms::default(),
             place: "container \"etcd\" on here".to_owned(),
             runtime: RuntimeState::CrashLooping,
             runtime_text: "Restarting (2)".to_owned(),
@@ -164,13 +164,13 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
                 paths_on_node: vec!["/var/lib/etcd/member".to_owned()],
                 ..DataView::default()
             },
-            last_words: None,
+            exit_log_line: None,
             lock: None,
             obstacles: Vec::new(),
-            kept: None,
-            has_current: true,
+            set_aside_definition: None,
+            has_current_definition: true,
             restart_policy: "always".to_owned(),
-            forbidden: Vec::new(),
+            forbidden_flags: Vec::new(),
             record: None,
             joins_itself: false,
             dependent_api_server: None,
@@ -180,7 +180,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
         unreplicated_writes: 0,
         other_data: None,
         ca: None,
-        earlier: None,
+        unfinished_run: None,
     }
 }
 

@@ -54,7 +54,7 @@ fn the_incident_needs_every_step() {
 fn each_step_sees_from_the_state_that_it_was_done() {
     use StepId::{Add, Recreate, Remove, SetAside, Wait};
     let mut state = incident();
-    state.earlier = Some(UnfinishedRun {
+    state.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(2)),
     });
@@ -134,7 +134,7 @@ fn a_new_member_that_lost_its_data_is_not_started_empty() {
             listed.is_learner = is_learner;
         }
         let mut state = state(vec![healthy(1), joined, healthy(3)]);
-        state.earlier = Some(UnfinishedRun {
+        state.unfinished_run = Some(UnfinishedRun {
             run: "r".to_owned(),
             old_id: Some(id(2)),
         });
@@ -166,7 +166,7 @@ fn a_new_member_that_lost_its_data_is_not_started_empty() {
 fn a_new_member_that_etcd_marks_corrupt_is_replaced_in_turn() {
     let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
     state.node.runtime = RuntimeState::Running;
-    state.earlier = Some(UnfinishedRun {
+    state.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(8)),
     });

@@ -178,7 +178,7 @@ fn each_state_is_refused_for_its_own_reason() {
             RefusalId::ProcessAbsent,
             with(&|w| {
                 w.node.runtime = RuntimeState::Absent;
-                w.node.has_current = false;
+                w.node.has_current_definition = false;
             }),
         ),
     ];
@@ -231,13 +231,14 @@ fn an_alarm_of_a_member_that_is_gone_keeps_nobody_waiting() {
 #[test]
 fn a_new_member_that_ended_for_good_is_replaced_in_turn() {
     let mut state = incident();
-    state.earlier = Some(UnfinishedRun {
+    state.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(9)),
     });
     state.node.runtime = RuntimeState::Stopped;
     assert_eq!(state.id_to_remove(), None, "it is to be started");
-    state.node.last_words = Some("panic: freepages: failed to get all reachable pages".to_owned());
+    state.node.exit_log_line =
+        Some("panic: freepages: failed to get all reachable pages".to_owned());
     assert_eq!(state.id_to_remove(), Some(id(2)));
 }
 
@@ -261,8 +262,8 @@ fn another_folder_for_the_old_data_makes_room() {
     assert_eq!(ids(&full), [RefusalId::NoRoom]);
     full.node.data.aside = Some(AsideView {
         folder: "/mnt/b".to_owned(),
-        takes_bytes: 300_000_000,
-        frees_bytes: 200_000_000,
+        copy_bytes: 300_000_000,
+        freed_bytes: 200_000_000,
     });
     assert_eq!(ids(&full), Vec::<RefusalId>::new());
     full.node.obstacles.push(Obstacle {
@@ -277,7 +278,7 @@ fn another_folder_for_the_old_data_makes_room() {
         listed.name = String::new();
     }
     full.observation.members[1] = unstarted;
-    assert!(full.data_is_the_entrys());
+    assert!(full.data_matches_entry());
     assert_eq!(ids(&full), [RefusalId::NoRoom], "nothing leaves any more");
     // What the new member has received has its room already.
     full.node.data.free_bytes = 60_000_000;
@@ -317,7 +318,7 @@ fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
     stranger.observation.members.remove(1);
     assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
     stranger.node.data.identity = None;
-    stranger.earlier = Some(UnfinishedRun {
+    stranger.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(2)),
     });
@@ -328,7 +329,7 @@ fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
         ..LockHolder::default()
     });
     assert_eq!(ids(&stranger), Vec::<RefusalId>::new());
-    (stranger.node.lock, stranger.earlier) = (None, None);
+    (stranger.node.lock, stranger.unfinished_run) = (None, None);
     // Its data is this cluster's: then its list is merely old.
     stranger.node.data.identity = Some(WalIdentity {
         member: id(2),
@@ -546,12 +547,12 @@ fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
     assert_eq!(ids(&state), [RefusalId::WouldFail], "removed by hand");
     for old_id in [Some(id(2)), None] {
         let run = "r".to_owned();
-        state.earlier = Some(UnfinishedRun { run, old_id });
+        state.unfinished_run = Some(UnfinishedRun { run, old_id });
         assert_eq!(ids(&state), Vec::<RefusalId>::new());
     }
 
     // What the node shows is current, and it takes the place of what the log says.
-    state.earlier = None;
+    state.unfinished_run = None;
     state.node.obstacles.push(Obstacle {
         refusal: RefusalId::WouldFail,
         sentence: "its key is missing".to_owned(),

@@ -41,9 +41,9 @@ fn what_answers_decides_between_member_and_foreign() {
 fn a_container_that_was_set_aside_counts_as_stopped() {
     let mut state = incident();
     state.node.runtime = RuntimeState::Absent;
-    state.node.has_current = false;
+    state.node.has_current_definition = false;
     assert_eq!(state.process_state(), ProcessState::Absent);
-    state.node.kept = Some("etcd-before-20261122T101530Z".to_owned());
+    state.node.set_aside_definition = Some("etcd-before-20261122T101530Z".to_owned());
     assert_eq!(state.process_state(), ProcessState::Stopped);
 }
 
@@ -59,12 +59,12 @@ fn an_entry_without_a_name_at_its_peer_url_is_the_targets() {
     let mut state = state(vec![healthy(1), unstarted, healthy(3)]);
     assert_eq!(state.entry_state(), EntryState::ListedUnstarted);
     assert_eq!(state.id_to_remove(), None, "the entry is used, not removed");
-    assert!(!state.data_is_the_entrys(), "the old data is in its way");
+    assert!(!state.data_matches_entry(), "the old data is in its way");
     state.node.data.identity = Some(WalIdentity {
         member: id(9),
         cluster: CLUSTER,
     });
-    assert!(state.data_is_the_entrys());
+    assert!(state.data_matches_entry());
     assert!(
         state
             .initial_cluster(&options())
