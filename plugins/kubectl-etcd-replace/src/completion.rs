@@ -8,6 +8,7 @@ use clap_complete::ArgValueCandidates;
 use cli::completion::{attach, flag_value};
 use cluster::completion::{access_flags, members};
 
+/// Adds the completion of member names and access flags, given the `words` typed so far.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
     let kubeconfig = flag_value(words, "--kubeconfig").map(PathBuf::from);
     let context = flag_value(words, "--context");

@@ -25,7 +25,6 @@ use crate::show::{self, Format};
 /// The engine, directory and output settings of a rehearsal.
 pub struct RehearsalSetup {
     pub engine: Engine,
-    /// Its address.
     pub address: DockerHostArg,
     /// The parent directory of all rehearsals.
     pub root: PathBuf,
@@ -87,11 +86,9 @@ pub async fn run_and_clean_up(
     }
 }
 
-/// How a rehearsal ended.
 enum Ending {
-    /// The rehearsal finished.
     Finished(Box<Report>),
-    /// It has already printed its result.
+    /// The exit code of a rehearsal that has already printed its result.
     Exited(u8),
 }
 
@@ -205,7 +202,7 @@ fn print_kept_note(setup: &RehearsalSetup, id: &str) {
     ));
 }
 
-/// `--remove ID`.
+/// Removes a kept rehearsal, for `--remove ID`.
 pub async fn remove(
     engine: &Engine,
     root: &Path,

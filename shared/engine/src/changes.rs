@@ -5,7 +5,7 @@
 use crate::StepId;
 use crate::journal::{Outcome, Run};
 
-/// `has_changed` tells whether the refused step got as far as a change.
+/// Describes the changes so far. `has_changed` tells whether the refused step got as far as one.
 pub(crate) fn before_refusal(run: &Run, has_changed: bool) -> String {
     let count = run.begun.len().saturating_sub(usize::from(!has_changed));
     let mut lines = Vec::new();

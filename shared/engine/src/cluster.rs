@@ -141,7 +141,7 @@ impl Cluster {
         self.discover(None, true).await
     }
 
-    /// The same without the comparison, for which every member reads its whole database.
+    /// Discovers the members but skips the comparison, for which each reads its whole database.
     pub async fn observe_without_hashes(&self) -> Result<Observation, ShownError> {
         self.discover(None, false).await
     }

@@ -146,7 +146,7 @@ async fn execute<O: Operation>(operation: &mut O, format: Format) -> Result<u8, 
     Ok(exit::DONE)
 }
 
-/// The first Ctrl-C lets the current change finish. The second stops at once.
+/// Runs `work`. The first Ctrl-C lets the current change finish. The second stops at once.
 async fn interruptible<O: Operation, T>(
     operation: &mut O,
     work: impl AsyncFnOnce(&mut O) -> Result<T, Halt>,
@@ -185,7 +185,7 @@ fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
 }
 
 impl Halt {
-    /// Returns the exit code.
+    /// Prints why the run stopped, and returns the exit code.
     pub fn print(self, context: &Context) -> u8 {
         match (self.failure, self.step) {
             (Failure::Refused(refusals), _) => {

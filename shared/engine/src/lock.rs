@@ -30,7 +30,7 @@ async fn value_of(client: &EtcdClient) -> Result<Option<Vec<u8>>, EtcdError> {
     Ok(answer.kvs.into_iter().next().map(|pair| pair.value))
 }
 
-/// A value that cannot be read is still a lock.
+/// Parses the key's value. One that cannot be parsed still counts as a lock.
 fn parse_holder(value: &[u8]) -> LockHolder {
     serde_json::from_slice(value).unwrap_or_else(|_| LockHolder {
         run: "unknown".to_owned(),

@@ -21,7 +21,7 @@ pub trait Operation: Sized {
     /// The part of the plan above the steps, and the refusals that apply now.
     fn summary(&self) -> Summary;
 
-    /// The engine asks again after every step, so a step may change the ones that follow it.
+    /// Lists the steps. The engine asks again after each one, so a step may change those that follow.
     fn steps(&self) -> Steps<Self>;
 
     /// Stores what the operation keeps beside the journal. It is called before each step begins.
@@ -67,10 +67,10 @@ pub trait Step<O> {
 
     fn is_done(&self, operation: &O) -> bool;
 
-    /// Only called for a step that is not done.
+    /// Describes the step for the plan. Only called for a step that is not done.
     fn describe(&self, operation: &O) -> StepText;
 
-    /// Must be safe to repeat after an interruption at any point.
+    /// Makes the change. Must be safe to repeat after an interruption at any point.
     async fn run(&self, operation: &mut O) -> Result<(), Failure>;
 }
 

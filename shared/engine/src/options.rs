@@ -108,7 +108,7 @@ impl Options {
         self.with_access(format!("kubectl etcd-replace {arguments}"), [])
     }
 
-    /// It repeats every flag, so that it also works on a machine without the journal.
+    /// Builds the `resume` command with every flag, so that it also works without the journal.
     pub fn resume_command(&self, name: &str) -> String {
         self.command_with_flags(&format!("resume {}", quote(name)))
     }

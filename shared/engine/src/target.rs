@@ -159,7 +159,7 @@ fn has_member_settings(member: &MemberObservation) -> bool {
     })
 }
 
-/// Two members can have the same name, so this includes the id and the peer URLs.
+/// Labels a member with its id and peer URLs, because two members can have the same name.
 fn unique_label(member: &MemberObservation) -> String {
     let (who, peer_urls) = match (&member.listed, &member.process) {
         (Some(listed), _) => (listed.id.to_string(), listed.peer_urls.clone()),
@@ -252,7 +252,7 @@ fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {
     member.peer_urls.iter().any(|url| own.contains(url))
 }
 
-/// Two entries are never the same member. Anything else is if it shares a peer URL.
+/// Compares two entries by id, and anything else by peer URL.
 fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
     let is_at = |member: &MemberObservation, urls: &[String]| {
         let own = member.process.as_ref().map(own_peer_urls);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/// The line of a log's end that says why it ended: the panic's or fatal one, else the last.
+/// Returns the line that best explains an exit: the panic or fatal error, or else the last line.
 pub fn exit_log_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
     let last = || lines.iter().rev().find(|line| !line.is_empty()).copied();

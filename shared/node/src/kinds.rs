@@ -16,10 +16,7 @@ pub enum Opened {
     Refused(Refusal),
 }
 
-/// Opens the target's node with the first kind that matches.
-///
-/// # Errors
-/// The connection to the node cannot be set up.
+/// Opens the target's node with the first kind that matches. Fails if it cannot connect.
 pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Opened, ShownError> {
     for kind in KINDS {
         if kind.is_for(request) {

@@ -8,7 +8,7 @@ use diagnosis::view::ClusterView;
 
 use super::NodeRequest;
 
-/// `None` if nothing shows what runs the member.
+/// Explains why the member cannot be changed. Returns `None` if nothing shows what runs the member.
 pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let candidate = Candidate::new(
         ClusterView::new(request.observation),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Plain data that describes a member's node.
+//! The state of a member's process and data on its node, and the records that a run stores there.
 
 use diagnosis::model::{
     CertificateFacts, ClusterId, EtcdConfig, MemberId, Refusal, RefusalId, Version,
@@ -17,6 +17,7 @@ pub const RESCUE_AFTER: &str = "rescue-after.sh";
 /// aside, so that `cleanup` finds it if the recovery's journal is lost.
 pub const RECOVERY_DIRECTORY: &str = ".kubectl-etcd-recover";
 
+/// The run that holds a lock, as stored in the etcd key and in the lock file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockHolder {
     pub run: String,
@@ -49,10 +50,9 @@ pub struct NodeView {
     /// The holder of the lock file in the data directory.
     pub lock: Option<LockHolder>,
     pub obstacles: Vec<Obstacle>,
-    /// A process definition that an earlier run set aside and that can serve as the template.
+    /// The name of a container that an earlier run set aside, from which a new one can be made.
     pub set_aside_definition: Option<String>,
-    /// Whether the process's definition exists under its own name, and not only as one that was set
-    /// aside.
+    /// Whether the container, manifest or unit exists, other than as one that was set aside.
     pub has_current_definition: bool,
     /// The runtime's name for the restart policy.
     pub restart_policy: String,
@@ -71,7 +71,7 @@ pub struct NodeView {
 /// The wording of plans and remedies for one kind of node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeTerms {
-    /// "container", "static pod".
+    /// The noun for the process, such as "container" or "static pod".
     pub process: String,
     /// How to change the image.
     pub change_image: String,
@@ -230,13 +230,13 @@ impl NodeView {
     }
 }
 
-/// The definition of a member's process before the change.
+/// The container, manifest or unit that ran the member before the change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberDefinition {
     pub name: String,
     /// The ID, if the runtime assigns one.
     pub id: Option<String>,
-    /// The definition may contain secrets, so it must never be printed.
+    /// The runtime's own description. It may contain secrets, so it must never be printed.
     pub definition: serde_json::Value,
     /// A script that re-creates the process as it was.
     pub rescue_before: String,

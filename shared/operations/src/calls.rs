@@ -12,7 +12,6 @@ use engine::lock::KEY;
 use engine::{Context, Failure};
 use etcd_api::{Endpoint, EtcdClient, EtcdError};
 
-/// A way to one member.
 pub struct MaintenanceClient<'a> {
     context: &'a Context,
     route: Route,
@@ -24,7 +23,7 @@ enum Route {
 }
 
 impl<'a> MaintenanceClient<'a> {
-    /// Fails unless the run may change the cluster.
+    /// Connects to one member. Fails unless the run may change the cluster.
     pub async fn to(context: &'a Context, endpoint: &str) -> Result<Self, Failure> {
         context.may_change().await?;
         let route = match context.cluster.etcdctl() {
@@ -55,7 +54,7 @@ impl<'a> MaintenanceClient<'a> {
         }
     }
 
-    /// A member responds when its own compaction has finished, even if it rejects a repeated one.
+    /// Compacts and waits for the member to finish, which also works if it rejects a repeated request.
     pub async fn compact(&self, revision: i64) -> Result<(), ShownError> {
         let words = ["compact", "--physical", &revision.to_string()];
         let sent = self.send(&words, async |client| client.compact(revision).await);
@@ -80,7 +79,7 @@ impl<'a> MaintenanceClient<'a> {
             .await
     }
 
-    /// etcdctl disarms every alarm, so the caller must have checked that there is no CORRUPT alarm.
+    /// Disarms the alarm. etcdctl disarms all, so the caller must have ruled out a CORRUPT alarm.
     pub async fn disarm(&self, alarm: Alarm) -> Result<(), ShownError> {
         let request = async |client: &EtcdClient| client.disarm(alarm).await.map(drop);
         self.send(&["alarm", "disarm"], request).await

@@ -26,7 +26,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const CONFIRMATION_SECONDS: u32 = 15;
 
-/// The run's `old_id` is the member that is to lead.
+/// A leadership transfer. The run's `old_id` is the member that is to lead.
 pub struct LeaderMove {
     context: Context,
     observation: Observation,

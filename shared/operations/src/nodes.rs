@@ -43,8 +43,8 @@ pub fn request<'a>(
     }
 }
 
-/// `None` if the access in use does not lead to the member's process. A privileged helper pod is only
-/// started with `may_use_pod`.
+/// Opens the member's node. Returns `None` if the access in use does not lead to the member's process.
+/// A privileged helper pod is only started with `may_use_pod`.
 pub async fn reach(
     context: &Context,
     request: &NodeRequest<'_>,

@@ -116,7 +116,7 @@ fn earlier_aside_dir(member: &Replacement) -> Result<Option<String>, ShownError>
     Ok(runs.find_map(|run| run.aside_dir))
 }
 
-/// The old data is needed until its run has finished. In a recovery, that is after all members have joined.
+/// Refuses while a run still needs the old data. A recovery does until all members have joined.
 fn unfinished_run(member: &Replacement) -> Result<Option<Refusal>, ShownError> {
     let (options, view) = (&member.context.options, &member.state.node);
     let mut runs = load_all(&options.runs)?

@@ -28,7 +28,6 @@ pub struct HistoryArgs {
     _access: AccessArgs,
 }
 
-/// Shows every run.
 pub fn run(args: &HistoryArgs, printer: Printer) -> Result<u8, ShownError> {
     let runs = load_all(&runs_directory()?)?;
     match args.output {

@@ -27,7 +27,7 @@ pub struct PlanArgs {
     pub replace: ReplaceArgs,
 }
 
-/// `node NAME --dry-run`.
+/// Runs `node NAME --dry-run`.
 pub async fn run(args: &PlanArgs, printer: Printer) -> Result<u8, ShownError> {
     let node = NodeArgs {
         name: args.name.clone(),

@@ -42,7 +42,7 @@ pub async fn continue_run(
     .await
 }
 
-/// `None` if the run with this name may have been started on another machine.
+/// Selects the unfinished run. Returns `None` if it may have been started on another machine.
 fn find(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
     runs.retain(|run| name.map_or(run.is_unfinished(), |name| run.is_called(name)));
     if runs.len() > 1 {

@@ -23,7 +23,7 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// A failed renewal is not reported here. The next check of the lock detects an expiry.
+    /// Renews the lease forever. A failure is left to the next check of the lock, which detects an expiry.
     pub async fn keep_alive(&self, cluster: &Cluster) -> std::convert::Infallible {
         let mut was_renewed = true;
         loop {

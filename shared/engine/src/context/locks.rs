@@ -72,8 +72,8 @@ impl Context {
         });
     }
 
-    /// The key of an earlier process of this run is taken over if the journal shows that the process
-    /// has exited, or else when its lease expires.
+    /// Takes the lock in etcd. The key of an earlier process of this run is taken over if the journal
+    /// shows that the process has exited, or else when its lease expires.
     async fn take_key(&mut self) -> Result<(), Failure> {
         let (began, exited) = (Instant::now(), self.run().tokens);
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
@@ -139,8 +139,7 @@ impl Context {
         Ok(())
     }
 
-    /// A full disk has no space for the files beside the data. The run continues without them if it
-    /// holds the key in etcd.
+    /// Turns a failed write beside the data into a warning, if the disk is full and the run holds the key.
     pub fn allow_full_disk(&self, written: Result<(), NodeError>) -> Result<(), Failure> {
         match written {
             Err(error @ NodeError::Full { .. }) if self.lease.id.get().is_some() => {
@@ -153,7 +152,7 @@ impl Context {
         }
     }
 
-    /// A run that has no place for a lock file counts as its holder.
+    /// Reads the holder of the lock file. A run that has no place for one counts as its holder.
     async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
             return Ok(Some(self.holder.clone()));

@@ -135,7 +135,7 @@ impl Context {
         list
     }
 
-    /// etcd 3.4 answers from its own memory even when it is isolated, so a linearizable read comes first.
+    /// Compares the members' lists after a linearizable read, because an isolated etcd 3.4 still answers.
     async fn read_lists(&self) -> Result<Vec<ListedMember>, ShownError> {
         let mut agreed: Option<(&String, Vec<ListedMember>)> = None;
         let ids = |list: &[ListedMember]| {

@@ -81,7 +81,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Creates the directory with mode 0700 if the run is new.
+    /// Opens and locks the journal. Creates the directory with mode 0700 if the run is new.
     pub fn open(runs: &Path, run: &str) -> Result<Self, JournalError> {
         let directory = runs.join(run);
         create_private_dir(&directory).map_err(io_error(&directory, "written"))?;

@@ -80,7 +80,7 @@ impl Run {
     /// The `member` of a run that concerns the whole cluster.
     pub const ALL_MEMBERS: &str = "(all)";
 
-    /// `None` if the directory has no journal, or the journal has no beginning.
+    /// Reads a run. Returns `None` if the directory has no journal, or the journal has no beginning.
     pub(crate) fn load(directory: &Path) -> Option<Self> {
         let text = fs::read(directory.join(JOURNAL)).ok()?;
         let mut run = Self {

@@ -19,10 +19,7 @@ pub struct DataInspection {
     pub obstacles: Vec<Obstacle>,
 }
 
-/// Looks at the data, and at the other files that etcd needs.
-///
-/// # Errors
-/// The helper could not be run.
+/// Inspects the data and the other files that etcd needs. Fails if the helper cannot be run.
 pub async fn inspect(
     runner: &dyn HelperRunner,
     places: &Places,
@@ -263,8 +260,8 @@ fn mount_in_data(place: &str, mount: &str) -> Obstacle {
     }
 }
 
-/// A file system mounted inside would stay where it is when the folder around it is renamed, and
-/// the new member would find what is on it.
+/// Reports a file system mounted inside `path`. It would stay in place when that is renamed, and the
+/// new member would find its content.
 pub fn mount_inside(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,

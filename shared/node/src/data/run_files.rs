@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The lock file and the run record in a member's data directory.
+
 use diagnosis::model::{Refusal, RefusalId};
 use machine::HELPER_INPUT;
 use node_helper::Outcome;
@@ -56,7 +58,7 @@ pub async fn create_data_dir(runner: &dyn HelperRunner, places: &Places) -> Resu
     check(runner.place(), runner.run(&words, None).await?).map(drop)
 }
 
-/// A lock file that cannot be parsed still counts as a lock.
+/// Parses a lock file. One that cannot be parsed still counts as a lock.
 pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
     serde_json::from_slice(bytes).unwrap_or_else(|_| LockHolder {
         run: "unknown".to_owned(),
@@ -88,7 +90,7 @@ pub async fn release(runner: &dyn HelperRunner, places: &Places) -> Result<(), N
     check(runner.place(), lines).map(drop)
 }
 
-/// Returns false if `new` is set and the file already exists.
+/// Writes a private file beside the data. Returns false if `new` is set and the file already exists.
 async fn write(
     runner: &dyn HelperRunner,
     places: &Places,

@@ -100,7 +100,7 @@ pub async fn find(
     Ok(found)
 }
 
-/// Returns `None` for a container that was removed after it was listed.
+/// Inspects a container. Returns `None` if it was removed after it was listed.
 async fn inspect(engine: &Engine, id: &str) -> Result<Option<Value>, EngineError> {
     match engine.inspect_container(id).await {
         Ok(value) => Ok(Some(value)),

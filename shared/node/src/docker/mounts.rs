@@ -44,7 +44,7 @@ pub fn mounts(inspect: &Value) -> Vec<Mount> {
     listed.chain(in_memory).collect()
 }
 
-/// Only `HostConfig` has the subpath of the volume at `target`.
+/// Reads the subpath of the volume at `target`, which only `HostConfig` has.
 fn subpath(inspect: &Value, target: &Value) -> String {
     let mut requested_mounts = inspect["HostConfig"]["Mounts"]
         .as_array()

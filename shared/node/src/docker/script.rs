@@ -35,7 +35,7 @@ pub fn create(container: &str, request: &Request, all_networks: bool) -> String 
     )
 }
 
-/// The JSON is on one line, so it cannot contain the here-document's delimiter.
+/// Builds a `curl` command. Its JSON is on one line, so it cannot end the here-document.
 fn post(path: &str, body: &Value) -> String {
     format!(
         "curl --fail --silent --show-error \\\n\

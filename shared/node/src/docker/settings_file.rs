@@ -58,8 +58,8 @@ impl SettingsFile {
     }
 }
 
-/// An atomic replacement needs the file's directory. If only the file is mounted, that is its directory
-/// on the node.
+/// Returns the helper's mount and the file's path in it. An atomic replacement needs the file's
+/// directory, so a bind mount is made of its directory on the node.
 fn helper_mount(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
     match mount.kind.as_str() {
         "bind" => {

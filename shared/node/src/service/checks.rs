@@ -42,7 +42,7 @@ const HARMLESS_HOOKS: [&str; 10] = [
     "echo",
 ];
 
-/// The first such setting. `running` is the configuration of the unit's etcd process.
+/// Fails at the first unsafe setting. `running` is the configuration of the unit's etcd process.
 pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(), UnitError> {
     for (property, problem) in UNSUPPORTED {
         if !matches!(service.unit.get(property), "" | "no") {

@@ -35,7 +35,7 @@ impl UnitControl {
         self.runner.machine.as_ref()
     }
 
-    /// A lost connection takes precedence, because it is then the real cause.
+    /// Builds an error from `why`, or reports a lost connection, which is then the real cause.
     pub fn error(&self, why: impl std::fmt::Display) -> NodeError {
         match self.machine().check_connection() {
             Err(lost) => NodeError::of_machine(lost),
@@ -160,7 +160,7 @@ impl UnitControl {
         self.run(&["sh", "-c", &script]).await.map(drop)
     }
 
-    /// Does not wait: etcd reports that it is ready only after it has received all data.
+    /// Starts the unit without waiting, because etcd is ready only after it has received all data.
     pub async fn start(&self) -> Result<(), NodeError> {
         // This clears the start rate limit. It fails if the unit is not loaded, which needs no reset.
         let _ = self.run(&["systemctl", "reset-failed", &self.name]).await;
@@ -169,7 +169,7 @@ impl UnitControl {
             .map(drop)
     }
 
-    /// A kube-apiserver unit with `Requires=etcd.service` keeps running with this job mode.
+    /// The command that stops the unit, but not a kube-apiserver unit with `Requires=etcd.service`.
     pub(crate) fn stop_command(&self) -> [&str; 4] {
         [
             "systemctl",

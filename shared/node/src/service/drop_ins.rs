@@ -56,22 +56,22 @@ pub(super) fn path(unit: &str, name: &str) -> String {
     format!("/etc/systemd/system/{unit}.d/{name}")
 }
 
-/// The drop-in comes first, so that it never refers to a file that was already removed.
+/// Lists the join files, with the drop-in first so that it never refers to a removed file.
 pub(super) fn join_paths(unit: &str) -> Vec<String> {
     [JOIN_DROP_IN, JOIN_ENVIRONMENT, JOIN_CONFIG]
         .map(|name| path(unit, name))
         .to_vec()
 }
 
-/// Unlike a condition, an assertion makes `systemctl start` fail, so a playbook notices. Masking
-/// does not work for a unit file in `/etc/systemd/system`.
+/// Builds the drop-in that blocks the unit. Unlike a condition, an assertion makes `systemctl start`
+/// fail, so a playbook notices. Masking does not work for a unit file in `/etc/systemd/system`.
 pub(super) fn guard(unit: &str) -> NewFile {
     let path = path(unit, GUARD_DROP_IN);
     let text = format!("[Unit]\nAssertPathExists=!{path}\n");
     NewFile::new(path, &text)
 }
 
-/// With a start timeout, systemd would kill a member that is still receiving a large database.
+/// Builds the join drop-in. It lifts the start timeout, which a large database could exceed.
 pub(super) fn join_drop_in(unit: &str, lines: &str) -> NewFile {
     // 0 disables the timeout in every version; `infinity` needs systemd 229.
     NewFile::new(

@@ -100,8 +100,8 @@ impl MemberManager for ServiceManager {
         Ok(Some(MemberData { runner, places }))
     }
 
-    /// A guard that is still there stays: a rollback has then left the unit without a member, and
-    /// its own settings could start a new cluster.
+    /// Removes the run's files but not a remaining guard drop-in. A rollback has then left the unit
+    /// without a member, and its own settings could start a new cluster.
     async fn release(&self) -> Result<(), NodeError> {
         let (service, ()) =
             futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;

@@ -44,7 +44,7 @@ impl ServiceManager {
         })
     }
 
-    /// systemd does not ask for a reload if a drop-in directory is new, but a reload would activate it.
+    /// Refuses drop-ins that a reload would activate. systemd does not report those in a new directory.
     async fn check_drop_ins(&self, service: &Service) -> Result<(), NodeError> {
         for root in ["/etc", "/run", "/usr/lib"] {
             let directory = format!("{root}/systemd/system/{}.d", self.control.name);

@@ -148,7 +148,7 @@ impl ServiceManager {
         self.control.write(file.as_slice()).await
     }
 
-    /// RKE2's etcd outlives the unit. The kubelet has stopped with the unit, so nothing restarts it.
+    /// Stops RKE2's etcd, which outlives the unit. The kubelet has stopped, so nothing restarts it.
     pub(super) async fn stop_pod(&self, service: &Service) -> Result<(), NodeError> {
         let began = Instant::now();
         while let Some(process) = self.etcd_process(service).await? {
@@ -172,7 +172,7 @@ impl ServiceManager {
         Ok(())
     }
 
-    /// Otherwise the next kubelet would start the old pod before RKE2 has joined.
+    /// Sets RKE2's manifest aside, or the next kubelet would start the old pod before RKE2 has joined.
     pub(super) async fn move_manifest(&self, server: &RancherServer) -> Result<(), NodeError> {
         let manifest = server.path(MANIFEST);
         if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {

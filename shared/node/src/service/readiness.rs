@@ -41,7 +41,7 @@ impl ServiceManager {
     }
 }
 
-/// RKE2 and k3s can quote a malformed token, and a log must not control the terminal.
+/// Indents log lines, without terminal control characters and without lines that may quote a malformed token.
 fn quoted(lines: &[String]) -> String {
     let shown = lines
         .iter()

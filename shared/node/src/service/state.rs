@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Loads a member's systemd unit, with the settings and data paths of its next start.
+
 use std::cell::{Cell, OnceCell};
 
 use cluster::access::DiscoveredNodes;
@@ -55,7 +57,7 @@ pub(super) struct ServiceManager {
     pub control: UnitControl,
     /// RKE2 or k3s, if the unit runs one of them.
     pub rancher: Option<Distribution>,
-    /// The target's.
+    /// The peer URLs of the member that the unit runs.
     pub peer_urls: Vec<String>,
     /// The hosts of the other voters that were healthy when the command began.
     pub healthy_peers: Vec<String>,

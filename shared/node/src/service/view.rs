@@ -115,7 +115,7 @@ impl ServiceManager {
         Ok(view)
     }
 
-    /// Why it ended. During the join, what the old member logged does not count.
+    /// Finds why the service exited. During the join, what the old member logged does not count.
     async fn exit_log_line(&self) -> Option<String> {
         let drop_in = drop_ins::path(&self.control.name, drop_ins::JOIN_DROP_IN);
         let lines = match self.control.machine().metadata(&drop_in).await {

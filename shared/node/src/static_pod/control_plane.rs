@@ -62,7 +62,7 @@ impl ControlPlane<'_> {
         }
     }
 
-    /// Returns whether a runtime confirmed that the container is not running.
+    /// Stops a container, and returns whether a runtime confirmed that it is not running.
     async fn stop(&self, component: &str, grace: Duration) -> bool {
         let pod = format!("{component}-{}", self.node);
         let mut confirmed = false;

@@ -129,7 +129,7 @@ fn node_of<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
         .or_else(|| by_name(request.named))
 }
 
-/// Creating a helper pod is a write, which etcd rejects while any member has a NOSPACE alarm.
+/// Refuses during a NOSPACE alarm, because creating a helper pod is a write that etcd would reject.
 fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let members = request.observation.members.iter();
     let mut alarms = members.filter_map(|member| member.alarms.value()).flatten();

@@ -42,7 +42,7 @@ impl MachinePod {
         Manifest::parse(&self.machine.read_text(path).await.ok()?)
     }
 
-    /// Oldest first. Logs older than the manifest belong to an earlier pod.
+    /// Lists the pod's logs, oldest first. Those older than the manifest belong to an earlier pod.
     async fn logs(&self) -> Vec<PodLog> {
         let mut logs = pod_logs(self.machine.as_ref()).await;
         if let Ok(manifest) = self.machine.metadata(&names::of_kubelet(names::FILE)).await {
@@ -61,7 +61,7 @@ impl MachinePod {
         Ok(names.any(|name| name == self.member) || self.has_running_container().await)
     }
 
-    /// If no runtime answers, the process list and the database lock decide.
+    /// Asks CRI and Docker. If no runtime answers, the process list and the database lock decide.
     async fn has_running_container(&self) -> bool {
         let pod = format!("etcd-{}", self.member);
         let labels = labels(&pod, "etcd");
@@ -124,7 +124,7 @@ impl PodWatch for MachinePod {
         Ok(Some(pod))
     }
 
-    /// The kubelet needs no API server to run a static pod.
+    /// Reports a missing kubelet. No API server is needed to run a static pod.
     async fn obstacle(&self, _: &ApiServers) -> Option<Obstacle> {
         (!self.has_kubelet().await.ok()?).then(|| Obstacle {
             refusal: RefusalId::NodeNotReady,

@@ -88,7 +88,7 @@ impl Manifest {
             .unwrap_or_else(|| "etcd".to_owned())
     }
 
-    /// Fails if the data is not on a hostPath volume.
+    /// Maps etcd's paths to the node. Fails if the data is not on a hostPath volume.
     pub fn on_node(&self) -> Result<HostPaths, NotOnHostPath> {
         let folder = self.container().and_then(|c| c.working_dir.clone());
         let inside = Places::of(self.config(), folder.as_deref().unwrap_or("/"));

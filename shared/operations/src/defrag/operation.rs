@@ -44,7 +44,6 @@ pub struct Defrag {
     is_raising: bool,
     interrupted: Option<Voter>,
     foreign_lock: Option<LockHolder>,
-    /// When this process began, for the name of its snapshot.
     snapshot_stamp: String,
 }
 
@@ -166,7 +165,8 @@ impl Defrag {
         !self.members.is_empty() || !self.quota.members.is_empty() || self.context.has_begun()
     }
 
-    /// A member that starts with `force-new-cluster` looks healthy, but has removed all others.
+    /// Fails if a voter has left. A member that starts with `force-new-cluster` looks healthy, but has
+    /// removed all others.
     pub(super) fn check_voters_remain(&self) -> Result<(), Failure> {
         let gone = self.voters.iter().filter(|(id, _)| self.was_removed(*id));
         let names = Vec::from_iter(gone.map(|(_, name)| name.as_str())).join(", ");
@@ -189,7 +189,7 @@ impl Defrag {
             && self.view().member(id).is_some_and(|it| !it.may_shrink())
     }
 
-    /// The pods' etcdctl can neither hold the lock nor send a snapshot to this machine.
+    /// Whether requests use the pods' etcdctl, which can neither hold the lock nor send a snapshot.
     pub(super) fn uses_etcdctl(&self) -> bool {
         self.context.cluster.etcdctl().is_some()
     }
@@ -213,7 +213,8 @@ impl Defrag {
     }
 }
 
-/// Starts a helper pod only if it is needed for a certificate, etcd can store it, and there is work.
+/// Observes the cluster. Starts a helper pod only if it is needed for a certificate, etcd can store it,
+/// and there is work.
 async fn connect(
     environment: &Environment,
     is_named: bool,
@@ -377,12 +378,12 @@ impl OnCluster for Defrag {
         self.context.options.mark_overridden(found)
     }
 
-    /// Another run may have begun during an alarm, and so hold no key in etcd.
+    /// Takes the local lock, because a run that began during an alarm holds no key in etcd.
     fn after_first_check(&mut self) -> Result<(), Failure> {
         self.context.lock_locally()
     }
 
-    /// The user may have taken a long time to confirm the plan.
+    /// Checks the space again, because the user may have taken a long time to confirm the plan.
     async fn before_snapshot(&self) -> Result<(), Failure> {
         self.recheck_space(&self.members).await
     }

@@ -15,7 +15,6 @@ use super::quota_record::{Change, Voter};
 use crate::member::refusals::certificate;
 use crate::nodes::{self, ReachedNode};
 
-/// These obstacles only concern moving the data.
 const DATA_MOVE_OBSTACLES: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
 /// With these, the operator can still change the setting and restart the member.
 const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [

@@ -14,7 +14,7 @@ use super::report::size;
 
 const FILE: &str = "quota.json";
 
-/// It is empty in a run without `--quota`.
+/// The progress of a quota change. It is empty in a run without `--quota`.
 #[derive(Default, Serialize, Deserialize)]
 pub struct QuotaRecord {
     pub bytes: u64,

@@ -60,7 +60,7 @@ impl Space {
         }
     }
 
-    /// `snapshot_bytes` is the size of the snapshot if that is still to be saved.
+    /// Refuses if the disk is too full. `snapshot_bytes` is the size of a snapshot still to be saved.
     pub fn refusal(self, member: &MemberView<'_>, snapshot_bytes: Option<u64>) -> Option<Refusal> {
         let (name, needed) = (member.label(), member.bytes_in_use() + DISK_MARGIN_BYTES);
         if let Some(free) = self.free_bytes.filter(|free| *free < needed) {
@@ -135,7 +135,7 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
     }
 }
 
-/// A socket can only be bound to an address of this machine.
+/// Whether the member's address is on this machine, which is tested by binding a socket to it.
 fn has_local_address(member: &MemberView<'_>) -> bool {
     let is_local = |address: IpAddr| UdpSocket::bind((address, 0)).is_ok();
     Endpoint::parse(member.endpoint(), true)

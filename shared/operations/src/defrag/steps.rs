@@ -222,8 +222,9 @@ fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
         .map_or(Ok(()), refuse)
 }
 
-/// A new database has no free pages, so it grows with each commit until the first copies of its last
-/// page can be reused. With large values, that can reach the quota again.
+/// Checks that several writes succeed. A new database has no free pages, so it grows with each commit
+/// until the first copies of its last page can be reused. With large values, that can reach the quota
+/// again.
 async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
     let is_small = |m: &MemberView<'_>| {
         m.quota_bytes()

@@ -14,7 +14,7 @@ use super::state::ReplacementState;
 use crate::member_files::forced::{OtherData, other_data, unreplicated_writes};
 
 impl ReplacementState {
-    /// Only a command that is about to set the member's data aside needs this.
+    /// Looks for writes that only this member has. Call it before its data is set aside.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
         // Only its files show whether a stopped member was restored from a later backup.
         let is_stopped_member =

@@ -126,7 +126,7 @@ impl ReplacementState {
         Candidate::new(self.view(), self.target.clone())
     }
 
-    /// The same with what the node, the journal and the options add.
+    /// Like [`Self::listing`], with what the node, the journal and the options add.
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
         let is_unlisted = self.node.data.identity.is_some_and(|identity| {
             // A member that was wiped and started alone usually gets another cluster id.
@@ -169,7 +169,7 @@ impl ReplacementState {
         Some(self.listing().member()?.seen)
     }
 
-    /// The runtime's report takes precedence over the response at the member's address.
+    /// Classifies the process. The runtime's report takes precedence over the member's response.
     pub fn process_state(&self) -> ProcessState {
         match self.node.runtime {
             RuntimeState::Absent if self.node.set_aside_definition.is_some() => {
@@ -264,8 +264,7 @@ impl ReplacementState {
         }
     }
 
-    /// Whether the entry was added by this replacement: it is not the one that it set out to
-    /// remove.
+    /// Whether the entry is the one that this run added, rather than the one it set out to remove.
     pub(crate) fn entry_is_successor(&self) -> bool {
         match (self.entry(), &self.unfinished_run) {
             (Some(entry), Some(earlier)) => {

@@ -197,7 +197,7 @@ impl MemberFiles {
     }
 }
 
-/// A recovery can only use the files that it has listed, so the summary must be about those.
+/// Rejects a summary of other files than the listed ones, which are all that a recovery can use.
 fn check_against_listing(
     summary: MemberSummary,
     listing: &Listing,

@@ -29,7 +29,7 @@ pub(crate) struct Workspace {
     pub machine: Arc<dyn Machine>,
     pub is_container: bool,
     pub places: Places,
-    /// The node helper only deletes directories whose names end like this one.
+    /// The scratch directory. The node helper only deletes directories whose names end like this one.
     pub scratch: String,
 }
 
@@ -114,7 +114,7 @@ impl Workspace {
         self.helper(&["remove-aside", &self.scratch]).await
     }
 
-    /// The inner error means that the node cannot read the file, as on a failing disk.
+    /// Copies a file to this machine. The inner error is a read error on the node, as on a failing disk.
     pub async fn download(
         &self,
         from: &str,

@@ -275,7 +275,7 @@ impl Recovery {
         Ok(database.revision)
     }
 
-    /// Nobody chose this file, so it needs an id or an address in common with the members.
+    /// Whether a backup shares an id or address with the members. The user did not choose it, so it must.
     fn is_own_backup(&self, report: &DatabaseSummary) -> bool {
         report.identity.as_ref().is_some_and(|identity| {
             let mut members = self.members.iter();

@@ -90,7 +90,7 @@ impl Recovery {
         refuse(refusal.with([format!("kubectl etcd-replace resume {}", quote(&lock.run))]))
     }
 
-    /// A member gets its old node and settings back, so it must not be failing because of them.
+    /// Refuses if a member fails because of its node or settings, which a recovery does not change.
     pub(crate) fn check_members_can_start(&self) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let cause = |member: &Member| {
@@ -151,7 +151,7 @@ impl Recovery {
         }
     }
 
-    /// The new cluster uses the configured addresses, so it cannot form until the certificates name them.
+    /// Refuses if a moved member's certificate is invalid for its new address, which the cluster will use.
     pub(crate) fn check_certificates(&self, evidence: &Evidence) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let refusal = |member: &Member| {
@@ -221,7 +221,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// The replay has no TLS, so a client certificate cannot stand in for a password.
+    /// Refuses a replay that lacks a needed password. It has no TLS, so a certificate is not enough.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
         let mut identities = (self.databases().chain(&self.snapshot)).flat_map(|it| &it.identity);
         let needs_login = match self.salvage() {

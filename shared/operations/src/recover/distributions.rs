@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Distributions that would undo a recovery from outside, and their own procedures.
+//! Refuses to recover a cluster whose distribution would undo that, and gives its own procedure.
 
 use cluster::access::DiscoveredNode;
 use etcd_api::Endpoint;
@@ -16,7 +16,7 @@ pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
     observation.procedures().recovery().is_some()
 }
 
-/// `None` unless the node was reached and has an RKE2 or k3s unit that can be interpreted.
+/// Reads a node's RKE2 or k3s settings. Returns `None` if it was not reached or has no readable unit.
 pub(crate) async fn read_server(
     node: &DiscoveredNode,
     target: &Target,
@@ -32,6 +32,7 @@ pub(crate) async fn read_server(
     let mut endpoint = Endpoint::parse(target.peer_urls.first()?, true).ok()?;
     (endpoint.tls, endpoint.port) = (true, settings.join_port());
     let join_file = Source::File(format!("{}/{JOIN_CONFIG}", settings.drop_in_directory));
+    // Sources sort by precedence, so this `server` setting would override the join file.
     let server_override = settings
         .setting("server")
         .filter(|(_, source)| **source > join_file);
@@ -60,7 +61,7 @@ pub(crate) async fn read_server(
     machine.check_connection().ok().map(|()| server)
 }
 
-/// Names the best member for the distribution's own procedure, which needs intact files.
+/// Builds the refusal with the distribution's procedure, and names the best intact member for it.
 pub(crate) fn refusal<'a>(
     observation: &Observation,
     evidence: &Evidence,

@@ -157,7 +157,7 @@ impl Recovery {
         Ok(self.survey().evidence())
     }
 
-    /// The member that `--source` names may not have been found yet.
+    /// The position of the member that `--source` names, if it has been found yet.
     pub(super) fn requested(&self) -> Option<usize> {
         self.position(self.record.choices.source.as_deref()?).ok()
     }

@@ -22,9 +22,9 @@ enum Response {
 }
 
 impl Recovery {
-    /// A quorum is no reason to refuse if it may have formed without the cluster's data. Until the
-    /// files are read, the observation or `--source` has to suggest that.
-    /// Then `evidence` has to show it.
+    /// Refuses if the cluster has a quorum, unless that may have formed without the cluster's data. The
+    /// observation or `--source` must suggest this before the files are read, and `evidence` must show
+    /// it afterwards.
     pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let may_be_split = match evidence {
@@ -70,8 +70,8 @@ impl Recovery {
         refuse(Refusal { remedy, ..refusal }.with([command]))
     }
 
-    /// A member that cannot be stopped would keep serving old data. `--destroyed` does not
-    /// override this, because the response shows that the statement is wrong.
+    /// Refuses if a member that cannot be stopped responds, because it would keep serving old data.
+    /// `--destroyed` does not override this: the response shows that the statement is wrong.
     pub(crate) async fn check_unreached_are_silent(&self) -> Result<(), Failure> {
         let unreached = self.members.iter().filter(|member| member.node.is_none());
         let responses = join_all(unreached.clone().map(|member| self.probe(member))).await;
@@ -104,7 +104,7 @@ impl Recovery {
         }
     }
 
-    /// The observation does not cover a member that only a snapshot or another member's files name.
+    /// Checks whether a member responds. A member known only from files was not observed, so it is dialed.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(seen) = member.seen(&self.observation) {
             return match seen.answered() || seen.cannot_log_in() || seen.peer_tls.value().is_some()
@@ -144,7 +144,7 @@ impl Recovery {
         responses.max().unwrap_or(Response::None)
     }
 
-    /// Most 3.5 releases store no client URL, so the port of a member that was reached is assumed.
+    /// Returns the URLs to probe. Most 3.5 releases store none, so a reached member's port is assumed.
     fn client_urls(&self, member: &Member) -> Vec<String> {
         let parse = |urls: &[String]| Endpoint::parse(urls.first()?, true).ok();
         let reached = self.members.iter().filter(|other| other.node.is_some());

@@ -45,7 +45,7 @@ impl Recovery {
         (!std::ptr::eq(own, source) && source.contains(own)).then(|| own.revision())
     }
 
-    /// Hashes need running members, so a resumed run depends on this record.
+    /// Stores the hash results for a resumed run, which cannot get hashes from stopped members.
     pub(super) fn record_shared_revisions(&mut self) {
         for position in 0..self.members.len() {
             let member = &self.members[position];

@@ -108,7 +108,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// Alarms are restored with the data, and block every write.
+    /// Clears the alarms, which are restored with the data and block every write.
     async fn enable_writes(&self, client: &EtcdClient, revision: i64) -> Result<(), ShownError> {
         let alarms = client.alarms().await?;
         if alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) {
@@ -136,7 +136,7 @@ impl Recovery {
         })
     }
 
-    /// Stops the old members again after an interruption, and withdraws the proof if they have run.
+    /// Stops the old members after an interruption. If they have run, the data loss becomes unknown.
     pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
         let mut changed = Vec::new();
         for (position, node) in self.nodes() {

@@ -79,7 +79,7 @@ impl Recovery {
         None
     }
 
-    /// Returns false if the remaining voters are too few to agree on a removal.
+    /// Removes the destroyed members. Returns false if too few voters remain to agree on that.
     async fn remove(&self, client: &EtcdClient, list: &[ListedMember]) -> Result<bool, ShownError> {
         let voters = list.iter().filter(|entry| !entry.is_learner);
         let remaining = voters.clone().filter(|entry| !self.is_lost(entry));

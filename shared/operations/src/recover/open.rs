@@ -123,7 +123,7 @@ impl Recovery {
     }
 }
 
-/// Midway through a recovery, neither the member list nor the API server leads to all nodes.
+/// Uses the recorded addresses, because midway neither the member list nor the API lists all nodes.
 fn pin_addresses(settings: &mut Settings, members: &[MemberRecord]) {
     let addresses = members
         .iter()

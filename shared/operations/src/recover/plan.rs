@@ -249,7 +249,7 @@ fn is_about_unreached(failure: &Failure) -> bool {
     })
 }
 
-/// Learners stay stopped, because joining them would make them voters.
+/// Whether the member joins the new cluster. Learners do not, because that would make them voters.
 pub(crate) fn rejoins(member: &Member) -> bool {
     member.node.is_some() && member.record.role == Role::Voter
 }

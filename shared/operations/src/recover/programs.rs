@@ -34,7 +34,7 @@ const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
 /// The searches for the two programs take turns at the mount point.
 static MOUNT_LOCK: Mutex<()> = Mutex::const_new(());
 
-/// Finding the programs changes nothing on the node, so they are known to run before anything is stopped.
+/// The programs of a recovery. They are found and tested, without changes, before anything is stopped.
 #[derive(Default)]
 pub(crate) struct Programs {
     pub etcd: Program,
@@ -180,17 +180,17 @@ pub fn version_in(text: &str) -> Option<Version> {
         .next()
 }
 
-/// An older tool writes a member list that a newer server does not read.
+/// Whether the tool is new enough. An older one writes a member list that the server does not read.
 fn can_restore_for(tool: Option<Version>, server: Option<Version>) -> bool {
     tool.map(Version::minor_pair) >= server.map(Version::minor_pair)
 }
 
-/// Later releases of 3.4 also have the flag, but they keep the old members in the database.
+/// Whether the tool can bump the revision. Late 3.4 releases have the flag, but keep the old members.
 fn can_bump(help: &str, tool: Option<Version>) -> bool {
     help.contains("--bump-revision") && tool >= Some(Version::new(3, 5, 0))
 }
 
-/// Also returns whether the tool can bump the revision.
+/// Finds an etcdutl or etcdctl that can restore, and returns whether it can also bump the revision.
 async fn restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bool), Failure> {
     let (node, workspace) = member.reached()?;
     for program in candidates(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await? {
@@ -264,7 +264,7 @@ async fn find_replay_etcd(
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
-/// The first member has the oldest etcd, so it can be older than the one that wrote the log.
+/// Refuses an etcd that would misread the log. That can happen because the first member has the oldest.
 fn too_old(name: &str, own: Version, oldest: Option<MinorVersion>) -> Option<Refusal> {
     let oldest = oldest.filter(|oldest| MinorVersion(own.major, own.minor) < *oldest)?;
     Some(Refusal::new(

@@ -222,7 +222,7 @@ impl Recovery {
         }
     }
 
-    /// The kernel closes the socket when the last thread of the process has ended.
+    /// Waits until the replay's socket closes, which happens when its last thread has ended.
     async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
         let UnixSocket(machine, path) = UnixSocket::of_replay(workspace);
         self.context

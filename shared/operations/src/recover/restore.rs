@@ -91,7 +91,7 @@ impl Recovery {
         self.keep_as_snapshot(&copy, checked, path).await
     }
 
-    /// `path` only ever holds a snapshot with the same keys and values as the checked database.
+    /// Makes `copy` the snapshot `path`, if it has the same keys and values as the checked database.
     async fn keep_as_snapshot(
         &self,
         copy: &Path,
@@ -192,7 +192,7 @@ impl Recovery {
         workspace.remove_scratch().await
     }
 
-    /// A resumed run may have another `--snapshot-dir`, because the first one was full.
+    /// Applies the `--snapshot-dir` of a resumed run, which may differ because the first one was full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
         let ((_, workspace), path) = (self.first().reached()?, self.snapshot_path(""));
         let staged = workspace

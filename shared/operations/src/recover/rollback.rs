@@ -79,7 +79,7 @@ impl Recovery {
             && !seen.is_some_and(|seen| seen.answered() || seen.peer_tls.value().is_some())
     }
 
-    /// The other members join through the first one, so waiting without it would be pointless.
+    /// Fails if members still have to join through a first member that is unreachable.
     pub(crate) fn check_first_is_reachable(&self) -> Result<(), ShownError> {
         let has_joins = self
             .members
@@ -147,7 +147,7 @@ impl Recovery {
         Ok(())
     }
 
-    /// They are kept, because one of them may be the only sound copy of the data.
+    /// Lists this run's snapshots. They are kept, because one may be the only sound copy of the data.
     fn report_kept_snapshots(&self) {
         let live = (0..self.members.len()).map(|position| format!("-live-{position}"));
         let paths = live.chain([String::new()]).map(|s| self.snapshot_path(&s));

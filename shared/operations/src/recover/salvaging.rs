@@ -232,7 +232,7 @@ fn facts(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
     }
 }
 
-/// The paths in the salvage's own messages are those of temporary copies.
+/// Rewords a salvage error as a refusal, without the paths of the temporary copies.
 fn refusal_of(error: SalvageError) -> Result<Refusal, ShownError> {
     match error {
         SalvageError::DifferentClusters { .. } => Ok(Refusal::new(

@@ -95,7 +95,7 @@ impl Recovery {
         Ok(self.refresh_nodes().await?)
     }
 
-    /// Only the files of stopped members prove anything.
+    /// Chooses the source again, because only the files of stopped members are final.
     pub(super) async fn choose_again(&mut self) -> Result<(), Failure> {
         for member in &mut self.members {
             if let Some(workspace) = &member.workspace {
@@ -268,7 +268,7 @@ impl Recovery {
             .collect()
     }
 
-    /// Each member has a journal of its own, with its definition and the steps of its join.
+    /// The directory of a member's own journal, with its definition and the steps of its join.
     pub(crate) fn member_runs(&self, position: usize) -> PathBuf {
         self.context.run().folder.join(format!("member-{position}"))
     }

@@ -77,7 +77,7 @@ impl Removal {
         )
     }
 
-    /// If the member is already down, so is its API server, and the removal breaks nothing more.
+    /// Refuses to stop the control-plane endpoint, unless it is already down with its member.
     pub(super) fn endpoint_refusal(&self) -> Option<Refusal> {
         let ApiClients::All { url, source } = &self.api_clients else {
             return None;
@@ -210,7 +210,7 @@ async fn stored_endpoint(context: &Context) -> Option<String> {
     endpoint_in(&String::from_utf8_lossy(&response.kvs.first()?.value))
 }
 
-/// The stored ConfigMap is a protobuf message that contains the YAML text unchanged.
+/// Finds the endpoint in the stored ConfigMap, a protobuf message that contains the YAML unchanged.
 fn endpoint_in(stored: &str) -> Option<String> {
     let value = stored
         .lines()

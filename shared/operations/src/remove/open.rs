@@ -188,7 +188,7 @@ impl Removal {
         }
     }
 
-    /// With `is_optional`, a node on which nothing can be changed counts as unreachable.
+    /// Opens the member's node. With `is_optional`, one that cannot be changed counts as unreachable.
     async fn reach_node(
         &mut self,
         located: &Located,
@@ -227,7 +227,7 @@ impl Removal {
     }
 }
 
-/// `--destroyed` guards against a typing mistake, so it must name the same member.
+/// Fails unless `--destroyed`, which guards against a typing mistake, names the same member.
 fn check_destroyed(
     observation: &Observation,
     located: &Located,

@@ -34,7 +34,6 @@ pub struct Removal {
     /// Whether a node has Cluster API's files. That shows the owner without the Kubernetes API.
     pub(super) has_cluster_api: bool,
     pub(super) definition: Option<MemberDefinition>,
-    /// When this process began, for the name of its snapshot.
     pub(super) snapshot_stamp: String,
     /// `None` if no API server's flags could be read.
     pub(super) api_servers: Option<Vec<ApiServer>>,

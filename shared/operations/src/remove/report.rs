@@ -166,7 +166,7 @@ _ if self.old_hosts().is_empty() => {}
         report
     }
 
-    /// A removed k3s or RKE2 server writes a tombstone file, and discards its data when it next starts.
+    /// Warns that a removed k3s or RKE2 server writes a tombstone, and discards its data at its next start.
     fn rejoin_warning(&self) -> Option<String> {
         let distribution = self.state.observation.distribution()?;
         (distribution.joins_itself() && self.machine != Machine::Reached).then(|| format!(

@@ -40,7 +40,7 @@ pub(crate) async fn readiness(
     }
 }
 
-/// The response has a line for each check. Only the failed ones are quoted.
+/// Quotes the failed checks from a `/readyz` response, which has a line for each check.
 fn describe(server: &str, response: &str) -> String {
     let failed: Vec<&str> = response
         .lines()

@@ -396,7 +396,8 @@ fn check_same_cluster(
     }
 }
 
-/// An address from old settings may belong to another machine, so the user must name it.
+/// Says how to add a member that only old settings name. The user must confirm its address, which may
+/// now belong to another machine.
 fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> {
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();

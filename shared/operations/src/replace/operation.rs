@@ -23,6 +23,7 @@ use crate::steps::{
     Lock, MoveLeader, Observe, OnCluster, OnMember, RemoveMembers, Save, SetAside, Snapshot, Stop,
 };
 
+/// Removes a member and adds its successor: a new member with a new id on the same node.
 pub struct Replacement {
     pub context: Context,
     pub node: Rc<dyn MemberManager>,
@@ -30,7 +31,6 @@ pub struct Replacement {
     pub(super) definition: Option<MemberDefinition>,
     /// Whether the member joins a recovered cluster, so that it must never run its old settings again.
     pub(super) is_rejoin: bool,
-    /// When this process began, for the name of its snapshot.
     pub(super) snapshot_stamp: String,
     /// The other members when this process began.
     pub(super) others: Vec<(MemberId, String)>,
@@ -85,6 +85,7 @@ impl Operation for Replacement {
     /// Copies a definition that was read from the node's record into the journal.
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
         let run = self.context.run();
+        // The journal has a restart policy once the definition is saved. A recovery saves its own.
         let is_stored = run.restart_policy.is_some() || self.is_rejoin;
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
             self.context.journal()?.keep_definition(definition)?;
@@ -130,7 +131,7 @@ impl OnCluster for Replacement {
         Ok(())
     }
 
-    /// If the member that this run added is broken too, the run starts again with that member.
+    /// Starts the run again with the member that it added, if that one is broken too.
     fn after_first_check(&mut self) -> Result<(), Failure> {
         let Some(old_id) = self.broken_successor() else {
             return Ok(());

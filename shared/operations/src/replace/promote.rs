@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `node` for a learner that has caught up: makes it a voter, without touching its node.
+//! Promotes a learner that has caught up. The `node` command does this instead of replacing it.
 
 use async_trait::async_trait;
 use base::error::ShownError;
@@ -31,7 +31,7 @@ pub struct Promotion {
 }
 
 impl Promotion {
-    /// The unfinished promotion of a working member, or a new one if it is a learner.
+    /// Returns a healthy member's unfinished promotion, or a new run if it awaits promotion.
     pub(crate) fn find_or_create_run(
         candidate: &Candidate<'_>,
         given_name: &str,
@@ -262,7 +262,7 @@ impl Step<Promotion> for Promote {
     }
 }
 
-/// Only the leader can promote a learner when authentication is enabled.
+/// Asks for the promotion, preferably from the leader. With authentication, no other member accepts it.
 pub(crate) async fn request_promotion(
     operation: &impl OnCluster,
     id: MemberId,
@@ -279,7 +279,7 @@ pub(crate) async fn request_promotion(
     Ok(client.member_promote(id).await.map(drop)?)
 }
 
-/// A learner serves no hash, so its data can only be compared after the promotion.
+/// Compares the new voter's data. That is not possible earlier, because a learner serves no hash.
 struct Verify;
 
 #[async_trait(?Send)]

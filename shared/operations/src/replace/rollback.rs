@@ -44,7 +44,7 @@ impl Replacement {
         }
     }
 
-    /// Returns whether the member is as it was before the run.
+    /// Restores the old member if that is still possible, and returns whether it was.
     pub(super) async fn restore_if_listed(&mut self) -> Result<bool, Failure> {
         if self.is_rejoin {
             return Ok(false);
@@ -90,7 +90,7 @@ impl Replacement {
         Ok((outcome, sentence))
     }
 
-    /// The old member is gone, so only the new entry can be removed, and only while it has no vote.
+    /// Removes the new entry unless it already votes. The old member cannot be restored.
     async fn withdraw(&mut self) -> Result<Outcome, Failure> {
         if !self.state.observation.has_current_list() {
             let message = "cannot roll back, because no quorum confirmed the member list";

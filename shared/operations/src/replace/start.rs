@@ -8,7 +8,6 @@ use serde::Serialize;
 use crate::member::state::{EntryState, ProcessState};
 use engine::StepId;
 
-/// Where a replacement starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 pub enum Start {
@@ -35,7 +34,7 @@ pub const PROCESSES: [ProcessState; 6] = [
     ProcessState::Absent,
 ];
 
-/// The table: entry in the member list × process → first step or refusal.
+/// Returns the first step, or the refusal, for a state of the member's entry and process.
 pub fn start(entry: EntryState, process: ProcessState) -> Start {
     use EntryState::{ListedStarted, ListedUnstarted, NotListed};
     use ProcessState::{

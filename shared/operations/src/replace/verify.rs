@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The last step of a replacement, which checks the new member's health and data.
+
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
@@ -11,7 +13,7 @@ use super::{Replacement, api_server};
 use crate::member::state::ReplacementState;
 use crate::steps::{OnCluster as _, disarm_stale_alarms};
 
-/// The members may be electing a leader, or the new one may serve clients late.
+/// Allows for an election, and for a new member that serves clients late.
 const VERIFY_TIMEOUT_SECONDS: u32 = 30;
 
 pub struct Verify;

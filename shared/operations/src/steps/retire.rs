@@ -128,7 +128,7 @@ impl<O: OnMember> Step<O> for RemoveMembers {
     }
 }
 
-/// Only the current member list decides whether a removal worked, because the response can be lost.
+/// Removes a member and confirms that in the member list, because the response can be lost.
 pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Result<(), Failure> {
     engine::poll(operation, REMOVAL_SECONDS, async |operation| {
         let context = operation.context();
@@ -142,7 +142,7 @@ pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Resu
     operation.observe(false).await
 }
 
-/// Waits until the healthy members agree on their list.
+/// Whether the member is listed, once the healthy members agree on their list.
 async fn is_listed(operation: &mut impl OnCluster, id: MemberId) -> Result<bool, Failure> {
     let mut list = Vec::new();
     engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
@@ -165,7 +165,7 @@ pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
     alarms
 }
 
-/// An alarm outlives the member that raised it, and blocks every write. Returns whether there was one.
+/// Disarms the alarms of removed members, which still block writes. Returns whether there were any.
 pub async fn disarm_stale_alarms(operation: &impl OnCluster) -> Result<bool, Failure> {
     let (context, stale) = (
         operation.context(),

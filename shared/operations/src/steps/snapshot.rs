@@ -180,7 +180,7 @@ async fn stream(context: &Context, client: &EtcdClient, to: &Path) -> Result<Sna
         .map_err(|error| Failure::failed(error.to_string()))
 }
 
-/// If the free space is unknown, a full disk fails the write, which also comes before any change.
+/// Refuses if the snapshot does not fit. If that is unknown, the write fails, also before any change.
 pub fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
     let free = free_bytes(directory).map_err(|error| unwritable(directory, &error))?;
     let Some(free) = free.filter(|free| *free <= needed.saturating_add(16 * MB)) else {

@@ -24,7 +24,7 @@ thread_local! {
     static TRACKED: RefCell<Vec<TrackedContainer>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Call this before sending the create request.
+/// Registers a container for removal. Call this before sending the create request.
 pub fn track(engine: &Engine, name: &str) {
     TRACKED.with_borrow_mut(|tracked| {
         tracked.push(TrackedContainer {

@@ -29,7 +29,7 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
     ))
 }
 
-/// Applies only if the CA in use is known to be the survivors' CA for the same port.
+/// Reports a certificate of another CA, if the CA in use is known to be the survivors' for that port.
 fn other_ca(own: &OwnCertificate, state: &ReplacementState) -> Option<String> {
     let settings = &state.node.settings;
     let has_peer_ca = own.setting == "peer-cert-file"

@@ -12,7 +12,7 @@ use node::view::WalIdentity;
 
 use crate::member::state::ReplacementState;
 
-/// The member's files hold writes that the cluster may lack.
+/// Refuses if the member's files hold writes that the cluster may lack.
 pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
     let sentence = match state.unreplicated_writes {
         0 => writes_in_files(state)?,

@@ -54,7 +54,7 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
     Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy))
 }
 
-/// A run that has locked the node passed these checks before it stopped the member or moved its data.
+/// Whether this run has locked the node, and so passed these checks before it changed anything.
 fn was_checked_by_this_run(state: &ReplacementState) -> bool {
     let lock = state.node.lock.as_ref().zip(state.unfinished_run.as_ref());
     lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
