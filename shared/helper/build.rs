@@ -32,22 +32,22 @@ fn main() -> Result<(), Box<dyn Error>> {
     watch_installed_targets();
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     let mut embedded = String::from("&[\n");
-    let mut any = false;
+    let mut has_target = false;
     for (architecture, triples) in TARGETS {
         let Some(triple) = triples.iter().find(|triple| is_installed(triple)) else {
             continue;
         };
         let built = build(cargo, Path::new("program/Cargo.toml"), triple, &out)?;
-        let kept = out.join(format!("etcd-node-helper-{architecture}"));
-        fs::copy(&built, &kept)?;
+        let destination = out.join(format!("etcd-node-helper-{architecture}"));
+        fs::copy(&built, &destination)?;
         writeln!(
             embedded,
             "    ({architecture:?}, include_bytes!({:?})),",
-            kept.display().to_string()
+            destination.display().to_string()
         )?;
-        any = true;
+        has_target = true;
     }
-    if !any {
+    if !has_target {
         println!(
             "cargo::warning=no Linux target is installed, so the plugins cannot work on nodes. Run \
              `rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl` and build again"

@@ -9,7 +9,7 @@ use docker_client::{Engine, Environment, ListFilter, context_names};
 
 use crate::args::{Cli, EngineArgs};
 use crate::gather;
-use crate::name_cache::{NameCache, Named};
+use crate::name_cache::{NameAndImage, NameCache};
 
 /// Returns the completions in the format that docker and kubectl expect.
 pub fn complete(words: &[OsString]) -> String {
@@ -21,7 +21,7 @@ fn command(words: &[OsString]) -> Command {
     attach(Cli::command(), &|id| {
         let words = words.clone();
         Some(match id {
-            "containers" | "diff" => ArgValueCandidates::new(move || containers(&words)),
+            "containers" | "diff" => ArgValueCandidates::new(move || container_candidates(&words)),
             "context" => ArgValueCandidates::new(|| {
                 let names = context_names(&Environment::from_process());
                 names.into_iter().map(CompletionCandidate::new).collect()
@@ -32,13 +32,13 @@ fn command(words: &[OsString]) -> Command {
 }
 
 /// Lists the containers of the selected engine, from the cache if the engine does not respond in time.
-fn containers(words: &[OsString]) -> Vec<CompletionCandidate> {
+fn container_candidates(words: &[OsString]) -> Vec<CompletionCandidate> {
     let engine = engine_args(words).and_then(|args| gather::engine(&args).ok());
     let Some(engine) = engine else {
         return Vec::new();
     };
     let cache = NameCache::of(engine.host());
-    let names = match (run_with_timeout(list(&engine)), cache) {
+    let names = match (run_with_timeout(list_containers(&engine)), cache) {
         (Some(names), cache) => {
             // An error message would only disturb the prompt.
             let _ = cache.map(|cache| cache.save(&names));
@@ -62,13 +62,13 @@ fn engine_args(words: &[OsString]) -> Option<EngineArgs> {
     EngineArgs::from_arg_matches(&matches).ok()
 }
 
-async fn list(engine: &Engine) -> Option<Vec<Named>> {
+async fn list_containers(engine: &Engine) -> Option<Vec<NameAndImage>> {
     let filter = ListFilter {
         all: true,
         ..ListFilter::default()
     };
     let list = engine.list_containers(&filter).await.ok()?;
-    let mut named: Vec<Named> = list
+    let mut names: Vec<NameAndImage> = list
         .iter()
         .filter_map(|container| {
             let name = container.pointer("/Names/0")?.as_str()?;
@@ -77,8 +77,8 @@ async fn list(engine: &Engine) -> Option<Vec<Named>> {
             Some((name, image.unwrap_or_default().to_owned()))
         })
         .collect();
-    named.sort();
-    Some(named)
+    names.sort();
+    Some(names)
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ pub async fn show(
     }
     let lines = match other {
         Some(other) => {
-            let right = gather::other(cli, &left, other).await?;
+            let right = gather::diff_target(cli, &left, other).await?;
             diff(&prepared.source, &right)
                 .into_iter()
                 .map(|one| one.line)

@@ -10,35 +10,35 @@ use containers::recreate::{
 use docker_client::Engine;
 
 use crate::args::Cli;
-use crate::{alone, ask};
+use crate::{ask, container_lock};
 
 /// Restores the old container of an interrupted run, unless the new one works. Returns whether the new
 /// container stays, in which case that run's change is complete.
-pub async fn put_right(
+pub async fn recover_interrupted_run(
     engine: &Engine,
     name: &str,
     cli: &Cli,
     printer: Printer,
     stop: &Cancellation,
 ) -> Result<bool, ShownError> {
-    let left = leftovers(engine, name).await?;
-    let Some(first) = left.first() else {
+    let leftover_containers = leftovers(engine, name).await?;
+    let Some(first) = leftover_containers.first() else {
         return Ok(false);
     };
-    let mut stays = false;
-    let elsewhere = left
+    let mut keeps_new_container = false;
+    let is_remote = leftover_containers
         .iter()
-        .any(|one| one.begun().1 != alone::this_machine());
-    let time = first.begun().0;
-    if elsewhere {
-        refuse_unless_over(name, time, cli)?;
+        .any(|one| one.origin().1 != container_lock::this_machine());
+    let time = first.origin().0;
+    if is_remote {
+        require_take_over(name, time, cli)?;
     }
-    let place = if elsewhere { " on another machine" } else { "" };
+    let place = if is_remote { " on another machine" } else { "" };
     let run = format!("an earlier run for \"{name}\", started at {time}{place}, did not finish");
-    let mut question = elsewhere.then_some("Has the run on the other machine stopped?");
+    let mut question = is_remote.then_some("Has the run on the other machine stopped?");
     match first {
         Leftover::Unused(_) => {
-            refuse_last_copy(engine, name, &left).await?;
+            refuse_last_copy(engine, name, &leftover_containers).await?;
             printer.note(&format!(
                 "{run}: removing the container that it created and never started"
             ));
@@ -49,7 +49,7 @@ pub async fn put_right(
                 question = Some("Restore it?");
             }
             Resolution::Complete => {
-                stays = true;
+                keeps_new_container = true;
                 printer.note(&format!(
                     "{run}, and the current container is left running; the old one is stopped and kept as \"{}\"",
                     kept_name(&old.name, &old.time)
@@ -60,13 +60,13 @@ pub async fn put_right(
     if let Some(question) = question.filter(|_| !cli.act.yes) {
         ask::confirm(question, printer, stop).await?;
     }
-    recover(engine, &left).await?;
-    Ok(stays)
+    recover(engine, &leftover_containers).await?;
+    Ok(keeps_new_container)
 }
 
 /// Refuses if the run began on another machine, because only the user knows whether it has ended. On
 /// this machine, the lock proves that it has.
-fn refuse_unless_over(name: &str, time: &str, cli: &Cli) -> Result<(), ShownError> {
+fn require_take_over(name: &str, time: &str, cli: &Cli) -> Result<(), ShownError> {
     if !cli.act.yes || cli.act.take_over {
         return Ok(());
     }

@@ -19,7 +19,7 @@ pub fn engine(args: &EngineArgs) -> Result<Engine, ShownError> {
 /// Reads the inspect data of the requested containers.
 pub async fn sources(cli: &Cli) -> Result<Vec<Source>, ShownError> {
     if is_saved(&cli.input) {
-        return saved(&cli.input);
+        return read_saved(&cli.input);
     }
     if cli.input.image_file.is_some() {
         return Err(ShownError::usage("--image-file requires --file or -")
@@ -43,13 +43,13 @@ pub fn is_saved(input: &Input) -> bool {
 }
 
 /// The container that `--diff OTHER` names: another one of the file, or else one of the engine.
-pub async fn other(cli: &Cli, source: &Source, name: &str) -> Result<Source, ShownError> {
+pub async fn diff_target(cli: &Cli, source: &Source, name: &str) -> Result<Source, ShownError> {
     if let Some(file) = cli.input.file.as_deref().filter(|file| !is_stdin(file)) {
-        let own = source.container.get("Id");
+        let source_id = source.container.get("Id");
         let all = from_file(file, &cli.input)?;
         let found = all
             .into_iter()
-            .find(|other| other.container.get("Id") != own && other.is_named(name));
+            .find(|other| other.container.get("Id") != source_id && other.is_named(name));
         if let Some(found) = found {
             return Ok(found);
         }
@@ -57,7 +57,7 @@ pub async fn other(cli: &Cli, source: &Source, name: &str) -> Result<Source, Sho
     Ok(Source::fetch(&engine(&cli.engine)?, name).await?)
 }
 
-fn saved(input: &Input) -> Result<Vec<Source>, ShownError> {
+fn read_saved(input: &Input) -> Result<Vec<Source>, ShownError> {
     let file = input.file.as_deref().unwrap_or(Path::new("-"));
     let origin = origin(file);
     let mut sources = from_file(file, input)?;
@@ -91,10 +91,14 @@ fn saved(input: &Input) -> Result<Vec<Source>, ShownError> {
 /// All containers in a file, with the images in it and in `--image-file`.
 fn from_file(file: &Path, input: &Input) -> Result<Vec<Source>, ShownError> {
     let images = match &input.image_file {
-        Some(file) => parse_images(&read(file)?, &origin(file))?,
+        Some(file) => parse_images(&read_limited(file)?, &origin(file))?,
         None => Vec::new(),
     };
-    Ok(parse_containers(&read(file)?, &origin(file), &images)?)
+    Ok(parse_containers(
+        &read_limited(file)?,
+        &origin(file),
+        &images,
+    )?)
 }
 
 fn is_stdin(file: &Path) -> bool {
@@ -110,7 +114,7 @@ fn origin(file: &Path) -> String {
 }
 
 /// Reads one byte more than the limit, which is enough for the parser to refuse the input.
-fn read(file: &Path) -> Result<Vec<u8>, ShownError> {
+fn read_limited(file: &Path) -> Result<Vec<u8>, ShownError> {
     let limit = MAX_SAVED_BYTES as u64 + 1;
     let mut bytes = Vec::new();
     let (result, kind) = if is_stdin(file) {

@@ -41,13 +41,13 @@ pub fn install(
         std::env::consts::EXE_SUFFIX
     ));
     if let Ok(found) = std::fs::symlink_metadata(&link) {
-        let is_this = link.canonicalize().is_ok_and(|real| real == program);
-        if is_this && !found.is_symlink() {
+        let is_this_binary = link.canonicalize().is_ok_and(|real| real == program);
+        if is_this_binary && !found.is_symlink() {
             printer.note(&format!("\"{}\" is already this binary", link.display()));
             return Ok(());
         }
         // A dangling link can be replaced.
-        if !is_this && link.exists() && !is_ours(&link) {
+        if !is_this_binary && link.exists() && !is_this_plugin(&link) {
             return Err(ShownError::refused(format!(
                 "\"{}\" already exists and is a different binary",
                 link.display()
@@ -55,22 +55,22 @@ pub fn install(
             .hinted("check that file, move it elsewhere, and try again"));
         }
     }
-    let program = lasting(&program, &link, std::env::var_os("PATH").as_deref());
+    let program = stable_link_target(&program, &link, std::env::var_os("PATH").as_deref());
     link_program(&program, &link).map_err(|error| failed(&link, error))?;
     printer.data(&format!("docker {PLUGIN_NAME}: {}", link.display()));
     Ok(())
 }
 
 /// Checks a plugin's metadata to find out whether it is an earlier version of this one.
-fn is_ours(plugin: &Path) -> bool {
+fn is_this_plugin(plugin: &Path) -> bool {
     let answer = Command::new(plugin).arg(METADATA).output();
     answer.is_ok_and(|output| is_own_metadata(&output.stdout))
 }
 
 /// Chooses a link target that survives upgrades. krew and other package managers delete each version's
 /// directory, but keep a link on PATH to the newest version.
-fn lasting(program: &Path, link: &Path, path: Option<&OsStr>) -> PathBuf {
-    let is_ours = |found: &PathBuf| {
+fn stable_link_target(program: &Path, link: &Path, path: Option<&OsStr>) -> PathBuf {
+    let links_to_program = |found: &PathBuf| {
         found.is_absolute()
             && found != link
             && found.is_symlink()
@@ -82,7 +82,7 @@ fn lasting(program: &Path, link: &Path, path: Option<&OsStr>) -> PathBuf {
             [NAMES.file, KUBECTL_FILE]
                 .map(|name| folder.join(format!("{name}{}", std::env::consts::EXE_SUFFIX)))
         })
-        .find(is_ours)
+        .find(links_to_program)
         .unwrap_or_else(|| program.to_owned())
 }
 
@@ -138,7 +138,7 @@ mod tests {
         std::fs::write(&program, "")?;
         let link = plugins.join("docker-inspectrun");
         let path = std::env::join_paths([&store, &plugins, &bin]).unwrap_or_default();
-        let found = || lasting(&program, &link, Some(&path));
+        let found = || stable_link_target(&program, &link, Some(&path));
         // The file itself on PATH is no link.
         assert_eq!(found(), program);
         let of_krew = bin.join(KUBECTL_FILE);
@@ -147,7 +147,7 @@ mod tests {
         std::fs::remove_file(&of_krew)?;
         symlink(&program, &of_krew)?;
         assert_eq!(found(), of_krew);
-        assert_eq!(lasting(&program, &link, None), program);
+        assert_eq!(stable_link_target(&program, &link, None), program);
         Ok(())
     }
 }

@@ -2,10 +2,10 @@
 
 //! `docker-inspect-run` prints the exact command that creates a container.
 
-mod alone;
 mod args;
 mod ask;
 mod completion;
+mod container_lock;
 mod diff;
 mod earlier_run;
 mod exit;

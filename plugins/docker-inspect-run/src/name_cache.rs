@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cli::system::{create_private_dir, private_file};
 
 /// Name and image of a container.
-pub type Named = (String, String);
+pub type NameAndImage = (String, String);
 
 /// The last known containers of an engine, for completion when the engine is slow. Losing it is
 /// harmless.
@@ -31,12 +31,12 @@ impl NameCache {
     }
 
     /// Returns an empty list if the cache is unreadable.
-    pub fn load(&self) -> Vec<Named> {
+    pub fn load(&self) -> Vec<NameAndImage> {
         let text = std::fs::read_to_string(&self.file).unwrap_or_default();
         serde_json::from_str(&text).unwrap_or_default()
     }
 
-    pub fn save(&self, names: &[Named]) -> std::io::Result<()> {
+    pub fn save(&self, names: &[NameAndImage]) -> std::io::Result<()> {
         if self.load() == names {
             return Ok(());
         }

@@ -18,7 +18,7 @@ pub const KUBECTL_FILE: &str = "kubectl-docker_inspect_run";
 
 /// Returns the name that the program was invoked by. docker and kubectl each require a different file
 /// name.
-pub fn called_as(argv0: Option<&OsStr>) -> String {
+pub fn invoked_name(argv0: Option<&OsStr>) -> String {
     let file = argv0.and_then(|argv0| Path::new(argv0).file_stem());
     let file = file.unwrap_or_default().to_string_lossy();
     if file == KUBECTL_FILE {
@@ -49,7 +49,7 @@ mod tests {
             ("", "docker-inspect-run"),
         ];
         for (argv0, want) in cases {
-            assert_eq!(called_as(Some(OsStr::new(argv0))), want);
+            assert_eq!(invoked_name(Some(OsStr::new(argv0))), want);
         }
     }
 }

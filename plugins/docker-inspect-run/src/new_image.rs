@@ -13,23 +13,23 @@ pub async fn apply(
     changes: &Changes,
     printer: Printer,
 ) -> Result<Vec<Difference>, ShownError> {
-    let Some(word) = &changes.image else {
+    let Some(reference) = &changes.image else {
         return Ok(Vec::new());
     };
-    let image = match engine.inspect_image(word).await {
+    let image = match engine.inspect_image(reference).await {
         Ok(image) => image,
         Err(EngineError::NotFound { .. }) => {
             printer.note(&format!(
-                "the engine does not have \"{word}\" yet, so its defaults are unknown"
+                "the engine does not have \"{reference}\" yet, so its defaults are unknown"
             ));
             return Ok(Vec::new());
         }
         Err(error) => return Err(error.into()),
     };
-    let with = with_image(&prepared.source, &prepared.request, &image);
-    let mut differences = diff(&prepared.source, &with);
+    let predicted = with_image(&prepared.source, &prepared.request, &image);
+    let mut differences = diff(&prepared.source, &predicted);
     // The user asked for these differences.
     differences.retain(|one| !matches!(one.field.as_str(), "Image" | "Config.Image"));
-    prepared.source = with;
+    prepared.source = predicted;
     Ok(differences)
 }

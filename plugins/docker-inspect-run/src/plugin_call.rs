@@ -13,7 +13,7 @@ pub const METADATA: &str = "docker-cli-plugin-metadata";
 const VENDOR: &str = "kubectl-etcd";
 
 /// Options that docker puts before a plugin's name, with a value in the next word.
-const WITH_VALUE: [&str; 9] = [
+const OPTIONS_WITH_VALUE: [&str; 9] = [
     "--config",
     "-c",
     "--context",
@@ -37,7 +37,7 @@ pub enum Call {
 }
 
 /// Parses an invocation by a user, or by docker as its plugin.
-pub fn understand(argv: Vec<OsString>) -> Call {
+pub fn parse_call(argv: Vec<OsString>) -> Call {
     let words: Vec<String> = argv
         .iter()
         .skip(1)
@@ -48,8 +48,10 @@ pub fn understand(argv: Vec<OsString>) -> Call {
         Some("__complete" | "__completeNoDesc") => {
             let mut rest: Vec<OsString> = argv.into_iter().skip(2).collect();
             // The word under the cursor may be the beginning of a container of that name.
-            if let Some(own) = own_name(&words[1..]).filter(|own| own + 1 < rest.len()) {
-                rest.remove(own);
+            if let Some(index) =
+                plugin_name_index(&words[1..]).filter(|index| index + 1 < rest.len())
+            {
+                rest.remove(index);
             }
             return Call::Complete(rest);
         }
@@ -68,8 +70,8 @@ pub fn understand(argv: Vec<OsString>) -> Call {
                 argv.push("--help".into());
             }
             _ => {
-                if let Some(own) = own_name(&words) {
-                    argv.remove(own + 1);
+                if let Some(index) = plugin_name_index(&words) {
+                    argv.remove(index + 1);
                 }
             }
         }
@@ -78,7 +80,7 @@ pub fn understand(argv: Vec<OsString>) -> Call {
 }
 
 /// Returns the position of the plugin's name, which follows docker's options.
-fn own_name(words: &[String]) -> Option<usize> {
+fn plugin_name_index(words: &[String]) -> Option<usize> {
     let mut rest = words.iter().enumerate();
     while let Some((index, word)) = rest.next() {
         if word == PLUGIN_NAME {
@@ -87,7 +89,7 @@ fn own_name(words: &[String]) -> Option<usize> {
         if !word.starts_with('-') {
             return None;
         }
-        if WITH_VALUE.contains(&word.as_str()) || word == "--tlskey" {
+        if OPTIONS_WITH_VALUE.contains(&word.as_str()) || word == "--tlskey" {
             rest.next();
         }
     }
@@ -125,7 +127,7 @@ mod tests {
     }
 
     fn call(words: &[&str]) -> Call {
-        understand(words.iter().map(OsString::from).collect())
+        parse_call(words.iter().map(OsString::from).collect())
     }
 
     fn run(words: &[&str]) -> Call {

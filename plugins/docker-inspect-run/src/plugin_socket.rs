@@ -10,17 +10,19 @@ use tokio::io::{AsyncRead as _, ReadBuf};
 use tokio::net::UnixStream;
 
 /// The variable that has the socket's address.
-const VARIABLE: &str = "DOCKER_CLI_PLUGIN_SOCKET";
+const SOCKET_VARIABLE: &str = "DOCKER_CLI_PLUGIN_SOCKET";
 
 /// The connection to docker's client that runs this program.
-pub struct Docker(UnixStream);
+pub struct PluginSocket(UnixStream);
 
 /// Returns `None` unless a docker client that supports the socket started this process.
-pub fn connect() -> Option<Docker> {
-    let address = std::env::var(VARIABLE).ok().filter(|it| !it.is_empty())?;
+pub fn connect() -> Option<PluginSocket> {
+    let address = std::env::var(SOCKET_VARIABLE)
+        .ok()
+        .filter(|it| !it.is_empty())?;
     let stream = open(&address).ok()?;
     stream.set_nonblocking(true).ok()?;
-    UnixStream::from_std(stream).ok().map(Docker)
+    UnixStream::from_std(stream).ok().map(PluginSocket)
 }
 
 fn open(address: &str) -> std::io::Result<std::os::unix::net::UnixStream> {
@@ -36,7 +38,7 @@ fn open(address: &str) -> std::io::Result<std::os::unix::net::UnixStream> {
     UnixStream::connect_addr(&address)
 }
 
-impl Docker {
+impl PluginSocket {
     /// Ready once docker's client has closed its end.
     pub fn poll_ended(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let mut bytes = [0; 64];

@@ -30,7 +30,7 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
             }
             result => result?,
         };
-        say_changes(&changed, printer);
+        print_changes(&changed, printer);
         if cli.output.redact {
             let count = redact(&mut request);
             let values = if count == 1 { "value is" } else { "values are" };
@@ -64,7 +64,7 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
         Format::Argv | Format::Json => texts.concat(),
     };
     let serious = losses.iter().filter(|(_, loss)| !loss.harmless).count();
-    say_losses(&losses, printer);
+    print_losses(&losses, printer);
     if cli.output.strict && serious > 0 {
         return Err(ShownError::failed(format!(
             "the command cannot express {serious} of the container's fields (listed above)"
@@ -125,7 +125,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
 
 /// Prints the changes to stderr. Secrets are always masked: the user knows the new value and does not
 /// need the old one.
-pub fn say_changes(changed: &[Changed], printer: Printer) {
+pub fn print_changes(changed: &[Changed], printer: Printer) {
     for change in changed {
         let mask = |text: &str| match change.field.as_str() {
             "Config.Env" | "Config.Labels" => mask_entry(text),
@@ -143,7 +143,7 @@ pub fn say_changes(changed: &[Changed], printer: Printer) {
 }
 
 /// Warns about the settings that the command cannot express.
-fn say_losses(losses: &[(String, Loss)], printer: Printer) {
+fn print_losses(losses: &[(String, Loss)], printer: Printer) {
     for (name, loss) in losses {
         let why = visible(&mask_text(&loss.why));
         let line = format!("{name}: {}: {why}", loss.field);

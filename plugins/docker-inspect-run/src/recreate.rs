@@ -8,14 +8,14 @@ use cli::output::{Printer, Steps};
 use containers::inspect::{Changes, Source, prepare};
 use containers::recreate::{
     Plan, assigned_ports, check_owner, dependents, files_outside_volumes, is_done, original_name,
-    recreate as act,
+    recreate as recreate_container,
 };
 use docker_client::Engine;
 use serde_json::Value;
 
 use crate::args::Cli;
-use crate::print::say_changes;
-use crate::{alone, ask, earlier_run, gather, new_image, signals};
+use crate::print::print_changes;
+use crate::{ask, container_lock, earlier_run, gather, new_image, signals};
 
 /// `--recreate`.
 pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
@@ -32,14 +32,18 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     let steps = Steps::new(printer);
     let stop = signals::stop_on_signal(steps.clone());
     // The plan is shown before a confirmation prompt, even in quiet mode.
-    let asking = if cli.act.yes {
+    let plan_printer = if cli.act.yes {
         printer
     } else {
         Printer::new(false, printer.is_plain())
     };
-    let _alone = alone::take(&identity(&engine.info().await?, engine.host()), &name)?;
-    let stays = earlier_run::put_right(&engine, &name, cli, asking, &stop).await?;
-    if stays && is_done(&engine, &name, &changes).await? {
+    let _lock = container_lock::acquire(
+        &engine_identity(&engine.info().await?, engine.host()),
+        &name,
+    )?;
+    let keeps_new_container =
+        earlier_run::recover_interrupted_run(&engine, &name, cli, plan_printer, &stop).await?;
+    if keeps_new_container && is_done(&engine, &name, &changes).await? {
         printer.note("the earlier run already made this change");
         let name = cli.change.name.as_ref().unwrap_or(&name);
         printer.data(&format!("container/{name} recreated"));
@@ -50,21 +54,21 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if let Some(warning) = check_owner(&source.container, cli.act.remove_old)? {
         printer.warning(&visible(&warning));
     }
-    let plan = plan(&engine, cli, source.clone(), &changes, asking).await?;
+    let plan = build_plan(&engine, cli, source.clone(), &changes, plan_printer).await?;
     refuse_references(&engine, &source, cli, printer).await?;
-    describe(&plan, asking);
+    print_plan(&plan, plan_printer);
     for port in assigned_ports(&source.container) {
-        asking.note(&format!(
+        plan_printer.note(&format!(
             "{port} on the host was assigned by the engine and may change"
         ));
     }
     if plan.remove_old || plan.auto_removed.is_some() {
-        warn_of_own_files(&engine, &source.container, &plan, cli, printer).await?;
+        warn_of_data_loss(&engine, &source.container, &plan, cli, printer).await?;
     }
     if !cli.act.yes {
         ask::confirm(&format!("Re-create \"{}\"?", plan.name), printer, &stop).await?;
     }
-    let done = act(&engine, &plan, &|step| steps.next(step), &stop).await;
+    let done = recreate_container(&engine, &plan, &|step| steps.next(step), &stop).await;
     steps.done();
     let done = done?;
     for warning in &done.warnings {
@@ -88,7 +92,7 @@ fn text<'a>(object: &'a Value, key: &str) -> &'a str {
 
 /// Identifies an engine regardless of how it is reached. podman returns a new ID in every response
 /// (podman `compat/info.go`).
-fn identity(info: &Value, host: &str) -> String {
+fn engine_identity(info: &Value, host: &str) -> String {
     let is_podman = info.get("BuildahVersion").is_some();
     match text(info, "ID") {
         id if !id.is_empty() && !is_podman => id.to_owned(),
@@ -96,7 +100,7 @@ fn identity(info: &Value, host: &str) -> String {
     }
 }
 
-async fn plan(
+async fn build_plan(
     engine: &Engine,
     cli: &Cli,
     source: Source,
@@ -105,7 +109,7 @@ async fn plan(
 ) -> Result<Plan, ShownError> {
     let old = source.clone();
     let mut prepared = prepare(source, changes, cli.output.fresh_volumes)?;
-    say_changes(&prepared.changed, printer);
+    print_changes(&prepared.changed, printer);
     for difference in new_image::apply(engine, &mut prepared, changes, printer).await? {
         printer.note(&format!("changed by the new image: {}", difference.line));
     }
@@ -119,7 +123,7 @@ async fn plan(
     plan.fresh_volumes = cli.output.fresh_volumes;
     plan.remove_old = cli.act.remove_old;
     plan.start |= cli.act.start;
-    plan.by = alone::this_machine();
+    plan.by = container_lock::this_machine();
     plan.stay_up = Duration::from_secs(cli.act.stay_up);
     plan.healthy_within = cli.act.wait.map(Duration::from_secs);
     Ok(plan)
@@ -150,20 +154,28 @@ async fn refuse_references(
 
 /// Warns that files outside the volumes are not carried over. With `--rm`, they are deleted as soon as
 /// the old container stops, even after a rollback, so the user must confirm that.
-async fn warn_of_own_files(
+async fn warn_of_data_loss(
     engine: &Engine,
     container: &Value,
     plan: &Plan,
     cli: &Cli,
     printer: Printer,
 ) -> Result<(), ShownError> {
-    const SHOWN: usize = 5;
+    const MAX_LISTED: usize = 5;
     let files = files_outside_volumes(&engine.changed_files(&plan.old_id).await?, container);
-    let shown: Vec<String> = files.iter().take(SHOWN).map(|path| visible(path)).collect();
+    let shown: Vec<String> = files
+        .iter()
+        .take(MAX_LISTED)
+        .map(|path| visible(path))
+        .collect();
     if files.is_empty() {
         return Ok(());
     }
-    let more = if files.len() > SHOWN { ", …" } else { "" };
+    let more = if files.len() > MAX_LISTED {
+        ", …"
+    } else {
+        ""
+    };
     let list = format!("{}{more}", shown.join(", "));
     if cli.act.yes && !plan.remove_old {
         let name = &plan.name;
@@ -181,7 +193,7 @@ async fn warn_of_own_files(
     Ok(())
 }
 
-fn describe(plan: &Plan, printer: Printer) {
+fn print_plan(plan: &Plan, printer: Printer) {
     printer.note(&format!(
         "\"{}\" will be {}; a new container from image \"{}\" will replace it",
         plan.name,
@@ -218,14 +230,14 @@ fn describe(plan: &Plan, printer: Printer) {
 mod tests {
     use serde_json::json;
 
-    use super::identity;
+    use super::engine_identity;
 
     #[test]
     fn two_runs_name_one_engine_alike() {
         let docker = json!({ "ID": "ABCD", "Name": "n1" });
-        assert_eq!(identity(&docker, "unix:///a"), "ABCD");
+        assert_eq!(engine_identity(&docker, "unix:///a"), "ABCD");
         let podman = json!({ "ID": "made up", "BuildahVersion": "1.28" });
-        assert_eq!(identity(&podman, "unix:///a"), "unix:///a");
-        assert_eq!(identity(&json!({}), "unix:///a"), "unix:///a");
+        assert_eq!(engine_identity(&podman, "unix:///a"), "unix:///a");
+        assert_eq!(engine_identity(&json!({}), "unix:///a"), "unix:///a");
     }
 }

@@ -9,7 +9,7 @@ use crate::{ask, gather, signals};
 
 /// `--remove-old` without `--recreate`: removes the stopped containers that earlier runs kept.
 pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
-    if asks_for_more(cli)? {
+    if has_unrelated_flags(cli)? {
         return Err(
             ShownError::usage("--remove-old cannot be combined with these flags")
                 .hinted("run `--remove-old` separately, or add `--recreate`"),
@@ -39,7 +39,7 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
 }
 
 /// Whether the command line has options that `--remove-old` would silently ignore.
-fn asks_for_more(cli: &Cli) -> Result<bool, ShownError> {
+fn has_unrelated_flags(cli: &Cli) -> Result<bool, ShownError> {
     let output = &cli.output;
     Ok(!cli.change.changes()?.is_empty()
         || cli.act.diff.is_some()
@@ -64,7 +64,7 @@ mod tests {
     fn what_would_not_be_done_is_seen() {
         let more = |words: &[&str]| {
             let words = [&["x", "--remove-old", "web"], words].concat();
-            asks_for_more(&Cli::parse_from(words)).is_ok_and(|more| more)
+            has_unrelated_flags(&Cli::parse_from(words)).is_ok_and(|more| more)
         };
         assert!(!more(&[]) && !more(&["--yes", "--quiet"]));
         for words in [

@@ -9,8 +9,8 @@ use cli::invocation::rewrite_examples;
 use cli::output::Printer;
 
 use crate::args::{Cli, Command};
-use crate::names::{KUBECTL_FILE, NAMES, called_as};
-use crate::plugin_call::{Call, metadata, understand};
+use crate::names::{KUBECTL_FILE, NAMES, invoked_name};
+use crate::plugin_call::{Call, metadata, parse_call};
 use crate::{completion, diff, exit, gather, install, print, recreate, remove_old};
 
 pub fn command() -> clap::Command {
@@ -19,16 +19,16 @@ pub fn command() -> clap::Command {
 
 pub fn run(argv: Vec<OsString>) -> ExitCode {
     net::install_crypto();
-    let name = called_as(argv.first().map(OsString::as_os_str));
-    if let Some(words) = helper_call(&argv) {
-        return answer(&words);
+    let name = invoked_name(argv.first().map(OsString::as_os_str));
+    if let Some(words) = completion_words(&argv) {
+        return print_completions(&words);
     }
-    let argv = match understand(argv) {
+    let argv = match parse_call(argv) {
         Call::Metadata => {
             Printer::new(true, true).exact(&metadata());
             return ExitCode::SUCCESS;
         }
-        Call::Complete(words) => return answer(&words),
+        Call::Complete(words) => return print_completions(&words),
         Call::Run(argv) => argv,
     };
     // krew's users have no `docker-inspect-run`.
@@ -88,13 +88,13 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
 }
 
 /// Returns the arguments if the binary was invoked as kubectl's completion helper.
-fn helper_call(argv: &[OsString]) -> Option<Vec<OsString>> {
+fn completion_words(argv: &[OsString]) -> Option<Vec<OsString>> {
     let by_name = argv.get(..1)?;
     cli::completion::requested_words(by_name)?;
     cli::completion::requested_words(argv)
 }
 
-fn answer(words: &[OsString]) -> ExitCode {
+fn print_completions(words: &[OsString]) -> ExitCode {
     Printer::new(true, true).exact(&completion::complete(words));
     ExitCode::SUCCESS
 }

@@ -32,7 +32,7 @@ pub fn stop_on_signal(steps: Steps) -> Cancellation {
 #[cfg(unix)]
 struct Signals {
     all: Vec<tokio::signal::unix::Signal>,
-    docker: Option<plugin_socket::Docker>,
+    docker: Option<plugin_socket::PluginSocket>,
 }
 
 #[cfg(unix)]
@@ -56,19 +56,19 @@ impl Signals {
     /// Waits for the next signal, or forever if signals are unavailable.
     async fn next(&mut self) {
         std::future::poll_fn(|context| {
-            let came = self
+            let has_signal = self
                 .all
                 .iter_mut()
                 .any(|one| one.poll_recv(context).is_ready());
-            let ended = self
+            let has_docker_exited = self
                 .docker
                 .as_mut()
                 .is_some_and(|docker| docker.poll_ended(context).is_ready());
-            if ended {
+            if has_docker_exited {
                 // The docker client can exit only once.
                 self.docker = None;
             }
-            if came || ended {
+            if has_signal || has_docker_exited {
                 std::task::Poll::Ready(())
             } else {
                 std::task::Poll::Pending

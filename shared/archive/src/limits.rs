@@ -10,7 +10,7 @@ const MAX_ENTRIES: u64 = 500_000;
 /// A log compresses much less than this, because each line has another time.
 const MAX_EXPANSION: u64 = 500;
 /// The expansion is not limited below this size.
-const SMALL_BYTES: u64 = 64 << 20;
+const MIN_ALLOWED_BYTES: u64 = 64 << 20;
 const MAX_NESTING: usize = 3;
 const MAX_DIRECTORY_DEPTH: usize = 64;
 
@@ -38,7 +38,7 @@ impl Usage {
             .stored_bytes
             .get()
             .saturating_mul(MAX_EXPANSION)
-            .max(SMALL_BYTES);
+            .max(MIN_ALLOWED_BYTES);
         self.require(total <= allowed, MAX_EXPANSION, "times the compressed size")
     }
 

@@ -26,7 +26,7 @@ impl Temporary {
         };
         let unpack = || -> std::io::Result<_> {
             let (mut file, name) = NamedTempFile::new()?.into_parts();
-            let (path, name) = path_of(&file, name);
+            let (path, name) = unlink_if_possible(&file, name);
             extract(archive, format, &mut file, &std::env::temp_dir())?;
             Ok(Some(Self {
                 path,
@@ -43,7 +43,7 @@ impl Temporary {
 
 /// On Linux the name is removed at once, so that not even a killed process leaves Secrets behind.
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
-fn path_of(
+fn unlink_if_possible(
     file: &std::fs::File,
     name: tempfile::TempPath,
 ) -> (PathBuf, Option<tempfile::TempPath>) {

@@ -79,19 +79,19 @@ pub(crate) fn extract(
     directory: &Path,
 ) -> io::Result<()> {
     let file = File::open(archive)?;
-    let room = Room {
+    let space = FreeSpace {
         directory,
         free: free_bytes(directory)?,
     };
     check_limit(file.metadata()?.len())?;
     match format {
-        Format::Gzip => copy(MultiGzDecoder::new(file), to, &room),
+        Format::Gzip => copy(MultiGzDecoder::new(file), to, &space),
         Format::Zip => {
             let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
             let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
             let entry = snapshot_entry(&zip, &mut buffer)?;
-            room.check(entry.0.uncompressed_size_hint())?;
-            copy(open(&zip, entry)?, to, &room)
+            space.check(entry.0.uncompressed_size_hint())?;
+            copy(open(&zip, entry)?, to, &space)
         }
     }
 }
@@ -111,7 +111,7 @@ fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
         let entry = (record.wayfinder(), record.compression_method());
         // RKE1's state file holds the cluster's private keys, so it is not even decompressed.
         let is_skipped = record.is_dir() || record.file_path().as_ref().ends_with(b".rkestate");
-        if !is_skipped && declared_bytes(&head(&mut open(zip, entry)?)?).is_some() {
+        if !is_skipped && declared_bytes(&read_head(&mut open(zip, entry)?)?).is_some() {
             found.push(entry);
         }
     }
@@ -135,20 +135,20 @@ pub(crate) fn open(zip: &Zip, (place, method): Entry) -> io::Result<impl Read> {
     Ok(entry.verifying_reader(reader))
 }
 
-fn copy(mut from: impl Read, to: &mut File, room: &Room<'_>) -> io::Result<()> {
-    let head = head(&mut from)?;
+fn copy(mut from: impl Read, to: &mut File, space: &FreeSpace<'_>) -> io::Result<()> {
+    let head = read_head(&mut from)?;
     // A gzip file does not record a size above 4 GiB, but the database does.
-    room.check(declared_bytes(&head).ok_or_else(no_snapshot)?)?;
-    let limit = room.free.map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
+    space.check(declared_bytes(&head).ok_or_else(no_snapshot)?)?;
+    let limit = space.free.map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
     let mut to = BufWriter::with_capacity(1 << 20, to);
-    room.check(io::copy(
+    space.check(io::copy(
         &mut head.as_slice().chain(from).take(limit + 1),
         &mut to,
     )?)?;
     to.flush()
 }
 
-fn head(from: &mut impl Read) -> io::Result<Vec<u8>> {
+fn read_head(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     from.take(HEAD_BYTES).read_to_end(&mut head)?;
     Ok(head)
@@ -157,7 +157,7 @@ fn head(from: &mut impl Read) -> io::Result<Vec<u8>> {
 /// The size that a database's meta pages declare. `None` if `head` has no meta page. One may be
 /// damaged, so the smaller size counts.
 fn declared_bytes(head: &[u8]) -> Option<u64> {
-    let at = |page: usize| {
+    let size_at = |page: usize| {
         let word = |offset: usize| {
             Some(u32::from_le_bytes(
                 *head.get(page + offset..)?.first_chunk()?,
@@ -167,7 +167,7 @@ fn declared_bytes(head: &[u8]) -> Option<u64> {
         (word(16)? == BBOLT_MAGIC).then_some(pages.saturating_mul(word(24)?.into()))
     };
     let second_pages = (12..=16).map(|bits| 1 << bits);
-    second_pages.chain([0]).filter_map(at).min()
+    second_pages.chain([0]).filter_map(size_at).min()
 }
 
 fn no_snapshot() -> io::Error {
@@ -186,12 +186,12 @@ fn check_limit(bytes: u64) -> io::Result<()> {
     }
 }
 
-struct Room<'a> {
+struct FreeSpace<'a> {
     directory: &'a Path,
     free: Option<u64>,
 }
 
-impl Room<'_> {
+impl FreeSpace<'_> {
     fn check(&self, bytes: u64) -> io::Result<()> {
         check_limit(bytes)?;
         match self.free.filter(|free| *free < bytes) {

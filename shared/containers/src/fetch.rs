@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use crate::inspect::{EngineFacts, Source, names_image, referred_ids};
 
 /// The number of concurrent calls. Over ssh, each needs its own channel.
-const PARALLEL: usize = 8;
+const MAX_CONCURRENT_CALLS: usize = 8;
 
 impl Source {
     /// Fetches the inspect data, actual image and engine defaults of each container, in the given
@@ -53,7 +53,7 @@ async fn sources_of(
                 Err(EngineError::NotFound { .. }) if may_vanish => Ok(None),
                 Err(error) => Err(error),
             })
-            .buffered(PARALLEL)
+            .buffered(MAX_CONCURRENT_CALLS)
             .try_collect()
             .await?;
         Ok::<_, EngineError>(replies.into_iter().flatten().collect::<Vec<Reply>>())
@@ -61,7 +61,7 @@ async fn sources_of(
     let inspects = async {
         let replies = inspects.await?;
         let images = images_of(engine, &replies).await?;
-        let names = names_of(engine, &replies).await?;
+        let names = referenced_names(engine, &replies).await?;
         Ok::<_, EngineError>((replies, images, names))
     };
     // `info` is slow, so request it concurrently.
@@ -81,8 +81,8 @@ async fn sources_of(
         }
         let image = images.get(text(&container, "Image")).cloned().flatten();
         let image_now = match (&image, container.pointer("/Config/Image")) {
-            (Some(image), Some(Value::String(word))) if !names_image(word, image) => {
-                image_id(engine, word).await?
+            (Some(image), Some(Value::String(reference))) if !names_image(reference, image) => {
+                image_id(engine, reference).await?
             }
             _ => None,
         };
@@ -128,12 +128,15 @@ async fn images_of(
             Err(EngineError::NotFound { .. }) => Ok((id.to_owned(), None)),
             Err(error) => Err(error),
         })
-        .buffered(PARALLEL)
+        .buffered(MAX_CONCURRENT_CALLS)
         .try_collect()
         .await
 }
 
-async fn names_of(engine: &Engine, replies: &[Reply]) -> Result<Map<String, Value>, EngineError> {
+async fn referenced_names(
+    engine: &Engine,
+    replies: &[Reply],
+) -> Result<Map<String, Value>, EngineError> {
     let mut names = Map::new();
     for id in replies.iter().flat_map(|reply| referred_ids(&reply.json)) {
         if names.contains_key(&id) {
@@ -154,7 +157,7 @@ async fn names_of(engine: &Engine, replies: &[Reply]) -> Result<Map<String, Valu
             .json
             .pointer("/HostConfig/NetworkMode")
             .and_then(Value::as_str);
-        let Some(mode) = mode.filter(|mode| is_id(mode)) else {
+        let Some(mode) = mode.filter(|mode| is_network_id(mode)) else {
             continue;
         };
         match engine.inspect_network(mode).await {
@@ -168,8 +171,8 @@ async fn names_of(engine: &Engine, replies: &[Reply]) -> Result<Map<String, Valu
     Ok(names)
 }
 
-async fn image_id(engine: &Engine, word: &str) -> Result<Option<String>, EngineError> {
-    match engine.inspect_image(word).await {
+async fn image_id(engine: &Engine, reference: &str) -> Result<Option<String>, EngineError> {
+    match engine.inspect_image(reference).await {
         Ok(image) => Ok(Some(text(&image, "Id").to_owned())),
         Err(EngineError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error),
@@ -178,7 +181,7 @@ async fn image_id(engine: &Engine, word: &str) -> Result<Option<String>, EngineE
 
 /// Returns whether a network mode looks like a network ID. Nothing else shows this before the
 /// container's first start.
-fn is_id(mode: &str) -> bool {
+fn is_network_id(mode: &str) -> bool {
     mode.len() >= 12 && mode.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 

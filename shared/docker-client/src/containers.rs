@@ -57,7 +57,7 @@ impl Engine {
     /// typed form would drop or add fields.
     pub async fn inspect_container(&self, container: &str) -> Result<Value, EngineError> {
         let path = inspect_path(container)?;
-        self.object(&path).await
+        self.get_object(&path).await
     }
 
     /// Inspects a container in the API version that loses no setting, and returns the whole response.
@@ -94,13 +94,13 @@ impl Engine {
     pub async fn inspect_image(&self, image: &str) -> Result<Value, EngineError> {
         // Slashes stay unescaped, because the engine's route matches the rest of the path.
         let image: Vec<String> = image.split('/').map(segment).collect();
-        self.object(&format!("/images/{}/json", image.join("/")))
+        self.get_object(&format!("/images/{}/json", image.join("/")))
             .await
     }
 
     /// Returns the raw `docker network inspect` object for a name or ID.
     pub async fn inspect_network(&self, network: &str) -> Result<Value, EngineError> {
-        self.object(&format!("/networks/{}", segment(network)))
+        self.get_object(&format!("/networks/{}", segment(network)))
             .await
     }
 
@@ -110,7 +110,7 @@ impl Engine {
             .await
     }
 
-    async fn object(&self, path: &str) -> Result<Value, EngineError> {
+    async fn get_object(&self, path: &str) -> Result<Value, EngineError> {
         match self.get_json(path).await? {
             value @ Value::Object(_) => Ok(value),
             _ => Err(EngineError::InvalidResponse {
@@ -123,9 +123,9 @@ impl Engine {
 
 fn inspect_path(container: &str) -> Result<String, EngineError> {
     let name = container.strip_prefix('/').unwrap_or(container);
-    let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
     // No container has such a name, and "..", "/" or "" would address a different API route.
-    if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(known) {
+    if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(is_allowed) {
         return Err(EngineError::NotFound {
             message: format!("No such container: {container:?}"),
         });

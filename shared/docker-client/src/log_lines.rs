@@ -85,11 +85,11 @@ impl LineAssembler {
         self.bytes += part.len();
         let text = String::from_utf8_lossy(part);
         for piece in text.split_inclusive('\n') {
-            self.piece(stream, piece);
+            self.add_fragment(stream, piece);
         }
     }
 
-    fn piece(&mut self, stream: LogStream, piece: &str) {
+    fn add_fragment(&mut self, stream: LogStream, piece: &str) {
         let ended = piece.ends_with('\n');
         let piece = piece.strip_suffix('\n').unwrap_or(piece);
         let piece = piece.strip_suffix('\r').unwrap_or(piece);

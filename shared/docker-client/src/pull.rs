@@ -8,12 +8,12 @@ use futures_util::StreamExt as _;
 use super::{Engine, EngineError};
 
 /// Enough to pull an etcd image of about 60 MB over a very slow connection.
-const DEADLINE: Duration = Duration::from_secs(1800);
+const PULL_TIMEOUT: Duration = Duration::from_secs(1800);
 
 impl Engine {
     /// Pulls an image without credentials, as `docker pull` does for a public registry.
     pub async fn pull_image(&self, image: &str) -> Result<(), EngineError> {
-        let docker = self.bollard(DEADLINE).await?;
+        let docker = self.bollard(PULL_TIMEOUT).await?;
         let options = CreateImageOptionsBuilder::default()
             .from_image(image)
             .build();
@@ -24,6 +24,6 @@ impl Engine {
             }
             Ok(())
         };
-        self.http.with_timeout("pull", DEADLINE, work).await
+        self.http.with_timeout("pull", PULL_TIMEOUT, work).await
     }
 }

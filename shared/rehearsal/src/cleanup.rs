@@ -9,7 +9,7 @@ use super::names;
 use node::CONTAINER_LABEL;
 
 /// Removal is repeated, because the engine may still complete an interrupted create call.
-const PASSES: u32 = 20;
+const MAX_PASSES: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The numbers of removed resources.
@@ -28,13 +28,13 @@ impl Removed {
 
 impl std::fmt::Display for Removed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let many = |count: usize, noun| base::human::counted(count as u64, noun);
+        let counted = |count: usize, noun| base::human::counted(count as u64, noun);
         write!(
             f,
             "{}, {}, {}",
-            many(self.containers, "container"),
-            many(self.networks, "network"),
-            many(self.volumes, "volume")
+            counted(self.containers, "container"),
+            counted(self.networks, "network"),
+            counted(self.volumes, "volume")
         )
     }
 }
@@ -55,33 +55,33 @@ pub async fn disable_restarts(engine: &Engine, id: &str) -> Result<(), EngineErr
 /// Removes the containers, networks and volumes of one rehearsal.
 pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
-    let mut last = None;
-    let mut empty = 0;
-    for _ in 0..PASSES {
+    let mut last_error = None;
+    let mut empty_passes = 0;
+    for _ in 0..MAX_PASSES {
         match remove_once(engine, id).await {
             Ok(Removed {
                 containers: 0,
                 networks: 0,
                 volumes: 0,
-            }) => empty += 1,
+            }) => empty_passes += 1,
             Ok(more) => {
-                empty = 0;
+                empty_passes = 0;
                 removed.containers += more.containers;
                 removed.networks += more.networks;
                 removed.volumes += more.volumes;
             }
             // For example, a new container has just mounted a volume.
             Err(error) => {
-                empty = 0;
-                last = Some(error);
+                empty_passes = 0;
+                last_error = Some(error);
             }
         }
-        if empty == 2 {
+        if empty_passes == 2 {
             return Ok(removed);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Err(last.unwrap_or_else(|| EngineError::InvalidResponse {
+    Err(last_error.unwrap_or_else(|| EngineError::InvalidResponse {
         what: names::label(id),
         why: "some resources remain after repeated attempts".to_owned(),
     }))

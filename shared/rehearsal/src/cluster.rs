@@ -15,7 +15,7 @@ use super::{names, request};
 use engine::Cluster;
 
 /// How long the members may take to form a cluster, including reading a large restored database.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Returns unused ports on 127.0.0.1.
@@ -37,7 +37,7 @@ pub fn settings(
     ports: &[u16],
     login: Option<Login>,
 ) -> Result<Settings, ShownError> {
-    let bare = Settings::merge(&AccessArgs::default(), &Environment::default(), None)?;
+    let defaults = Settings::merge(&AccessArgs::default(), &Environment::default(), None)?;
     let numbers = 1..=ports.len();
     let by_host: BTreeMap<String, u16> = numbers
         .clone()
@@ -57,7 +57,7 @@ pub fn settings(
             label: names::label(id),
             ports: by_host,
         }),
-        ..bare
+        ..defaults
     })
 }
 
@@ -126,9 +126,9 @@ pub async fn wait_healthy(
         if healthy == members {
             return Ok(());
         }
-        if begun.elapsed() > TIMEOUT {
+        if begun.elapsed() > START_TIMEOUT {
             return Err(RehearsalError::NotUp {
-                seconds: TIMEOUT.as_secs(),
+                seconds: START_TIMEOUT.as_secs(),
                 why: describe_failure(engine, id, healthy, members).await,
             });
         }

@@ -90,16 +90,16 @@ impl ClusterSpec {
                     .is_some_and(|listed| !listed.is_learner)
             })
             .collect();
-        let usual = Self::default();
+        let defaults = Self::default();
         let members = if voters.is_empty() {
-            usual.members
+            defaults.members
         } else {
             voters.len()
         };
         let found = name
             .map(|name| target::find(observation, name, false))
             .transpose()?;
-        let place = found.as_ref().and_then(|found| {
+        let target_index = found.as_ref().and_then(|found| {
             voters.iter().position(|member| {
                 member.listed.as_ref().is_some_and(|listed| {
                     listed.name == found.target.name
@@ -119,7 +119,7 @@ impl ClusterSpec {
             });
         Ok(Self {
             members,
-            target: place.unwrap_or(usual.target.min(members - 1)),
+            target: target_index.unwrap_or(defaults.target.min(members - 1)),
             stands_for: found.as_ref().map(|found| found.target.name.clone()),
             version: voters
                 .iter()

@@ -10,7 +10,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
 const PAGE_HEADER: u64 = 16;
-const ELEMENT: u64 = 16;
+const ELEMENT_BYTES: u64 = 16;
 const META_MAGIC: u32 = 0xED0C_DAED;
 const IS_BRANCH: u16 = 1;
 const IS_LEAF: u16 = 2;
@@ -24,15 +24,16 @@ const LARGEST_PAGE: u32 = 1 << 16;
 pub(crate) fn duplicate_page_reference(path: &Path, offset: u64) -> io::Result<()> {
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let database = Database::open(file, offset)?;
-    let root = database.bucket(b"key")?;
+    let root = database.bucket_root(b"key")?;
     let (flags, count) = database.page_head(root)?;
     if flags & IS_BRANCH == 0 || count < 2 {
         return Err(cannot_corrupt(
             "its bucket \"key\" is too small to have a branch page",
         ));
     }
-    let element =
-        |index: u64| database.page_at(root) + PAGE_HEADER + index * ELEMENT + ID_IN_ELEMENT;
+    let element = |index: u64| {
+        database.page_offset(root) + PAGE_HEADER + index * ELEMENT_BYTES + ID_IN_ELEMENT
+    };
     let first = database.u64_at(element(0))?;
     let mut file = &database.file;
     file.seek(SeekFrom::Start(offset + element(1)))?;
@@ -63,7 +64,7 @@ impl Database {
         database.page_size = page_size.into();
         let mut newest = None;
         for page in 0..2 {
-            let meta = database.page_at(page) + PAGE_HEADER;
+            let meta = database.page_offset(page) + PAGE_HEADER;
             let txid = database.u64_at(meta + 48)?;
             if database.u32_at(meta)? == META_MAGIC && newest.is_none_or(|(known, _)| txid > known)
             {
@@ -77,14 +78,14 @@ impl Database {
     }
 
     /// The root page of a top-level bucket.
-    fn bucket(&self, name: &[u8]) -> io::Result<u64> {
+    fn bucket_root(&self, name: &[u8]) -> io::Result<u64> {
         let (flags, count) = self.page_head(self.root)?;
         if flags & IS_LEAF == 0 {
             return Err(cannot_corrupt("its list of buckets is not a leaf page"));
         }
         for index in 0..u64::from(count) {
             // flags u32, pos u32, ksize u32, vsize u32
-            let element = self.page_at(self.root) + PAGE_HEADER + index * ELEMENT;
+            let element = self.page_offset(self.root) + PAGE_HEADER + index * ELEMENT_BYTES;
             let key = element + u64::from(self.u32_at(element + 4)?);
             let length = self.u32_at(element + 8)?;
             if usize::try_from(length).ok() != Some(name.len()) {
@@ -103,13 +104,13 @@ impl Database {
         ))
     }
 
-    fn page_at(&self, page: u64) -> u64 {
+    fn page_offset(&self, page: u64) -> u64 {
         page.saturating_mul(self.page_size)
     }
 
     /// Returns a page's flags and its number of elements.
     fn page_head(&self, page: u64) -> io::Result<(u16, u16)> {
-        let at = self.page_at(page);
+        let at = self.page_offset(page);
         let number = |at| self.array(at).map(u16::from_le_bytes);
         Ok((number(at + 8)?, number(at + 10)?))
     }

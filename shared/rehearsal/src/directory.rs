@@ -10,11 +10,11 @@ use super::error::RehearsalError;
 use engine::journal::{JournalError, runs_directory};
 
 /// The file that a running rehearsal keeps locked, which distinguishes it from a killed one.
-const LOCK: &str = "lock";
+const LOCK_FILE: &str = "lock";
 /// The file that marks a cluster that the user chose to keep.
-const KEPT: &str = "kept";
+const KEPT_FILE: &str = "kept";
 /// The file that holds the engine's address.
-const ENGINE: &str = "engine";
+const ENGINE_FILE: &str = "engine";
 
 /// Returns `$XDG_STATE_HOME/kubectl-etcd/rehearsals`, which has a directory for each rehearsal.
 pub fn rehearsals_directory() -> Result<PathBuf, JournalError> {
@@ -48,7 +48,7 @@ impl Directory {
         let path = root.join(id);
         create_private_dir(&path).map_err(file_error(&path))?;
         let directory = Self::take(root, id)?;
-        fs::write(path.join(ENGINE), engine).map_err(file_error(&path))?;
+        fs::write(path.join(ENGINE_FILE), engine).map_err(file_error(&path))?;
         Ok(directory)
     }
 
@@ -59,7 +59,7 @@ impl Directory {
             .write(true)
             .create(true)
             .truncate(false)
-            .open(path.join(LOCK))
+            .open(path.join(LOCK_FILE))
             .map_err(file_error(&path))?;
         if !try_lock(&file).map_err(file_error(&path))? {
             return Err(RehearsalError::Running { id: id.to_owned() });
@@ -73,7 +73,7 @@ impl Directory {
 
     /// Records that the user chose to keep the cluster.
     pub fn keep(&self) -> Result<(), RehearsalError> {
-        fs::write(self.path.join(KEPT), "").map_err(file_error(&self.path))
+        fs::write(self.path.join(KEPT_FILE), "").map_err(file_error(&self.path))
     }
 
     pub fn remove(self) -> Result<(), RehearsalError> {
@@ -91,7 +91,7 @@ pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     entries
         .filter(|entry| {
-            fs::read_to_string(entry.path().join(ENGINE)).is_ok_and(|known| known == engine)
+            fs::read_to_string(entry.path().join(ENGINE_FILE)).is_ok_and(|known| known == engine)
         })
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect()
@@ -99,11 +99,11 @@ pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
 
 pub fn status(root: &Path, id: &str) -> Status {
     let path = root.join(id);
-    let Ok(file) = OpenOptions::new().write(true).open(path.join(LOCK)) else {
+    let Ok(file) = OpenOptions::new().write(true).open(path.join(LOCK_FILE)) else {
         return Status::Unknown;
     };
     match try_lock(&file) {
-        Ok(true) if path.join(KEPT).exists() => Status::Kept,
+        Ok(true) if path.join(KEPT_FILE).exists() => Status::Kept,
         Ok(true) => Status::LeftOver,
         Ok(false) => Status::Running,
         Err(_) => Status::Unknown,

@@ -13,12 +13,12 @@ use super::{damage, request, tar_file};
 pub const DESCRIPTION: &str = "its database refers to one page twice: it panics at every start";
 
 /// The number of restarts that counts as a crash loop (`docs/guides/replace.md`).
-const RESTARTS: u64 = 2;
+const CRASH_LOOP_RESTARTS: u64 = 2;
 /// etcd walks the whole database before it finds the fault.
-const TIMEOUT: Duration = Duration::from_secs(600);
+const CRASH_LOOP_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long etcd may take to shut down gracefully.
-const GRACE: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Corrupts a member's database and waits until it crash-loops. Returns the database's size.
 pub(crate) async fn break_member(
@@ -29,7 +29,7 @@ pub(crate) async fn break_member(
     let failed = |error: std::io::Error| RehearsalError::Break {
         why: error.to_string(),
     };
-    engine.stop_container(container, Some(GRACE)).await?;
+    engine.stop_container(container, Some(STOP_TIMEOUT)).await?;
     let tar = directory.join("database.tar");
     let snap = format!("{}/member/snap", request::DATA_DIR);
     tar_file::fetch(engine, container, &format!("{snap}/db"), &tar).await?;
@@ -45,10 +45,10 @@ pub(crate) async fn break_member(
     let begun = Instant::now();
     loop {
         let inspect = engine.inspect_container(container).await?;
-        if inspect["RestartCount"].as_u64() >= Some(RESTARTS) {
+        if inspect["RestartCount"].as_u64() >= Some(CRASH_LOOP_RESTARTS) {
             return Ok(bytes);
         }
-        if begun.elapsed() > TIMEOUT {
+        if begun.elapsed() > CRASH_LOOP_TIMEOUT {
             let why = "etcd is still running".to_owned();
             return Err(RehearsalError::Break { why });
         }

@@ -8,16 +8,16 @@ use base::error::ShownError;
 use etcd_api::{EtcdClient, EtcdError, wire};
 
 /// Enough keys to give the bucket the branch page that `damage` needs.
-const KEYS: usize = 1000;
+const KEY_COUNT: usize = 1000;
 /// etcd's own limit of operations in a transaction is 128 (embed/config.go, DefaultMaxTxnOps).
-const BATCH: usize = 100;
+const KEYS_PER_TRANSACTION: usize = 100;
 const VALUE_BYTES: usize = 512;
 const PREFIX: &str = "kubectl-etcd.io/rehearsal/";
 
 /// Writes test keys, in addition to any that a snapshot restored.
 pub async fn fill(client: &EtcdClient) -> Result<(), EtcdError> {
-    let keys: Vec<usize> = (0..KEYS).collect();
-    for batch in keys.chunks(BATCH) {
+    let keys: Vec<usize> = (0..KEY_COUNT).collect();
+    for batch in keys.chunks(KEYS_PER_TRANSACTION) {
         let put = |number: &usize| wire::RequestOp {
             request: Some(wire::Operation::Put(wire::PutRequest {
                 key: key(*number),
@@ -44,7 +44,7 @@ pub(crate) async fn keep_writing(
     acknowledged: &mut Vec<Vec<u8>>,
 ) -> Infallible {
     loop {
-        let key = key(KEYS + acknowledged.len());
+        let key = key(KEY_COUNT + acknowledged.len());
         if client
             .put(wire::PutRequest {
                 key: key.clone(),
@@ -74,9 +74,9 @@ pub async fn verify(client: &EtcdClient, acknowledged: &[Vec<u8>]) -> Result<usi
         .into_iter()
         .map(|pair| pair.key)
         .collect();
-    let expected = (0..KEYS).map(key).chain(acknowledged.iter().cloned());
+    let expected = (0..KEY_COUNT).map(key).chain(acknowledged.iter().cloned());
     match expected.filter(|key| !found.contains(key)).count() {
-        0 => Ok(KEYS + acknowledged.len()),
+        0 => Ok(KEY_COUNT + acknowledged.len()),
         missing => Err(ShownError::failed(format!(
             "the recovery lost {missing} of the acknowledged keys"
         ))),

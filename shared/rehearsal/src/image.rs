@@ -15,7 +15,7 @@ use super::request;
 pub const DEFAULT_IMAGE: &str = "quay.io/coreos/etcd:v3.5.30";
 
 /// Allows for a slow container start on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(60);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The user's image options.
 #[derive(Clone, Debug, Default)]
@@ -53,8 +53,8 @@ pub async fn choose_image(
         }
         Err(error) => return Err(error.into()),
     }
-    let asked = request::one_shot(id, &image, &["etcd", "--version"], &[]);
-    let output = run_once(engine, &asked, DEADLINE, async |_| Ok(())).await;
+    let body = request::one_shot(id, &image, &["etcd", "--version"], &[]);
+    let output = run_once(engine, &body, VERSION_TIMEOUT, async |_| Ok(())).await;
     let text = match output {
         Ok(output) => output.text,
         // The engine fails to start the container if the image has no etcd binary.

@@ -23,7 +23,7 @@ pub async fn run_once(
     prepare: impl AsyncFnOnce(&str) -> Result<(), RehearsalError>,
 ) -> Result<ContainerOutput, RehearsalError> {
     let id = engine.create_container(None, request).await?.id;
-    let ran: Result<ContainerOutput, RehearsalError> = async {
+    let result: Result<ContainerOutput, RehearsalError> = async {
         prepare(&id).await?;
         engine.start_container(&id).await?;
         let ended = engine.wait_container(&id, false, deadline).await?;
@@ -36,7 +36,7 @@ pub async fn run_once(
     }
     .await;
     let removed = engine.remove_container(&id, true, true).await;
-    let output = ran?;
+    let output = result?;
     removed?;
     Ok(output)
 }

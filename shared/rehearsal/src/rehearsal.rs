@@ -97,14 +97,14 @@ impl Rehearsal {
         cluster::wait_healthy(engine, id, &settings, members).await?;
         let client = client(&settings).await?;
         fill::fill(&client).await?;
-        let broken = if options.lost_quorum {
+        let broken_count = if options.lost_quorum {
             members.div_ceil(2)
         } else {
             1
         };
         let damage = async {
             let mut database_bytes = 0;
-            for offset in 0..broken {
+            for offset in 0..broken_count {
                 let target = names::member(id, (spec.target + offset) % members + 1);
                 printer.note(&format!("breaking \"{target}\": {}", fault::DESCRIPTION));
                 database_bytes = fault::break_member(engine, &target, directory.path()).await?;

@@ -11,8 +11,8 @@ pub const DATA_DIR: &str = "/var/lib/kubectl-etcd-rehearsal/etcd";
 /// The mount point of the snapshot's volume.
 pub(crate) const SNAPSHOT_VOLUME: &str = "/kubectl-etcd-snapshot";
 /// etcd's default ports, used within the Docker network.
-const CLIENT: u16 = 2379;
-const PEER: u16 = 2380;
+const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
 
 /// The settings of one member's container.
 pub struct Member<'a> {
@@ -31,11 +31,11 @@ pub struct Member<'a> {
 
 /// The client URL that a member advertises.
 pub fn client_url(id: &str, number: usize) -> String {
-    format!("http://{}:{CLIENT}", names::member(id, number))
+    format!("http://{}:{CLIENT_PORT}", names::member(id, number))
 }
 
 pub fn peer_url(id: &str, number: usize) -> String {
-    format!("http://{}:{PEER}", names::member(id, number))
+    format!("http://{}:{PEER_PORT}", names::member(id, number))
 }
 
 pub fn initial_cluster(id: &str, count: usize) -> String {
@@ -62,16 +62,16 @@ impl Member<'_> {
     pub fn request(&self) -> Value {
         let name = names::member(self.id, self.number);
         let network = names::network(self.id);
-        let client = format!("{CLIENT}/tcp");
+        let client = format!("{CLIENT_PORT}/tcp");
         let mut words = vec![
             format!("--name={name}"),
             format!("--data-dir={DATA_DIR}"),
-            format!("--listen-client-urls=http://0.0.0.0:{CLIENT}"),
+            format!("--listen-client-urls=http://0.0.0.0:{CLIENT_PORT}"),
             format!(
                 "--advertise-client-urls={}",
                 client_url(self.id, self.number)
             ),
-            format!("--listen-peer-urls=http://0.0.0.0:{PEER}"),
+            format!("--listen-peer-urls=http://0.0.0.0:{PEER_PORT}"),
             format!(
                 "--initial-advertise-peer-urls={}",
                 peer_url(self.id, self.number)

@@ -9,7 +9,7 @@ use super::one_shot::{ContainerOutput, run_once};
 use super::{names, request, tar_file};
 
 /// The name of the snapshot on its volume.
-const FILE: &str = "snapshot.db";
+const SNAPSHOT_FILE: &str = "snapshot.db";
 
 /// Restores a snapshot into the empty volumes of all members, with the image's own etcdutl or
 /// etcdctl.
@@ -43,7 +43,7 @@ pub async fn restore(
                 program.to_owned(),
                 "snapshot".to_owned(),
                 "restore".to_owned(),
-                format!("{}/{FILE}", request::SNAPSHOT_VOLUME),
+                format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_VOLUME),
                 format!("--name={name}"),
                 format!("--data-dir={}", request::DATA_DIR),
                 format!(
@@ -57,20 +57,20 @@ pub async fn restore(
                 ),
             ];
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
-            let asked = request::one_shot(id, image, &words, &mounts);
-            let is_first = number == 1 && program == "etcdutl";
-            let ran = run_once(engine, &asked, tar_file::DEADLINE, async |container| {
-                if !is_first {
+            let body = request::one_shot(id, image, &words, &mounts);
+            let needs_upload = number == 1 && program == "etcdutl";
+            let result = run_once(engine, &body, tar_file::DEADLINE, async |container| {
+                if !needs_upload {
                     return Ok(());
                 }
-                let tar =
-                    tar_file::stream_file(snapshot, FILE).map_err(|e| failed(e.to_string()))?;
+                let tar = tar_file::stream_file(snapshot, SNAPSHOT_FILE)
+                    .map_err(|e| failed(e.to_string()))?;
                 let directory = request::SNAPSHOT_VOLUME;
                 let put = engine.put_archive_stream(container, directory, tar, tar_file::DEADLINE);
                 Ok(put.await?)
             })
             .await;
-            match ran {
+            match result {
                 Ok(ended) => output = ended,
                 // The image has no etcdutl, so the container failed to start.
                 Err(RehearsalError::Engine(error)) if program == "etcdutl" => {

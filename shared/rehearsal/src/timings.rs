@@ -5,14 +5,14 @@ use engine::journal::{Entry, Event};
 
 /// Returns the duration of each completed step in a journal.
 pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
-    let mut found = Vec::new();
-    let mut begun = None;
+    let mut durations = Vec::new();
+    let mut current_step = None;
     for entry in entries {
         match &entry.event {
-            Event::Step { step, .. } => begun = Some((*step, entry.at)),
+            Event::Step { step, .. } => current_step = Some((*step, entry.at)),
             Event::Done { step, .. } => {
-                if let Some((_, at)) = begun.take().filter(|(known, _)| known == step) {
-                    found.push(StepTime {
+                if let Some((_, at)) = current_step.take().filter(|(known, _)| known == step) {
+                    durations.push(StepTime {
                         step: *step,
                         seconds: entry.at.duration_since(at).as_secs_f64(),
                     });
@@ -21,7 +21,7 @@ pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
             _ => {}
         }
     }
-    found
+    durations
 }
 
 #[cfg(test)]

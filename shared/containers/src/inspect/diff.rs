@@ -11,7 +11,7 @@ use super::json::{at, list, text};
 use super::redact::{mask_command, mask_field};
 
 /// Appended to the field of a variable that is set more than once.
-const AGAIN: &str = " again";
+const DUPLICATE_SUFFIX: &str = " again";
 
 /// A field in which two containers differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Difference {
 /// Compares what was requested for two containers, field by field in a stable order. IDs and
 /// running state are left out.
 pub fn diff(left: &Source, right: &Source) -> Vec<Difference> {
-    let (before, after) = (flat(left), flat(right));
+    let (before, after) = (comparable_fields(left), comparable_fields(right));
     let fields: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     fields
         .into_iter()
@@ -54,7 +54,7 @@ fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
             // Mask before slicing, because an earlier word can mark a later one as a secret.
             let masked = match field {
                 "Config.Cmd" => mask_command(&source.container["Config"]["Entrypoint"], value?),
-                _ => mask_field(field.trim_end_matches(AGAIN), value?),
+                _ => mask_field(field.trim_end_matches(DUPLICATE_SUFFIX), value?),
             };
             let items = list(&masked);
             match ends.and_then(|(begin, end)| items.get(begin..items.len().checked_sub(end)?)) {
@@ -81,7 +81,7 @@ fn common_ends(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
     (begin + end > 0).then_some((begin, end))
 }
 
-fn flat(source: &Source) -> BTreeMap<String, Value> {
+fn comparable_fields(source: &Source) -> BTreeMap<String, Value> {
     let container = &source.container;
     let mut fields = BTreeMap::new();
     fields.insert("Name".to_owned(), at(container, "Name").clone());
@@ -106,8 +106,8 @@ fn flat(source: &Source) -> BTreeMap<String, Value> {
         for key in ["Type", "Name", "Source", "Mode", "RW", "Propagation"] {
             let value = at(mount, key);
             // The path of a volume follows from its name.
-            let follows = key == "Source" && text(at(mount, "Type")) == "volume";
-            if !value.is_null() && !follows {
+            let is_volume_path = key == "Source" && text(at(mount, "Type")) == "volume";
+            if !value.is_null() && !is_volume_path {
                 fields.insert(format!("{name}.{key}"), value.clone());
             }
         }
@@ -135,7 +135,7 @@ fn flatten(name: &str, value: &Value, fields: &mut BTreeMap<String, Value>) {
                 };
                 let mut field = format!("{name}[{key}]");
                 while fields.contains_key(&field) {
-                    field.push_str(AGAIN);
+                    field.push_str(DUPLICATE_SUFFIX);
                 }
                 fields.insert(field, value);
             }

@@ -56,8 +56,8 @@ impl EditedContainer {
             ("Name", original.container.get("Name"), &request.name),
         ] {
             let from = from.and_then(|value| value.as_str()).unwrap_or_default();
-            let said = differences.iter().any(|one| one.field == field);
-            if !said && from.trim_start_matches('/') != to {
+            let is_listed = differences.iter().any(|one| one.field == field);
+            if !is_listed && from.trim_start_matches('/') != to {
                 lines.push(format!("{field}: {} -> {}", visible(from), visible(to)));
             }
         }

@@ -36,11 +36,11 @@ pub(super) fn requested(source: &Source) -> Vec<Endpoint> {
         return Vec::new();
     }
     let networks = pairs(at(at(container, "NetworkSettings"), "Networks"));
-    let named = source.names.get(mode).and_then(Value::as_str);
+    let mode_name = source.names.get(mode).and_then(Value::as_str);
     let is_primary = |name: &str, endpoint: &Value| {
         let id = text(at(endpoint, "NetworkID"));
         name == mode
-            || named == Some(name)
+            || mode_name == Some(name)
             || (mode == "default" && matches!(name, "bridge" | "nat" | "podman"))
             || (mode == "bridge" && name == "podman")
             || (mode.len() >= 12 && !id.is_empty() && id.starts_with(mode))
@@ -117,14 +117,14 @@ fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
 /// endpoint IDs and keeps a stopped container's address, so its status is used instead.
 fn mac_address(source: &Source, endpoint: &Value, primary: bool) -> String {
     let container = &source.container;
-    let asked = text(at(at(container, "Config"), "MacAddress"));
-    let shown = text(at(endpoint, "MacAddress"));
+    let requested_mac = text(at(at(container, "Config"), "MacAddress"));
+    let reported_mac = text(at(endpoint, "MacAddress"));
     let ran = text(at(at(container, "State"), "Status")) != "created";
     let attached = !text(at(endpoint, "EndpointID")).is_empty() || (source.engine.podman && ran);
     match (primary, attached) {
-        (true, _) if !asked.is_empty() => asked.to_owned(),
+        (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
         (_, true) => String::new(),
-        (_, false) => shown.to_owned(),
+        (_, false) => reported_mac.to_owned(),
     }
 }
 
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn only_aliases_that_were_asked_for_are_kept() {
         let container = json!({ "Id": "0123456789abcdef", "Config": { "Hostname": "h" } });
-        for (endpoint, asked) in [
+        for (endpoint, want) in [
             (json!({ "Aliases": ["a", "0123456789ab", "h"] }), vec!["a"]),
             // The user's aliases precede the ID.
             (json!({ "Aliases": ["h", "0123456789ab"] }), vec!["h"]),
@@ -146,7 +146,7 @@ mod tests {
             ),
             (json!({ "Aliases": null }), vec![]),
         ] {
-            assert_eq!(aliases(&container, &endpoint), asked, "{endpoint}");
+            assert_eq!(aliases(&container, &endpoint), want, "{endpoint}");
         }
     }
 }

@@ -28,8 +28,8 @@ fn is_none_or_empty(list: &Option<Vec<String>>) -> bool {
 }
 
 /// Merges a request with an image's defaults, as the engine does.
-pub(super) fn merge_command(asked: &CommandLine, image: &CommandLine) -> CommandLine {
-    let mut result = asked.clone();
+pub(super) fn merge_command(request: &CommandLine, image: &CommandLine) -> CommandLine {
+    let mut result = request.clone();
     if is_none_or_empty(&result.entrypoint) {
         if is_none_or_empty(&result.cmd) {
             result.cmd.clone_from(&image.cmd);
@@ -75,7 +75,7 @@ pub(super) fn requested_command(
     ];
     if let Some(exact) = candidates
         .iter()
-        .find(|asked| merge_command(asked, image) == *result)
+        .find(|request| merge_command(request, image) == *result)
     {
         return Ok(exact.clone());
     }
@@ -88,7 +88,7 @@ pub(super) fn requested_command(
     };
     match candidates
         .iter()
-        .find(|asked| same(&merge_command(asked, image), result))
+        .find(|request| same(&merge_command(request, image), result))
     {
         Some(same) => Ok(same.clone()),
         None => Err(CommandLine {
@@ -98,12 +98,12 @@ pub(super) fn requested_command(
     }
 }
 
-/// Appends the variables of `image` that `asked` does not set.
-pub(super) fn merge_env(asked: &[String], image: &[String]) -> Vec<String> {
+/// Appends the variables of `image` that `request` does not set.
+pub(super) fn merge_env(request: &[String], image: &[String]) -> Vec<String> {
     let inherited = image
         .iter()
-        .filter(|entry| !asked.iter().any(|own| key(own) == key(entry)));
-    asked.iter().chain(inherited).cloned().collect()
+        .filter(|entry| !request.iter().any(|own| key(own) == key(entry)));
+    request.iter().chain(inherited).cloned().collect()
 }
 
 fn key(entry: &str) -> &str {
@@ -114,11 +114,11 @@ fn key(entry: &str) -> &str {
 /// to give `result`. Also returns the image's variables that the container lacks.
 pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>, Vec<String>) {
     for length in 0..=result.len() {
-        let Some(asked) = result.get(..length) else {
+        let Some(request) = result.get(..length) else {
             break;
         };
-        if merge_env(asked, image) == result {
-            return (asked.to_vec(), Vec::new());
+        if merge_env(request, image) == result {
+            return (request.to_vec(), Vec::new());
         }
     }
     let extra = image
@@ -154,31 +154,31 @@ mod tests {
     #[test]
     fn only_what_the_image_does_not_give_is_asked_for() {
         let image = || (list(&["/e"]), list(&["c"]));
-        let asked = |entrypoint, cmd| Ok(CommandLine { entrypoint, cmd });
+        let request = |entrypoint, cmd| Ok(CommandLine { entrypoint, cmd });
         assert_eq!(
             ask(image(), (list(&["/e"]), list(&["c"]))),
-            asked(None, None)
+            request(None, None)
         );
         assert_eq!(
             ask(image(), (list(&["/e"]), list(&["d"]))),
-            asked(None, list(&["d"]))
+            request(None, list(&["d"]))
         );
         // Requesting any entrypoint, even the image's own, drops the image's command.
         assert_eq!(
             ask(image(), (list(&["/e"]), None)),
-            asked(list(&["/e"]), None)
+            request(list(&["/e"]), None)
         );
         assert_eq!(
             ask(image(), (None, list(&["c"]))),
-            asked(list(&[""]), list(&["c"]))
+            request(list(&[""]), list(&["c"]))
         );
         assert_eq!(
             ask((None, None), (None, list(&["x"]))),
-            asked(None, list(&["x"]))
+            request(None, list(&["x"]))
         );
         assert_eq!(
             ask(image(), (list(&["/f", "g"]), None)),
-            asked(list(&["/f", "g"]), None)
+            request(list(&["/f", "g"]), None)
         );
     }
 

@@ -9,8 +9,8 @@ use super::merge::strings;
 use super::{Endpoint, Source};
 
 /// Podman's defaults, from containers.conf(5).
-const SHM_BYTES: i64 = 65_536_000;
-const ULIMITS: [(&str, i64); 2] = [("nofile", 1_048_576), ("nproc", 32_768)];
+const DEFAULT_SHM_BYTES: i64 = 65_536_000;
+const DEFAULT_ULIMITS: [(&str, i64); 2] = [("nofile", 1_048_576), ("nproc", 32_768)];
 /// The capabilities that Docker grants by default and Podman does not.
 const DOCKER_ONLY_CAPABILITIES: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
 
@@ -21,20 +21,20 @@ pub(super) fn subtract(
     endpoints: &[Endpoint],
     source: &Source,
 ) {
-    config.insert("Env".to_owned(), environment(source));
-    defaults(config, host, source);
-    for (key, own) in [
+    config.insert("Env".to_owned(), user_environment(source));
+    remove_defaults(config, host, source);
+    for (key, default) in [
         ("UTSMode", "private"),
         ("PidMode", "private"),
         ("IpcMode", "shareable"),
         ("Runtime", "oci"),
         ("UsernsMode", "private"),
     ] {
-        if text(of(host, key)) == own {
+        if text(of(host, key)) == default {
             host.insert(key.to_owned(), json!(""));
         }
     }
-    if int(of(host, "ShmSize")) == SHM_BYTES {
+    if int(of(host, "ShmSize")) == DEFAULT_SHM_BYTES {
         host.insert("ShmSize".to_owned(), json!(0));
     }
     if int(of(host, "NanoCpus")) != 0 {
@@ -43,7 +43,7 @@ pub(super) fn subtract(
             host.insert(key.to_owned(), json!(0));
         }
     }
-    capabilities(host, source);
+    convert_capabilities(host, source);
     let ulimits: Vec<Value> = list(of(host, "Ulimits"))
         .iter()
         .filter_map(|one| {
@@ -51,14 +51,14 @@ pub(super) fn subtract(
                 .trim_start_matches("RLIMIT_")
                 .to_lowercase();
             let (soft, hard) = (int(at(one, "Soft")), int(at(one, "Hard")));
-            let own = ULIMITS
+            let is_default = DEFAULT_ULIMITS
                 .iter()
                 .any(|(known, value)| *known == name && *value == soft && soft == hard);
-            (!own).then(|| json!({ "Name": name, "Soft": soft, "Hard": hard }))
+            (!is_default).then(|| json!({ "Name": name, "Soft": soft, "Hard": hard }))
         })
         .collect();
     host.insert("Ulimits".to_owned(), json!(ulimits));
-    network(host, endpoints);
+    resolve_network_mode(host, endpoints);
     if let Some(health) = config.get_mut("Healthcheck").and_then(Value::as_object_mut)
         && texts(of(health, "Test")) == ["NONE"]
     {
@@ -67,15 +67,19 @@ pub(super) fn subtract(
 }
 
 /// Removes the default working directory, stop signal and swappiness.
-fn defaults(config: &mut Map<String, Value>, host: &mut Map<String, Value>, source: &Source) {
+fn remove_defaults(
+    config: &mut Map<String, Value>,
+    host: &mut Map<String, Value>,
+    source: &Source,
+) {
     let image = source.image.as_ref().map(|image| at(image, "Config"));
     let given = |key: &str| image.map_or("", |image| text(at(image, key)));
-    for (key, own) in [
+    for (key, default) in [
         ("WorkingDir", "/"),
         ("StopSignal", "15"),
         ("StopSignal", "SIGTERM"),
     ] {
-        if given(key).is_empty() && text(of(config, key)) == own {
+        if given(key).is_empty() && text(of(config, key)) == default {
             config.shift_remove(key);
         }
     }
@@ -87,11 +91,11 @@ fn defaults(config: &mut Map<String, Value>, host: &mut Map<String, Value>, sour
 }
 
 /// Podman reports the mode "bridge" for any user-defined network, so use the first network's name.
-fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
+fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     let mode = text(of(host, "NetworkMode"));
-    let own = endpoints.iter().any(|endpoint| endpoint.network == mode);
+    let is_on_bridge = endpoints.iter().any(|endpoint| endpoint.network == mode);
     if mode == "bridge"
-        && !own
+        && !is_on_bridge
         && let Some(first) = endpoints.first()
     {
         let name = json!(first.network);
@@ -102,7 +106,7 @@ fn network(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
 /// Podman 4.3 reports capabilities relative to Docker's defaults, so those in
 /// [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not at all if the user added them.
 /// Newer versions omit them by default, so their absence alone does not show that they were added.
-fn capabilities(host: &mut Map<String, Value>, source: &Source) {
+fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
     let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
     let all: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(bare).collect();
     let mut added: Vec<String> = texts(of(host, "CapAdd"))
@@ -132,7 +136,7 @@ fn capabilities(host: &mut Map<String, Value>, source: &Source) {
 }
 
 /// Returns the user's variables. Podman mixes its own among them, in no fixed order.
-fn environment(source: &Source) -> Value {
+fn user_environment(source: &Source) -> Value {
     let config = at(&source.container, "Config");
     let image = source
         .image
@@ -141,21 +145,23 @@ fn environment(source: &Source) -> Value {
     let image = image.and_then(strings).unwrap_or_default();
     let hostname = format!("HOSTNAME={}", text(at(config, "Hostname")));
     // HOSTNAME has this value with --uts host.
-    let of_host = source.engine.host_name.as_deref().unwrap_or_default();
-    let of_host = format!("HOSTNAME={of_host}");
-    let own = [
+    let host_variable = source.engine.host_name.as_deref().unwrap_or_default();
+    let host_variable = format!("HOSTNAME={host_variable}");
+    let podman_defaults = [
         "container=podman",
         "container=oci",
         "TERM=xterm",
         "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         hostname.as_str(),
-        of_host.as_str(),
+        host_variable.as_str(),
     ];
-    let asked: Vec<&str> = texts(at(config, "Env"))
+    let user_env: Vec<&str> = texts(at(config, "Env"))
         .into_iter()
-        .filter(|entry| !own.contains(entry) && !image.iter().any(|given| given == entry))
+        .filter(|entry| {
+            !podman_defaults.contains(entry) && !image.iter().any(|given| given == entry)
+        })
         .collect();
-    json!(asked)
+    json!(user_env)
 }
 
 /// Requests new anonymous volumes. Podman lists the old ones in `Binds` under generated names.
@@ -220,7 +226,7 @@ mod tests {
                 ..Source::default()
             };
             let mut host = Map::from_iter([("CapDrop".to_owned(), dropped)]);
-            capabilities(&mut host, &source);
+            convert_capabilities(&mut host, &source);
             assert_eq!(host["CapAdd"], added);
         }
     }

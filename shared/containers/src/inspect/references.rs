@@ -5,12 +5,12 @@ use serde_json::{Map, Value, json};
 use super::json::{at, of, text};
 
 /// Fields that name another container as `container:ID`.
-const MODES: [&str; 3] = ["NetworkMode", "PidMode", "IpcMode"];
+const NAMESPACE_FIELDS: [&str; 3] = ["NetworkMode", "PidMode", "IpcMode"];
 
 /// Returns the IDs of the containers whose network, PID or IPC namespace this container uses.
 pub fn referred_ids(container: &Value) -> Vec<String> {
     let host = at(container, "HostConfig");
-    let mut ids: Vec<String> = MODES
+    let mut ids: Vec<String> = NAMESPACE_FIELDS
         .iter()
         .filter_map(|key| text(at(host, key)).strip_prefix("container:"))
         .map(str::to_owned)
@@ -21,7 +21,7 @@ pub fn referred_ids(container: &Value) -> Vec<String> {
 
 /// Replaces `container:ID` with `container:NAME`.
 pub fn resolve_references(host_config: &mut Map<String, Value>, names: &Map<String, Value>) {
-    for key in MODES {
+    for key in NAMESPACE_FIELDS {
         let id = text(of(host_config, key))
             .strip_prefix("container:")
             .map(str::to_owned);

@@ -88,7 +88,7 @@ impl Request {
         }
         resolve_references(&mut request.host_config, &source.names);
         subtract_system_paths(&mut request.host_config);
-        request.platform = other_platform(source);
+        request.platform = foreign_platform(source);
         request
     }
 
@@ -235,18 +235,18 @@ impl Request {
         }
         let published = of(&self.host_config, "PortBindings");
         for key in ["Labels", "Volumes", "ExposedPorts"] {
-            if let (Some(Value::Object(own)), Value::Object(given)) =
+            if let (Some(Value::Object(own)), Value::Object(default)) =
                 (config.get_mut(key), at(image, key))
             {
                 // For volumes and ports, only the keys matter.
-                let same = |name: &str, value: &Value| match given.get(name) {
+                let is_inherited = |name: &str, value: &Value| match default.get(name) {
                     // The engine publishes only ports that are exposed as well (moby
                     // `daemon/network.go`), and another image may not expose this one.
                     Some(_) if key == "ExposedPorts" && !is_empty(at(published, name)) => false,
-                    Some(given) => key != "Labels" || given == value,
+                    Some(default) => key != "Labels" || default == value,
                     None => false,
                 };
-                own.retain(|name, value| !same(name, value));
+                own.retain(|name, value| !is_inherited(name, value));
             }
         }
         // The engine treats null and false as equal.
@@ -254,8 +254,9 @@ impl Request {
             config.shift_remove("ArgsEscaped");
         }
         let health = of(config, "Healthcheck").clone();
-        if let (Value::Object(mut own), Value::Object(given)) = (health, at(image, "Healthcheck")) {
-            own.retain(|name, value| given.get(name) != Some(value));
+        if let (Value::Object(mut own), Value::Object(default)) = (health, at(image, "Healthcheck"))
+        {
+            own.retain(|name, value| default.get(name) != Some(value));
             match own.is_empty() {
                 true => drop(config.shift_remove("Healthcheck")),
                 false => drop(config.insert("Healthcheck".to_owned(), Value::Object(own))),
@@ -263,7 +264,8 @@ impl Request {
         }
 
         let own = strings(of(config, "Env")).unwrap_or_default();
-        let (asked, extra) = requested_env(&own, &strings(at(image, "Env")).unwrap_or_default());
+        let (user_env, missing_env) =
+            requested_env(&own, &strings(at(image, "Env")).unwrap_or_default());
         let words = |value: &Value, config: &Map<String, Value>| match value {
             Value::Null => CommandLine {
                 entrypoint: strings(of(config, "Entrypoint")),
@@ -279,21 +281,21 @@ impl Request {
         if result.entrypoint.as_deref() == Some(&[String::new()]) {
             result.entrypoint = None;
         }
-        let given = match image {
+        let default = match image {
             Value::Null => CommandLine {
                 entrypoint: None,
                 cmd: None,
             },
             image => words(image, config),
         };
-        let (words, exact) = match requested_command(&result, &given) {
+        let (words, exact) = match requested_command(&result, &default) {
             Ok(words) => (words, true),
             Err(words) => (words, false),
         };
-        config.insert("Env".to_owned(), json!(asked));
+        config.insert("Env".to_owned(), json!(user_env));
         config.insert("Entrypoint".to_owned(), json!(words.entrypoint));
         config.insert("Cmd".to_owned(), json!(words.cmd));
-        for entry in extra {
+        for entry in missing_env {
             let name = entry
                 .split_once('=')
                 .map_or(entry.as_str(), |(name, _)| name)
@@ -326,12 +328,12 @@ impl Request {
     fn subtract_engine(&mut self, source: &Source) {
         let host = &mut self.host_config;
         let mode = text(of(host, "NetworkMode")).to_owned();
-        let own = |mode: &str| mode.starts_with("container:");
+        let shares_network = |mode: &str| mode.starts_with("container:");
         let hostname = text(of(&self.config, "Hostname"));
         let short_id = self.id.get(..12).unwrap_or(&self.id);
-        let of_host = mode == "host" && source.engine.host_name.as_deref() == Some(hostname);
-        let of_uts = text(of(host, "UTSMode")) == "host";
-        if own(&mode) || of_uts || of_host || hostname == short_id {
+        let is_host_name = mode == "host" && source.engine.host_name.as_deref() == Some(hostname);
+        let shares_uts = text(of(host, "UTSMode")) == "host";
+        if shares_network(&mode) || shares_uts || is_host_name || hostname == short_id {
             self.config.shift_remove("Hostname");
         } else if mode == "host" && source.engine.api.is_none() && !hostname.is_empty() {
             // Saved output does not name the host, so there is nothing to compare with.
@@ -342,7 +344,7 @@ impl Request {
             });
             self.config.shift_remove("Hostname");
         }
-        if own(&mode) {
+        if shares_network(&mode) {
             // The engine rejects these when another container's network is used.
             for key in ["MacAddress", "ExposedPorts"] {
                 self.config.shift_remove(key);
@@ -361,11 +363,11 @@ impl Request {
         }
         // The engine adds "label=disable" in these cases (moby daemon/create.go,
         // generateSecurityOpt).
-        let generates = flag(of(host, "Privileged"))
+        let adds_label_option = flag(of(host, "Privileged"))
             || text(of(host, "PidMode")) == "host"
             || text(of(host, "IpcMode")) == "host";
         if let Some(Value::Array(options)) = host.get_mut("SecurityOpt")
-            && generates
+            && adds_label_option
             && options
                 .iter()
                 .filter(|option| text(option).starts_with("label"))
@@ -396,16 +398,16 @@ impl Request {
 
 /// Returns the container's platform if it is known to differ from the engine's. Engines report it
 /// from API 1.48, if they use the containerd image store.
-fn other_platform(source: &Source) -> Option<String> {
-    let asked = at(at(&source.container, "ImageManifestDescriptor"), "platform");
-    let part = |key: &str| Some(text(at(asked, key))).filter(|part| !part.is_empty());
-    let own = format!("{}/{}", part("os")?, part("architecture")?);
-    if source.engine.platform.as_ref()? == &own {
+fn foreign_platform(source: &Source) -> Option<String> {
+    let descriptor = at(at(&source.container, "ImageManifestDescriptor"), "platform");
+    let part = |key: &str| Some(text(at(descriptor, key))).filter(|part| !part.is_empty());
+    let platform = format!("{}/{}", part("os")?, part("architecture")?);
+    if source.engine.platform.as_ref()? == &platform {
         return None;
     }
     Some(match part("variant") {
-        Some(variant) => format!("{own}/{variant}"),
-        None => own,
+        Some(variant) => format!("{platform}/{variant}"),
+        None => platform,
     })
 }
 
@@ -451,9 +453,9 @@ fn full_reference(name: &str) -> String {
 /// Returns a volume's name. For a bare path in `Binds`, Docker 28.5 omits the name, unlike 20.10,
 /// so it is read from the source path `…/volumes/NAME/_data`.
 fn volume_name(mount: &Value) -> &str {
-    let told = text(at(mount, "Name"));
-    if !told.is_empty() || text(at(mount, "Driver")) != "local" {
-        return told;
+    let reported_name = text(at(mount, "Name"));
+    if !reported_name.is_empty() || text(at(mount, "Driver")) != "local" {
+        return reported_name;
     }
     let is_generated =
         |name: &&str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
@@ -486,13 +488,13 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
             continue;
         }
         let mounts = list(at(host, "Mounts"));
-        let asked = mounts
+        let mount_index = mounts
             .iter()
             .position(|mount| same_path(text(at(mount, "Target")), destination));
         let bind = binds
             .iter()
             .position(|parts| matches!(parts.as_slice(), [path] if same_path(path, destination)));
-        let anonymous = match asked.and_then(|index| mounts.get(index)) {
+        let anonymous = match mount_index.and_then(|index| mounts.get(index)) {
             Some(mount) => {
                 text(at(mount, "Source")).is_empty() && text(at(mount, "Type")) == "volume"
             }
@@ -505,7 +507,7 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
             found.push(AnonymousVolume {
                 destination: destination.to_owned(),
                 name: name.to_owned(),
-                mount: asked,
+                mount: mount_index,
                 bind,
                 read_only: at(mount, "RW").as_bool() == Some(false),
             });

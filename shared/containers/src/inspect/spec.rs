@@ -39,7 +39,7 @@ pub struct Connect {
     /// Options of `docker network connect` in order.
     pub options: Vec<(&'static str, String)>,
     /// Whether to disconnect first, because `--network` attached it without these options.
-    pub again: bool,
+    pub reconnect: bool,
 }
 
 /// A container's command as plain data.

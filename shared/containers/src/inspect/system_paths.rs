@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::json::{of, texts};
 
-pub(super) const MORE_PATHS: &str =
+pub(super) const EXTRA_PATHS_NOTE: &str =
     "it contains paths that are not known engine defaults, and no option sets individual paths";
 
 /// How `MaskedPaths` and `ReadonlyPaths` differ from the engine's defaults.
@@ -15,9 +15,9 @@ pub(super) struct SystemPaths {
     /// Both are empty lists.
     pub(super) unconfined: bool,
     /// The fields that a client set: they lack a default path or have one outside /proc and /sys.
-    pub(super) single: Vec<&'static str>,
+    pub(super) custom_fields: Vec<&'static str>,
     /// The fields with unknown extra paths, which a client or a newer engine may have added.
-    pub(super) more: Vec<&'static str>,
+    pub(super) extended_fields: Vec<&'static str>,
 }
 
 /// The defaults since Docker 18.09 (moby `oci/defaults.go`). Later versions only add to them.
@@ -51,16 +51,16 @@ const OTHER_DEFAULTS: [&str; 8] = [
 
 /// Removes the default lists, so that another engine can apply its own.
 pub(super) fn subtract_system_paths(host_config: &mut Map<String, Value>) {
-    let said = system_paths_of(host_config);
-    if said.unconfined {
+    let paths = system_paths_of(host_config);
+    if paths.unconfined {
         return;
     }
     for (field, key) in [
         ("HostConfig.MaskedPaths", "MaskedPaths"),
         ("HostConfig.ReadonlyPaths", "ReadonlyPaths"),
     ] {
-        let special = said.single.contains(&field) || said.more.contains(&field);
-        if let Some(value) = host_config.get_mut(key).filter(|_| !special) {
+        let keep = paths.custom_fields.contains(&field) || paths.extended_fields.contains(&field);
+        if let Some(value) = host_config.get_mut(key).filter(|_| !keep) {
             *value = Value::Null;
         }
     }
@@ -74,7 +74,7 @@ pub(super) fn system_paths_of(host_config: &Map<String, Value>) -> SystemPaths {
         unconfined: is_empty_list(masked) && is_empty_list(readonly),
         ..SystemPaths::default()
     };
-    for (field, value, own) in [
+    for (field, value, defaults) in [
         ("HostConfig.MaskedPaths", masked, &MASKED[..]),
         ("HostConfig.ReadonlyPaths", readonly, &READONLY),
     ] {
@@ -83,13 +83,13 @@ pub(super) fn system_paths_of(host_config: &Map<String, Value>) -> SystemPaths {
         }
         let paths = texts(value);
         let is_known = |path: &&str| {
-            own.contains(path) || OTHER_DEFAULTS.iter().any(|also| path.starts_with(also))
+            defaults.contains(path) || OTHER_DEFAULTS.iter().any(|also| path.starts_with(also))
         };
-        let of_kernel = |path: &&str| path.starts_with("/proc/") || path.starts_with("/sys/");
-        if !own.iter().all(|path| paths.contains(path)) || !paths.iter().all(of_kernel) {
-            found.single.push(field);
+        let is_kernel_path = |path: &&str| path.starts_with("/proc/") || path.starts_with("/sys/");
+        if !defaults.iter().all(|path| paths.contains(path)) || !paths.iter().all(is_kernel_path) {
+            found.custom_fields.push(field);
         } else if !paths.iter().all(is_known) {
-            found.more.push(field);
+            found.extended_fields.push(field);
         }
     }
     found

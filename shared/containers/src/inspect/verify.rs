@@ -9,18 +9,18 @@ use super::{Request, Source, mask_field};
 
 /// Lists the fields in which a container differs from the request that created it. Ignores defaults
 /// of the image and engine, runtime state, and the difference between null and empty.
-pub fn differing_fields(sent: &Request, made: &Source) -> Vec<String> {
-    let own = Request::from_source(made);
+pub fn differing_fields(sent: &Request, created: &Source) -> Vec<String> {
+    let actual = Request::from_source(created);
     let mut fields = Vec::new();
-    for (section, sent, own) in [
-        ("Config", &sent.config, &own.config),
-        ("HostConfig", &sent.host_config, &own.host_config),
+    for (section, sent, actual) in [
+        ("Config", &sent.config, &actual.config),
+        ("HostConfig", &sent.host_config, &actual.host_config),
     ] {
-        let stored = at(&made.container, section);
-        let keys: BTreeSet<&String> = sent.keys().chain(own.keys()).collect();
+        let stored = at(&created.container, section);
+        let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
         for key in keys {
-            let (asked, got) = (of(sent, key), of(own, key));
-            if !same(key, asked, got, at(stored, key)) {
+            let (asked, got) = (of(sent, key), of(actual, key));
+            if !is_equivalent(key, asked, got, at(stored, key)) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
                 let (asked, got) = (mask_field(&name, asked), mask_field(&name, got));
@@ -31,7 +31,7 @@ pub fn differing_fields(sent: &Request, made: &Source) -> Vec<String> {
         }
     }
     for endpoint in &sent.endpoints {
-        let found = own.endpoints.iter().find(|one| {
+        let found = actual.endpoints.iter().find(|one| {
             one.network == endpoint.network
                 || (!one.network_id.is_empty() && one.network_id == endpoint.network_id)
         });
@@ -48,21 +48,24 @@ pub fn differing_fields(sent: &Request, made: &Source) -> Vec<String> {
     fields
 }
 
-fn differing_settings(sent: &Map<String, Value>, own: &Map<String, Value>) -> Vec<String> {
+fn differing_settings(sent: &Map<String, Value>, actual: &Map<String, Value>) -> Vec<String> {
     let differs = |key: &&String| match key.as_str() {
         // A running container reports a generated address in this field.
         "MacAddress" => false,
         "Aliases" => {
             let names = |map| texts(of(map, key)).into_iter().collect::<BTreeSet<_>>();
-            names(sent) != names(own)
+            names(sent) != names(actual)
         }
-        _ => !(is_empty(of(sent, key)) && is_empty(of(own, key))) && of(sent, key) != of(own, key),
+        _ => {
+            !(is_empty(of(sent, key)) && is_empty(of(actual, key)))
+                && of(sent, key) != of(actual, key)
+        }
     };
-    let keys: BTreeSet<&String> = sent.keys().chain(own.keys()).collect();
+    let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
     keys.into_iter().filter(differs).cloned().collect()
 }
 
-fn same(key: &str, asked: &Value, got: &Value, stored: &Value) -> bool {
+fn is_equivalent(key: &str, asked: &Value, got: &Value, stored: &Value) -> bool {
     let reset = |value: &Value| texts(value) == [""];
     if asked == got || asked == stored || (is_empty(asked) && is_empty(got)) {
         return true;
@@ -155,15 +158,15 @@ mod tests {
         let fields = differing_fields(&sent, &other);
         assert_eq!(fields.len(), 4, "{fields:?}");
         // A new image may already provide the requested value.
-        let health = |own, given| Source {
-            container: json!({"Id": "0123456789abcdef", "Config": {"Healthcheck": own}, "HostConfig": {}}),
+        let health = |actual, given| Source {
+            container: json!({"Id": "0123456789abcdef", "Config": {"Healthcheck": actual}, "HostConfig": {}}),
             image: Some(json!({"Id": "sha256:1", "Config": {"Healthcheck": given}})),
             ..Source::default()
         };
-        let own = json!({"Test": ["CMD", "true"], "Retries": 5});
-        let sent = Request::from_source(&health(own.clone(), json!({"Test": ["CMD", "true"]})));
+        let actual = json!({"Test": ["CMD", "true"], "Retries": 5});
+        let sent = Request::from_source(&health(actual.clone(), json!({"Test": ["CMD", "true"]})));
         assert_eq!(
-            differing_fields(&sent, &health(own.clone(), own)),
+            differing_fields(&sent, &health(actual.clone(), actual)),
             Vec::<String>::new()
         );
     }

@@ -7,29 +7,31 @@ use serde_json::Value;
 /// Lists the published ports whose host port the engine assigned, such as `80/tcp at 32768`. They
 /// change when the container is re-created or restarted.
 pub fn assigned_ports(container: &Value) -> Vec<String> {
-    let bound = |list: Option<&Value>| -> BTreeSet<String> {
+    let host_ports = |list: Option<&Value>| -> BTreeSet<String> {
         let list = list.and_then(Value::as_array).into_iter().flatten();
         let ports = list.filter_map(|one| one.get("HostPort")?.as_str());
         let known = ports.filter(|port| !matches!(*port, "" | "0"));
         known.map(str::to_owned).collect()
     };
-    let asked = container.pointer("/HostConfig/PortBindings");
-    let now = container.pointer("/NetworkSettings/Ports");
-    let now = now.and_then(Value::as_object).into_iter().flatten();
-    now.filter_map(|(port, list)| {
-        let asked = bound(asked.and_then(|asked| asked.get(port)));
-        // A port from a range such as `8000-8010` also counts as requested.
-        let is_asked =
-            |one: &&String| asked.contains(*one) || asked.iter().any(|it| it.contains('-'));
-        let now = bound(Some(list));
-        let chosen: Vec<&str> = now
-            .iter()
-            .filter(|one| !is_asked(one))
-            .map(String::as_str)
-            .collect();
-        (!chosen.is_empty()).then(|| format!("{port} at {}", chosen.join(", ")))
-    })
-    .collect()
+    let requested = container.pointer("/HostConfig/PortBindings");
+    let current = container.pointer("/NetworkSettings/Ports");
+    let current = current.and_then(Value::as_object).into_iter().flatten();
+    current
+        .filter_map(|(port, list)| {
+            let requested = host_ports(requested.and_then(|requested| requested.get(port)));
+            // A port from a range such as `8000-8010` also counts as requested.
+            let is_requested = |one: &&String| {
+                requested.contains(*one) || requested.iter().any(|it| it.contains('-'))
+            };
+            let current = host_ports(Some(list));
+            let assigned: Vec<&str> = current
+                .iter()
+                .filter(|one| !is_requested(one))
+                .map(String::as_str)
+                .collect();
+            (!assigned.is_empty()).then(|| format!("{port} at {}", assigned.join(", ")))
+        })
+        .collect()
 }
 
 #[cfg(test)]

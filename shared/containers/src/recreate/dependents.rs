@@ -23,9 +23,9 @@ pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>,
             Err(EngineError::NotFound { .. }) => continue,
             Err(error) => return Err(error),
         };
-        if let Some(how) = reference_kind(&other, own_id, own_name) {
+        if let Some(kind) = reference_kind(&other, own_id, own_name) {
             found.push(format!(
-                "{} ({how})",
+                "{} ({kind})",
                 text(&other, "/Name").trim_start_matches('/')
             ));
         }
@@ -42,30 +42,30 @@ fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
 
 /// Returns the kind of reference that `other` has to the given container.
 fn reference_kind(other: &Value, id: &str, name: &str) -> Option<&'static str> {
-    let is_own = |word: &str| {
+    let is_target = |word: &str| {
         let word = word.trim_start_matches('/');
         word == name || (word.len() >= 12 && id.starts_with(word))
     };
-    for (pointer, how) in [
+    for (pointer, kind) in [
         ("/HostConfig/NetworkMode", "network"),
         ("/HostConfig/PidMode", "pid namespace"),
         ("/HostConfig/IpcMode", "ipc namespace"),
     ] {
         if text(other, pointer)
             .strip_prefix("container:")
-            .is_some_and(is_own)
+            .is_some_and(is_target)
         {
-            return Some(how);
+            return Some(kind);
         }
     }
     let words = |value: Option<&Value>| -> Vec<String> {
         let list = value.and_then(Value::as_array).into_iter().flatten();
         list.filter_map(Value::as_str).map(str::to_owned).collect()
     };
-    let first = |word: &String| word.split(':').next().is_some_and(is_own);
+    let names_target = |word: &String| word.split(':').next().is_some_and(is_target);
     if words(other.pointer("/HostConfig/VolumesFrom"))
         .iter()
-        .any(first)
+        .any(names_target)
     {
         return Some("volumes");
     }
@@ -80,7 +80,7 @@ fn reference_kind(other: &Value, id: &str, name: &str) -> Option<&'static str> {
     links
         .collect::<Vec<_>>()
         .iter()
-        .any(first)
+        .any(names_target)
         .then_some("link")
 }
 
@@ -94,7 +94,7 @@ mod tests {
     fn every_way_to_refer_is_seen() {
         let id = "0123456789abcdef";
         let host = |host| json!({ "HostConfig": host });
-        for (other, how) in [
+        for (other, kind) in [
             (
                 host(json!({"NetworkMode": "container:0123456789abcdef"})),
                 Some("network"),
@@ -118,7 +118,7 @@ mod tests {
                 None,
             ),
         ] {
-            assert_eq!(reference_kind(&other, id, "web"), how, "{other}");
+            assert_eq!(reference_kind(&other, id, "web"), kind, "{other}");
         }
     }
 }

@@ -26,17 +26,17 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .filter_map(path)
         .collect();
     let all: BTreeSet<String> = list().filter_map(path).collect();
-    let above = |path: &str, of: &str| {
+    let is_ancestor = |path: &str, of: &str| {
         of.strip_prefix(path)
             .is_some_and(|rest| rest.starts_with('/'))
     };
-    let has_more = |path: &str| {
+    let has_changed_child = |path: &str| {
         let after = format!("{path}/");
         all.range(after.clone()..)
             .next()
             .is_some_and(|next| next.starts_with(&after))
     };
-    let in_added = |path: &str| {
+    let has_added_parent = |path: &str| {
         let mut parent = path;
         while let Some((above, _)) = parent.rsplit_once('/') {
             if added.contains(above) {
@@ -50,15 +50,15 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .filter(|change| kind(change) != Some(REMOVED))
         .filter_map(|change| Some((kind(change)?, path(change)?)))
         // A directory is reported as changed whenever its contents change.
-        .filter(|(kind, path)| *kind == ADDED || !has_more(path))
+        .filter(|(kind, path)| *kind == ADDED || !has_changed_child(path))
         .map(|(_, path)| path)
-        .filter(|path| !in_added(path))
+        .filter(|path| !has_added_parent(path))
         // The engine itself creates mount points and their parents.
-        .filter(|path| !mounted.iter().any(|at| at == path || above(path, at)))
+        .filter(|path| !mounted.iter().any(|at| at == path || is_ancestor(path, at)))
         .filter(|path| {
             !TRANSIENT_DIRECTORIES
                 .iter()
-                .any(|at| at == path || above(at, path))
+                .any(|at| at == path || is_ancestor(at, path))
         })
         .collect()
 }

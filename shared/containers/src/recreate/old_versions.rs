@@ -17,20 +17,21 @@ pub async fn removable(
 ) -> Result<Vec<String>, ShownError> {
     let list = engine.all_containers().await?;
     let mut kept: Vec<(String, String)> = Vec::new();
-    let mine = list.iter().filter_map(parse_old_version);
-    for (name, of, time) in mine.filter(|(_, of, _)| containers.contains(of)) {
+    let versions = list.iter().filter_map(parse_old_version);
+    for (name, original, time) in versions.filter(|(_, original, _)| containers.contains(original))
+    {
         if ran_since(&engine.inspect_container(&name).await?, &time) {
             warn(&format!(
                 "\"{name}\" was started again after it was replaced, so it is kept; remove it \
                  with `docker rm {name}`"
             ));
         } else {
-            kept.push((name, of));
+            kept.push((name, original));
         }
     }
     kept.sort();
-    for (name, of) in &kept {
-        refuse_last_version(engine, name, of).await?;
+    for (name, original) in &kept {
+        refuse_last_version(engine, name, original).await?;
     }
     Ok(kept.into_iter().map(|(name, _)| name).collect())
 }
@@ -45,20 +46,24 @@ fn parse_old_version(container: &Value) -> Option<(String, String, String)> {
     let names = container.get("Names")?.as_array()?;
     names.iter().filter_map(Value::as_str).find_map(|name| {
         let name = name.trim_start_matches('/');
-        let (of, time) = parse_kept(name).filter(|_| !name.contains('/'))?;
-        Some((name.to_owned(), of, time))
+        let (original, time) = parse_kept(name).filter(|_| !name.contains('/'))?;
+        Some((name.to_owned(), original, time))
     })
 }
 
 /// Refuses to remove an old version that is the only remaining record of a container's settings.
-async fn refuse_last_version(engine: &Engine, kept: &str, of: &str) -> Result<(), ShownError> {
-    match engine.inspect_named(of).await {
+async fn refuse_last_version(
+    engine: &Engine,
+    kept: &str,
+    original: &str,
+) -> Result<(), ShownError> {
+    match engine.inspect_named(original).await {
         Ok(_) => Ok(()),
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
-            "there is no container \"{of}\", and \"{kept}\" is its last copy"
+            "there is no container \"{original}\", and \"{kept}\" is its last copy"
         ))
         .hinted(format!(
-            "restore it with `docker rename {kept} {of}`, or remove it with `docker rm {kept}`"
+            "restore it with `docker rename {kept} {original}`, or remove it with `docker rm {kept}`"
         ))),
         Err(error) => Err(error.into()),
     }

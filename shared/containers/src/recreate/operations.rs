@@ -68,7 +68,7 @@ pub async fn connect_missing(
         return Ok(());
     }
     let found = engine.inspect_container(container).await?;
-    for endpoint in missing(request, &found) {
+    for endpoint in missing_endpoints(request, &found) {
         let settings = Value::Object(endpoint.settings.clone());
         engine
             .connect_network(&endpoint.network, container, &settings)
@@ -78,7 +78,7 @@ pub async fn connect_missing(
 }
 
 /// The networks beyond the first that `current` is not connected to.
-fn missing<'a>(request: &'a Request, current: &Value) -> Vec<&'a Endpoint> {
+fn missing_endpoints<'a>(request: &'a Request, current: &Value) -> Vec<&'a Endpoint> {
     let connected = |endpoint: &Endpoint| {
         let networks = current["NetworkSettings"]["Networks"].as_object();
         networks.into_iter().flatten().any(|(name, settings)| {
@@ -114,7 +114,7 @@ mod tests {
         let old = Request::from_source(&old);
         let with = |networks: Value| json!({ "NetworkSettings": { "Networks": networks } });
         let names = |current: &Value| -> Vec<String> {
-            let list = missing(&old, current);
+            let list = missing_endpoints(&old, current);
             list.iter()
                 .map(|endpoint| endpoint.network.clone())
                 .collect()

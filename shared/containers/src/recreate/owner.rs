@@ -26,9 +26,9 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
     }
     // The labels of dockershim and cri-dockerd.
     if let Some(pod) = label("io.kubernetes.pod.name") {
-        let place = label("io.kubernetes.pod.namespace").unwrap_or("default");
+        let namespace = label("io.kubernetes.pod.namespace").unwrap_or("default");
         return Err(ShownError::refused(format!(
-            "it belongs to the pod \"{place}/{pod}\", which the kubelet would re-create"
+            "it belongs to the pod \"{namespace}/{pod}\", which the kubelet would re-create"
         ))
         .hinted(
             "change the pod with `kubectl edit`, or edit its manifest in \
@@ -40,8 +40,8 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
         return Ok(Some("it runs in the foreground; if a systemd unit started it, change the unit too, or the unit will replace the new container".to_owned()));
     }
     // Compose never restarts a container from `docker compose run`.
-    let once = label("com.docker.compose.oneoff") == Some("True");
-    if let Some(project) = label("com.docker.compose.project").filter(|_| !once) {
+    let is_one_off = label("com.docker.compose.oneoff") == Some("True");
+    if let Some(project) = label("com.docker.compose.project").filter(|_| !is_one_off) {
         if !removes_old {
             return Err(ShownError::refused(format!(
                 "it belongs to the compose project \"{project}\"; the old container would remain in the project, and `docker compose start` or `up` could start both on the same data"

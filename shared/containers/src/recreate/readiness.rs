@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::retry::retry_transient;
 use crate::inspect::mask_text;
 
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 const MIN_HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -49,8 +49,8 @@ pub(super) async fn wait_until_ready(
         if running != Some(true) {
             let code = container.pointer("/State/ExitCode").and_then(Value::as_i64);
             let code = code.unwrap_or_default();
-            let last = log_excerpt(engine, id).await;
-            return Ok(Some(format!("it stopped with exit code {code}{last}")));
+            let log = log_excerpt(engine, id).await;
+            return Ok(Some(format!("it stopped with exit code {code}{log}")));
         }
         let health = container
             .pointer("/State/Health/Status")
@@ -60,8 +60,8 @@ pub(super) async fn wait_until_ready(
             None | Some("none" | "") if start.elapsed() >= stay_up => return Ok(None),
             Some("healthy") => return Ok(None),
             Some("unhealthy") => {
-                let last = log_excerpt(engine, id).await;
-                return Ok(Some(format!("it is unhealthy{last}")));
+                let log = log_excerpt(engine, id).await;
+                return Ok(Some(format!("it is unhealthy{log}")));
             }
             Some("starting") if start.elapsed() >= healthy_within => {
                 let seconds = healthy_within.as_secs();
@@ -69,7 +69,7 @@ pub(super) async fn wait_until_ready(
                     "it did not become healthy within {seconds} s"
                 )));
             }
-            _ => tokio::time::sleep(POLL).await,
+            _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }

@@ -27,7 +27,7 @@ pub enum Leftover {
 
 impl Leftover {
     /// Returns the run's timestamp and the id of the machine that started it.
-    pub fn begun(&self) -> (&str, &str) {
+    pub fn origin(&self) -> (&str, &str) {
         match self {
             Self::InFlight(old) => (&old.time, &old.by),
             Self::Unused(next) => (&next.time, &next.by),
@@ -51,11 +51,11 @@ pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, Eng
 
 fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
     let mut found = Vec::new();
-    for (own, state) in list.iter().flat_map(names_of) {
-        if let Some(old) = parse_in_flight(own).filter(|old| old.name == name) {
+    for (current, state) in list.iter().flat_map(names_of) {
+        if let Some(old) = parse_in_flight(current).filter(|old| old.name == name) {
             found.push(Leftover::InFlight(old));
         } else if state == "created"
-            && let Some(next) = parse_next(own).filter(|next| next.name == name)
+            && let Some(next) = parse_next(current).filter(|next| next.name == name)
         {
             found.push(Leftover::Unused(next));
         }
@@ -87,15 +87,15 @@ pub(super) async fn remove_orphans(engine: &Engine, done: &InFlight) {
 
 fn orphans(list: &[Value], done: &InFlight) -> Vec<String> {
     let is_ours = |name: &str, by: &str| name == done.name && by == done.by;
-    let is_late = |own: &str| {
-        parse_next(own).is_some_and(|next| is_ours(&next.name, &next.by))
-            || parse_in_flight(own)
+    let is_temporary = |current: &str| {
+        parse_next(current).is_some_and(|next| is_ours(&next.name, &next.by))
+            || parse_in_flight(current)
                 .is_some_and(|old| old.policy == AUTO_REMOVE && is_ours(&old.name, &old.by))
     };
     let names = list.iter().flat_map(names_of);
     names
-        .filter(|(own, state)| *state == "created" && is_late(own))
-        .map(|(own, _)| own.to_owned())
+        .filter(|(current, state)| *state == "created" && is_temporary(current))
+        .map(|(current, _)| current.to_owned())
         .collect()
 }
 
@@ -241,14 +241,14 @@ async fn complete(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
 
 /// Allows for clock skew, and for a crashing container that restarts between the timestamp in its
 /// name and its stop.
-const MARGIN: Duration = Duration::from_secs(60);
+const START_MARGIN: Duration = Duration::from_secs(60);
 
 /// Returns whether someone started a kept container after it was replaced at `time`.
 pub fn ran_since(container: &Value, time: &str) -> bool {
     let started = container.pointer("/State/StartedAt");
     let started = started.and_then(Value::as_str).map(str::parse::<Timestamp>);
     match (started, parse_stamp(time)) {
-        (Some(Ok(started)), Some(time)) => started > time + MARGIN,
+        (Some(Ok(started)), Some(time)) => started > time + START_MARGIN,
         _ => false,
     }
 }

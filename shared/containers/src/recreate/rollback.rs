@@ -24,7 +24,7 @@ pub(super) async fn rollback(
     plan: Option<&Plan>,
 ) -> Result<(), RecreateError> {
     let saved = plan.and_then(|plan| plan.auto_removed.as_ref());
-    let back = async || -> Result<(), EngineError> {
+    let restore = async || -> Result<(), EngineError> {
         match plan {
             Some(plan) => remove_new(engine, old, plan.fresh_volumes).await?,
             None => remove_unused(engine, old).await?,
@@ -39,7 +39,7 @@ pub(super) async fn rollback(
             Ok(())
         }
     };
-    retry_with_backoff(back)
+    retry_with_backoff(restore)
         .await
         .map_err(|error| RecreateError::RollbackFailed {
             name: old.name.clone(),

@@ -52,12 +52,12 @@ pub async fn recreate(
     // Create first, so that a missing image or invalid option fails before anything has changed.
     progress(&format!("creating the new container for \"{}\"", plan.name));
     let (time, new) = match create_next(engine, plan).await {
-        Ok(made) => made,
+        Ok(created) => created,
         Err(error) => {
             // The engine may have restarted, which removes a container with --rm.
             if let Some(old) = plan.auto_removed.as_ref().filter(|_| is_transient(&error)) {
-                let back = restore_after_engine_restart(engine, &plan.name, &old.request).await;
-                back.map_err(|error| RecreateError::Lost {
+                let restored = restore_after_engine_restart(engine, &plan.name, &old.request).await;
+                restored.map_err(|error| RecreateError::Lost {
                     name: plan.name.clone(),
                     create_command: old.command.clone(),
                     source: Box::new(error),
@@ -80,7 +80,7 @@ pub async fn recreate(
         new_id: new.id.chars().take(12).collect(),
         by: plan.by.clone(),
     };
-    let failure = match steps(engine, plan, &old, progress, stop).await {
+    let failure = match swap_containers(engine, plan, &old, progress, stop).await {
         Ok(()) => return finish(engine, plan, &old, new.id, new.warnings, progress).await,
         Err(failure) => failure,
     };
@@ -205,7 +205,7 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
 }
 
 /// Replaces the old container with the new one, which has been created but not started.
-async fn steps(
+async fn swap_containers(
     engine: &Engine,
     plan: &Plan,
     old: &InFlight,
@@ -221,22 +221,22 @@ async fn steps(
     };
     let at = |what: &'static str| move |error| StepError::Engine(what, error);
     let in_flight = in_flight_name(old);
-    let mut stays_down = !restarts(&plan.policy.0);
+    let mut is_restart_disabled = !restarts(&plan.policy.0);
     if let Some(old) = &plan.auto_removed {
         progress("keeping a copy of the old container, which Docker removes when it stops");
         let mut copy = without_restart(&old.request);
         copy.host_config
             .insert("AutoRemove".to_owned(), json!(false));
-        let made = create(engine, &in_flight, &copy, plan.all_networks).await;
-        made.map_err(at("copying the old container"))?;
+        let created = create(engine, &in_flight, &copy, plan.all_networks).await;
+        created.map_err(at("copying the old container"))?;
     } else {
         let renamed = rename_old(engine, &plan.old_id, &in_flight).await;
         renamed.map_err(at("renaming the old container"))?;
-        if !stays_down {
+        if !is_restart_disabled {
             // The engine may reject this while a crashing container waits to restart (moby
             // `daemon/update.go`). In that case it is repeated after the stop.
             let set = engine.set_restart_policy(&plan.old_id, "no", 0).await;
-            stays_down = set.is_ok();
+            is_restart_disabled = set.is_ok();
         }
     }
     check_cancelled()?;
@@ -248,7 +248,7 @@ async fn steps(
         Err(EngineError::NotFound { .. }) if plan.auto_removed.is_some() => {}
         other => other.map_err(at("stopping the old container"))?,
     }
-    if !stays_down && plan.auto_removed.is_none() {
+    if !is_restart_disabled && plan.auto_removed.is_none() {
         let set = engine.set_restart_policy(&plan.old_id, "no", 0).await;
         set.map_err(at("setting the old container's restart policy"))?;
     }
@@ -321,14 +321,14 @@ async fn finish(
 ) -> Result<Recreated, RecreateError> {
     let in_flight = in_flight_name(old);
     let kept = kept_name(&old.name, &old.time);
-    let named = retry_transient(
+    let rename = retry_transient(
         async || match engine.rename_container(&in_flight, &kept).await {
             // An earlier attempt succeeded, but its response was lost.
             Err(EngineError::NotFound { .. }) => Ok(()),
             other => other,
         },
     );
-    named.await.map_err(|error| RecreateError::CleanupFailed {
+    rename.await.map_err(|error| RecreateError::CleanupFailed {
         next_command: format!("docker rename {in_flight} {kept}"),
         old: in_flight.clone(),
         source: Box::new(error),

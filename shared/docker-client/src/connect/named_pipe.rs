@@ -9,8 +9,8 @@ use super::stream::Stream;
 use crate::EngineError;
 
 /// `ERROR_PIPE_BUSY` in winerror.h: all instances of the pipe are temporarily in use.
-const BUSY: i32 = 231;
-const PAUSE: Duration = Duration::from_millis(50);
+const ERROR_PIPE_BUSY: i32 = 231;
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct NamedPipe {
     path: PathBuf,
@@ -28,8 +28,8 @@ impl NamedPipe {
         loop {
             match ClientOptions::new().open(&self.path) {
                 Ok(pipe) => return Ok(Stream::new(pipe)),
-                Err(error) if error.raw_os_error() == Some(BUSY) => {
-                    tokio::time::sleep(PAUSE).await;
+                Err(error) if error.raw_os_error() == Some(ERROR_PIPE_BUSY) => {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
                 Err(error) => return Err(super::stream::connect_error(name, &error)),
             }

@@ -73,7 +73,7 @@ mod on_unix {
             let mut child = command
                 .spawn()
                 .await
-                .map_err(|error| failed(name, &error))?;
+                .map_err(|error| ssh_error(name, &error))?;
             let (Some(stdin), Some(stdout), Some(stderr)) = (
                 child.stdin().take(),
                 child.stdout().take(),
@@ -138,14 +138,14 @@ mod on_unix {
             let directory = builder
                 .launch_master(&self.host)
                 .await
-                .map_err(|error| failed(name, &error))?;
+                .map_err(|error| ssh_error(name, &error))?;
             let session = Arc::new(Session::new_process_mux(directory));
             *slot = Some(Arc::clone(&session));
             Ok(session)
         }
     }
 
-    fn failed(name: &str, error: &openssh::Error) -> EngineError {
+    fn ssh_error(name: &str, error: &openssh::Error) -> EngineError {
         use std::error::Error as _;
         let text = error
             .source()
@@ -269,7 +269,7 @@ mod unsupported {
             _host: &str,
             _port: Option<u16>,
             _path: Option<&str>,
-            _allowed: std::time::Duration,
+            _connect_timeout: std::time::Duration,
         ) -> Self {
             Self
         }

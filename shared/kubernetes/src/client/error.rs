@@ -80,7 +80,7 @@ impl KubeError {
         let server = server.to_owned();
         let what = what.to_owned();
         if let Some(error) = auth_error(error) {
-            let why = no_credentials(error);
+            let why = describe_auth_error(error);
             return Self::NoCredentials { server, why };
         }
         match error {
@@ -148,7 +148,7 @@ pub(super) fn exit_reason(output: &std::process::Output) -> String {
 }
 
 /// kube's own text repeats the plugin's command, variables and output, all of which can be secret.
-fn no_credentials(error: &AuthError) -> String {
+fn describe_auth_error(error: &AuthError) -> String {
     match error {
         AuthError::AuthExecStart(why) => format!("{PLUGIN} cannot be started: {why}"),
         AuthError::AuthExecRun { out, .. } => format!("{PLUGIN} {}", exit_reason(out)),

@@ -28,7 +28,7 @@ impl Fleet {
             kubeconfig,
             ..KubeOptions::default()
         };
-        let kubeconfig = read(&options)?.ok_or_else(|| missing(file_name(&options)))?;
+        let kubeconfig = read(&options)?.ok_or_else(|| no_such_file(file_name(&options)))?;
         Ok(Self(Arc::new(kubeconfig)))
     }
 
@@ -141,9 +141,9 @@ impl ResolvedContext {
     }
 
     fn fingerprint(&self) -> String {
-        let known = ExecAuthCluster::try_from(&self.cluster).ok();
+        let info = ExecAuthCluster::try_from(&self.cluster).ok();
         let tls = TlsMaterial {
-            ca: known.and_then(|known| ca_of(known, &self.files)),
+            ca: info.and_then(|info| ca_of(info, &self.files)),
             ..TlsMaterial::default()
         };
         let ca = tls.ca_fingerprint();
@@ -172,7 +172,7 @@ impl ResolvedContext {
                 "the server address \"{server}\" is not valid: {error}"
             ))
         })?;
-        let known = ExecAuthCluster::try_from(&self.cluster)
+        let cluster_info = ExecAuthCluster::try_from(&self.cluster)
             .map_err(|error| KubeError::from_kubeconfig(&file, &error))?;
         let variable = |name: &str| std::env::var(name).ok();
         let proxy = proxy_to(&server, self.cluster.proxy_url.as_deref(), variable)
@@ -188,9 +188,9 @@ impl ResolvedContext {
         if let Some(exec) = &mut config.auth_info.exec
             && exec.provide_cluster_info
         {
-            exec.cluster = Some(known.clone());
+            exec.cluster = Some(cluster_info.clone());
         }
-        if let Some(ca) = ca_of(known, &file) {
+        if let Some(ca) = ca_of(cluster_info, &file) {
             let list = ca_certificates(&ca).map_err(|error| unusable(error.to_string()))?;
             config.root_cert = Some(list.iter().map(|der| der.to_vec()).collect());
         }
@@ -198,8 +198,8 @@ impl ResolvedContext {
     }
 }
 
-fn ca_of(known: ExecAuthCluster, file: &str) -> Option<Pem> {
-    let text = known.certificate_authority_data?;
+fn ca_of(cluster: ExecAuthCluster, file: &str) -> Option<Pem> {
+    let text = cluster.certificate_authority_data?;
     (!text.is_empty()).then(|| Pem {
         origin: format!("the certificate authority of {file}"),
         text,
@@ -241,10 +241,10 @@ fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
             None => next,
         });
     }
-    merged.map(Some).ok_or_else(|| missing(file.clone()))
+    merged.map(Some).ok_or_else(|| no_such_file(file.clone()))
 }
 
-fn missing(file: String) -> KubeError {
+fn no_such_file(file: String) -> KubeError {
     KubeError::Kubeconfig {
         file,
         why: "there is no such file".to_owned(),

@@ -23,11 +23,11 @@ struct AllowlistEntry {
 
 /// Checks that the user's kuberc allows `program`. A policy that cannot be read allows nothing.
 pub fn check(program: &str) -> Result<(), String> {
-    let named = std::env::var_os("KUBERC").filter(|path| !path.is_empty());
-    let disabled = named.as_ref().is_some_and(|path| path == "off")
+    let explicit_path = std::env::var_os("KUBERC").filter(|path| !path.is_empty());
+    let disabled = explicit_path.as_ref().is_some_and(|path| path == "off")
         || std::env::var("KUBECTL_KUBERC").is_ok_and(|value| value.eq_ignore_ascii_case("false"));
     let default = || Some(etcetera::home_dir().ok()?.join(".kube/kuberc"));
-    let Some(path) = named
+    let Some(path) = explicit_path
         .clone()
         .map(PathBuf::from)
         .or_else(default)
@@ -37,7 +37,7 @@ pub fn check(program: &str) -> Result<(), String> {
     };
     let allowed = match std::fs::read_to_string(&path) {
         Ok(text) => allows(&text, program),
-        Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => Ok(true),
+        Err(error) if error.kind() == ErrorKind::NotFound && explicit_path.is_none() => Ok(true),
         Err(error) => Err(error.to_string()),
     };
     match allowed {

@@ -3,28 +3,30 @@
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
-/// Chooses the proxy for an API server as kubectl does (Go's net/http ProxyFromEnvironment). `own` is
+/// Chooses the proxy for an API server as kubectl does (Go's net/http ProxyFromEnvironment). `configured` is
 /// the kubeconfig's `proxy-url`. Otherwise the environment applies, except for loopback and `NO_PROXY`.
 ///
 /// An error names the invalid setting but not its value, which may contain a password.
 pub(super) fn proxy_to(
     server: &Uri,
-    own: Option<&str>,
+    configured: Option<&str>,
     environment: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<Uri>, &'static str> {
     let variable = |names: [&str; 2]| {
         let mut values = names.into_iter().filter_map(&environment);
         values.find(|value| !value.is_empty())
     };
-    if let Some(own) = own.filter(|own| !own.is_empty()) {
-        return url(own).map(Some).ok_or("the kubeconfig's proxy-url");
+    if let Some(configured) = configured.filter(|configured| !configured.is_empty()) {
+        return parse_url(configured)
+            .map(Some)
+            .ok_or("the kubeconfig's proxy-url");
     }
-    let (found, place) = if server.scheme_str() == Some("http") {
+    let (proxy, setting) = if server.scheme_str() == Some("http") {
         (variable(["HTTP_PROXY", "http_proxy"]), "HTTP_PROXY")
     } else {
         (variable(["HTTPS_PROXY", "https_proxy"]), "HTTPS_PROXY")
     };
-    let Some(found) = found.filter(|_| !is_this_machine(server)) else {
+    let Some(proxy) = proxy.filter(|_| !is_loopback(server)) else {
         return Ok(None);
     };
     let exempt = variable(["NO_PROXY", "no_proxy"]).unwrap_or_default();
@@ -39,18 +41,18 @@ pub(super) fn proxy_to(
     if rules.intercept(server).is_none() {
         return Ok(None);
     }
-    url(&found).map(Some).ok_or(place)
+    parse_url(&proxy).map(Some).ok_or(setting)
 }
 
 /// Parses a proxy URL. As in Go, the default scheme is http.
-fn url(text: &str) -> Option<Uri> {
+fn parse_url(text: &str) -> Option<Uri> {
     if text.contains("://") {
         return text.parse().ok();
     }
     format!("http://{text}").parse().ok()
 }
 
-fn is_this_machine(server: &Uri) -> bool {
+fn is_loopback(server: &Uri) -> bool {
     let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost"
         || host
@@ -85,8 +87,8 @@ mod tests {
                 Some("socks5://127.0.0.1:1080/"),
             ),
         ];
-        for (server, own, want) in cases {
-            let got = proxy_to(&server.parse().unwrap(), own, environment).unwrap();
+        for (server, configured, want) in cases {
+            let got = proxy_to(&server.parse().unwrap(), configured, environment).unwrap();
             let got = got.map(|url| url.to_string());
             assert_eq!(got.as_deref(), want, "{server}");
         }

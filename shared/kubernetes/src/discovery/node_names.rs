@@ -21,15 +21,15 @@ pub async fn etcd_node_names(options: &KubeOptions) -> Option<Vec<(String, Strin
         .list(&ListParams::default())
         .await
         .ok()?;
-    let named = |node: &Node| {
+    let to_entry = |node: &Node| {
         let address = host_addresses(node).into_iter().next().unwrap_or_default();
         Some((node.metadata.name.clone()?, address))
     };
     let with_role: Vec<_> = list.items.iter().filter(|node| has_role(node)).collect();
     if with_role.is_empty() {
-        return Some(list.items.iter().filter_map(named).collect());
+        return Some(list.items.iter().filter_map(to_entry).collect());
     }
-    Some(with_role.into_iter().filter_map(named).collect())
+    Some(with_role.into_iter().filter_map(to_entry).collect())
 }
 
 fn has_role(node: &Node) -> bool {

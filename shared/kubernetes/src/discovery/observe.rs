@@ -77,19 +77,19 @@ pub async fn observe(
         Err(error) => notes.push(error.to_string()),
     }
     let mut discovery = discover(&objects);
-    let own = discovery
+    let has_own_etcd = discovery
         .as_ref()
         .is_some_and(|d| !matches!(d.source, "none") || !d.found.endpoints.is_empty());
-    if !own && namespace.is_none() {
+    if !has_own_etcd && namespace.is_none() {
         // An application's etcd must not decide the verdict of a managed cluster among many.
         if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
             return Err(KubeError::Managed { provider });
         }
-        let (more, refused) = application_pods(target).await;
-        if more.is_empty() {
+        let (extra_pods, refused) = application_pods(target).await;
+        if extra_pods.is_empty() {
             notes.extend(refused);
         } else {
-            objects.pods.extend(more);
+            objects.pods.extend(extra_pods);
             if let Some(first) = discovery {
                 notes.extend(first.found.notes);
                 notes.push(

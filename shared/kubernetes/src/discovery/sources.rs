@@ -38,16 +38,16 @@ pub struct Discovery {
 /// Returns the result of the first source that matches.
 pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     // If the user named a namespace, the etcd on the nodes is not the target.
-    let is_of_nodes = |name: &str| matches!(name, "talos" | "node-role");
+    let is_node_source = |name: &str| matches!(name, "talos" | "node-role");
     let mut sources = SOURCES
         .iter()
-        .filter(|(name, ..)| !objects.of_one_namespace || !is_of_nodes(name));
+        .filter(|(name, ..)| !objects.of_one_namespace || !is_node_source(name));
     let (source, found) = sources.find_map(|(name, distribution, find)| {
         let mut found = find(objects)?;
         found.distribution = found
             .distribution
             .or(*distribution)
-            .or_else(|| marked_on_nodes(objects).filter(|_| *name == "none"));
+            .or_else(|| node_distribution(objects).filter(|_| *name == "none"));
         Some((*name, found))
     })?;
     let nodes = etcd_nodes(objects, &found);
@@ -59,7 +59,7 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
 }
 
 /// Recognises the distributions whose etcd does not appear in the API at all.
-fn marked_on_nodes(objects: &ApiObjects) -> Option<Distribution> {
+fn node_distribution(objects: &ApiObjects) -> Option<Distribution> {
     if objects.any_version_contains("+k0s") {
         return Some(Distribution::K0s);
     }
@@ -80,7 +80,7 @@ fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservati
             .iter()
             .any(|pod| pod.node.as_deref() == Some(name))
     };
-    let planes: Vec<&str> = control_plane(objects)
+    let control_plane_names: Vec<&str> = control_plane(objects)
         .into_iter()
         .filter_map(|node| node.metadata.name.as_deref())
         .collect();
@@ -92,7 +92,7 @@ fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservati
         endpoints.any(|endpoint| facts.addresses.contains(&endpoint.host))
     };
     let belongs = |name: &str, labelled: bool| {
-        labelled || has_pod(name) || (!any_labelled && planes.contains(&name))
+        labelled || has_pod(name) || (!any_labelled && control_plane_names.contains(&name))
     };
     objects
         .nodes

@@ -222,12 +222,12 @@ impl HelperPod {
             dry_run: true,
             ..PostParams::default()
         };
-        let would_be = match self.post_pod(wanted, &params).await {
+        let admitted_pod = match self.post_pod(wanted, &params).await {
             Ok(pod) => pod,
             Err(error) if is_inconclusive(&error) => return Ok(()),
             Err(error) => return Err(self.refused(error)),
         };
-        if always_pulls(&would_be) && !spec.may_pull {
+        if always_pulls(&admitted_pod) && !spec.may_pull {
             return Err(HelperPodError::AlwaysPull {
                 node: self.node.clone(),
                 image: spec.image.clone(),
@@ -253,7 +253,7 @@ impl HelperPod {
 
     async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
         let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
-        let wanted: ConfigMap = object(map, &self.target)?;
+        let wanted: ConfigMap = deserialize(map, &self.target)?;
         let params = PostParams::default();
         let created = with_retries(&self.target, "the helper's ConfigMap", || {
             maps.create(&params, &wanted)
@@ -348,7 +348,7 @@ impl HelperPod {
                 ),
             });
         }
-        let waiting = waiting(pod)?;
+        let waiting = waiting_reason(pod)?;
         let reason = waiting.0.as_str();
         if matches!(
             reason,
@@ -380,7 +380,7 @@ fn is_inconclusive(error: &KubeError) -> bool {
             if message.contains("does not support dry run"))
 }
 
-fn object<T: serde::de::DeserializeOwned>(
+fn deserialize<T: serde::de::DeserializeOwned>(
     value: Value,
     target: &KubeTarget,
 ) -> Result<T, KubeError> {
@@ -409,7 +409,7 @@ fn is_running(pod: &Pod) -> bool {
 }
 
 /// Returns the reason and message of a waiting container.
-fn waiting(pod: &Pod) -> Option<(String, String)> {
+fn waiting_reason(pod: &Pod) -> Option<(String, String)> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let waiting = statuses.first()?.state.as_ref()?.waiting.as_ref()?;
     Some((
@@ -419,7 +419,7 @@ fn waiting(pod: &Pod) -> Option<(String, String)> {
 }
 
 fn state_of(pod: &Pod) -> String {
-    if let Some((reason, message)) = waiting(pod) {
+    if let Some((reason, message)) = waiting_reason(pod) {
         return format!("{reason} {message}").trim().to_owned();
     }
     let phase = pod.status.as_ref().and_then(|s| s.phase.clone());

@@ -20,7 +20,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the API server may take to create a pod after the request was sent.
 const CREATION_GRACE: Duration = Duration::from_secs(2);
 
-const WHAT: &str = "the helper pod";
+const POD_DESCRIPTION: &str = "the helper pod";
 
 /// The shorter timeout for a pod whose kubelet was already unreachable.
 const UNREACHABLE_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -95,7 +95,7 @@ async fn delete(
     } else {
         return Ok(());
     };
-    let deleted = with_retries(target, WHAT, || pods.delete(name, &params)).await;
+    let deleted = with_retries(target, POD_DESCRIPTION, || pods.delete(name, &params)).await;
     match ignore_missing(deleted) {
         // The pod has changed, and the caller reads it again.
         Err(KubeError::Answered { code: 409, .. }) => Ok(()),
@@ -186,7 +186,7 @@ pub(super) async fn get(
     name: &str,
 ) -> Result<Option<Pod>, HelperPodError> {
     let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
-    let found = with_retries(target, WHAT, || pods.get_opt(name)).await;
+    let found = with_retries(target, POD_DESCRIPTION, || pods.get_opt(name)).await;
     found.map_err(|error| HelperPodError::from_request(error, "get", "pods", namespace, ""))
 }
 
@@ -205,7 +205,7 @@ pub async fn remove_all() -> Vec<(String, HelperPodError)> {
         tokio::time::sleep(CREATION_GRACE).await;
     }
     // Remove them concurrently, so that one slow kubelet does not keep the other pods running.
-    let ends = entries.iter().map(async |entry| {
+    let removals = entries.iter().map(async |entry| {
         let timeout = if entry.is_kubelet_unreachable {
             UNREACHABLE_REMOVAL_TIMEOUT
         } else {
@@ -216,7 +216,7 @@ pub async fn remove_all() -> Vec<(String, HelperPodError)> {
         let error = removed.err()?;
         Some((format!("pod {}/{}", entry.namespace, entry.name), error))
     });
-    join_all(ends).await.into_iter().flatten().collect()
+    join_all(removals).await.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

@@ -15,9 +15,9 @@ use super::command_line;
 use crate::pods::ContainerRef;
 
 /// The annotation that the kubelet puts on the mirror of a static pod.
-const MIRROR: &str = "kubernetes.io/config.mirror";
+const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
 /// The annotation in which kubeadm keeps the member's client URLs.
-const ADVERTISED: &str = "kubeadm.kubernetes.io/etcd.advertise-client-urls";
+const CLIENT_URLS_ANNOTATION: &str = "kubeadm.kubernetes.io/etcd.advertise-client-urls";
 
 /// A pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
@@ -131,24 +131,24 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
         pairs.iter().map(String::as_str),
     );
     let status = pod.status.as_ref();
-    let own = status
+    let etcd_status = status
         .and_then(|s| s.container_statuses.as_ref())
         .and_then(|list| list.iter().find(|s| s.name == container.name));
     let annotations = pod.metadata.annotations.as_ref();
     let name = pod.metadata.name.clone().unwrap_or_default();
     let namespace = pod.metadata.namespace.clone().unwrap_or_default();
-    let last = own.and_then(last_termination);
-    let (state, state_text) = state_of(pod, own);
-    let waiting = own
+    let last = etcd_status.and_then(last_termination);
+    let (state, state_text) = state_of(pod, etcd_status);
+    let waiting = etcd_status
         .and_then(|s| s.state.as_ref())
         .and_then(|s| s.waiting.as_ref());
-    let running = own
+    let running = etcd_status
         .and_then(|s| s.state.as_ref())
         .and_then(|s| s.running.as_ref());
     let process = ProcessObservation {
         kind: ProcessKind::Pod,
         name: format!("{namespace}/{name}"),
-        id: own.and_then(|s| s.container_id.clone()),
+        id: etcd_status.and_then(|s| s.container_id.clone()),
         seen_on: spec
             .node_name
             .clone()
@@ -159,7 +159,7 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
         state_text,
         exit_code: last.map(|t| i64::from(t.exit_code)),
         oom_killed: last.is_some_and(|t| t.reason.as_deref() == Some("OOMKilled")),
-        restart_count: own.and_then(|s| u64::try_from(s.restart_count).ok()),
+        restart_count: etcd_status.and_then(|s| u64::try_from(s.restart_count).ok()),
         started_at: running.and_then(|r| time(r.started_at.as_ref())),
         finished_at: last.and_then(|t| time(t.finished_at.as_ref())),
         error: waiting.and_then(|w| w.message.clone()),
@@ -171,8 +171,8 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
             phase: status.and_then(|s| s.phase.clone()).unwrap_or_default(),
             reason: status.and_then(|s| s.reason.clone()),
             message: status.and_then(|s| s.message.clone()),
-            ready: own.map(|s| s.ready),
-            mirror: annotations.is_some_and(|a| a.contains_key(MIRROR)),
+            ready: etcd_status.map(|s| s.ready),
+            mirror: annotations.is_some_and(|a| a.contains_key(MIRROR_ANNOTATION)),
             deleting: pod.metadata.deletion_timestamp.is_some(),
             last_termination: last.map(|t| Termination {
                 exit_code: i64::from(t.exit_code),
@@ -193,7 +193,7 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
         pod_address: status.and_then(|s| s.pod_ip.clone()),
         environment,
         advertised: annotations
-            .and_then(|a| a.get(ADVERTISED))
+            .and_then(|a| a.get(CLIENT_URLS_ANNOTATION))
             .map(|urls| urls.split(',').map(|url| url.trim().to_owned()).collect())
             .unwrap_or_default(),
         namespace,
@@ -212,7 +212,7 @@ fn last_termination(status: &ContainerStatus) -> Option<&ContainerStateTerminate
     ended_now.or_else(|| status.last_state.as_ref()?.terminated.as_ref())
 }
 
-fn state_of(pod: &Pod, own: Option<&ContainerStatus>) -> (ProcessState, String) {
+fn state_of(pod: &Pod, etcd_status: Option<&ContainerStatus>) -> (ProcessState, String) {
     let status = pod.status.as_ref();
     let phase = status.and_then(|s| s.phase.clone()).unwrap_or_default();
     if phase == "Failed" {
@@ -220,7 +220,7 @@ fn state_of(pod: &Pod, own: Option<&ContainerStatus>) -> (ProcessState, String) 
         let reason = status.and_then(|s| s.reason.clone());
         return (ProcessState::Exited, reason.unwrap_or(phase));
     }
-    let Some(state) = own.and_then(|s| s.state.as_ref()) else {
+    let Some(state) = etcd_status.and_then(|s| s.state.as_ref()) else {
         let text = if phase.is_empty() { "Unknown" } else { &phase };
         return (ProcessState::Unknown, text.to_owned());
     };
@@ -240,9 +240,9 @@ fn state_of(pod: &Pod, own: Option<&ContainerStatus>) -> (ProcessState, String) 
         Some(ended) => {
             let reason = ended.reason.clone();
             // With this policy, the container is about to be restarted.
-            let again =
+            let will_restart =
                 pod.spec.as_ref().and_then(|s| s.restart_policy.as_deref()) == Some("Always");
-            let kind = if again {
+            let kind = if will_restart {
                 ProcessState::Restarting
             } else {
                 ProcessState::Exited

@@ -15,18 +15,18 @@ pub async fn pod_events(
     pod: &str,
 ) -> Result<Vec<PodEvent>, KubeError> {
     let events: Api<Event> = Api::namespaced(target.client.clone(), namespace);
-    let of_pod = format!("involvedObject.kind=Pod,involvedObject.name={pod}");
-    let params = ListParams::default().fields(&of_pod);
+    let selector = format!("involvedObject.kind=Pod,involvedObject.name={pod}");
+    let params = ListParams::default().fields(&selector);
     let list = events.list(&params).await.map_err(|error| {
         let what = format!("the events of pod {namespace}/{pod}");
         KubeError::from_request(&target.server, &what, &error)
     })?;
-    let mut found: Vec<PodEvent> = list.items.iter().map(read).collect();
+    let mut found: Vec<PodEvent> = list.items.iter().map(to_pod_event).collect();
     found.sort_by_key(|event| event.last_at);
     Ok(found)
 }
 
-fn read(event: &Event) -> PodEvent {
+fn to_pod_event(event: &Event) -> PodEvent {
     let series = event.series.as_ref();
     let last: Option<Timestamp> = event
         .last_timestamp

@@ -29,7 +29,7 @@ pub async fn port_forward(
     let error = session.take_error(port);
     let stream = session.take_stream(port);
     match (stream, error) {
-        (Some(stream), Some(error)) => Ok(Forwarded {
+        (Some(stream), Some(error)) => Ok(ForwardedStream {
             stream,
             error: Some(Box::pin(error)),
             session,
@@ -43,19 +43,19 @@ pub async fn port_forward(
 }
 
 /// A forwarded stream that returns the session's error from its next read.
-struct Forwarded {
+struct ForwardedStream {
     stream: DuplexStream,
     error: Option<Pin<Box<dyn Future<Output = Option<String>> + Send>>>,
     session: Portforwarder,
 }
 
-impl Drop for Forwarded {
+impl Drop for ForwardedStream {
     fn drop(&mut self) {
         self.session.abort();
     }
 }
 
-impl Forwarded {
+impl ForwardedStream {
     fn failure(&mut self, cx: &mut Context<'_>) -> Option<io::Error> {
         let Poll::Ready(message) = self.error.as_mut()?.as_mut().poll(cx) else {
             return None;
@@ -73,7 +73,7 @@ fn as_io_error(text: &str) -> io::Error {
     io::Error::other(text.trim().to_owned())
 }
 
-impl AsyncRead for Forwarded {
+impl AsyncRead for ForwardedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -81,19 +81,19 @@ impl AsyncRead for Forwarded {
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
         let result = Pin::new(&mut self.stream).poll_read(cx, buf);
-        let nothing = match &result {
+        let has_no_data = match &result {
             Poll::Ready(Ok(())) => buf.filled().len() == before,
             Poll::Ready(Err(_)) => true,
             Poll::Pending => true,
         };
-        if nothing && let Some(error) = self.failure(cx) {
+        if has_no_data && let Some(error) = self.failure(cx) {
             return Poll::Ready(Err(error));
         }
         result
     }
 }
 
-impl AsyncWrite for Forwarded {
+impl AsyncWrite for ForwardedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -64,13 +64,13 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
         has_kept_sandbox: sandbox
             .and_then(|it| it.status)
             .is_some_and(|it| it.state == SANDBOX_READY),
-        cgroup_driver: status.and_then(|status| driver(status.info.get("config")?)),
+        cgroup_driver: status.and_then(|status| parse_driver(status.info.get("config")?)),
         reports_driver: config.is_some(),
     })
 }
 
 /// The configuration can hold registry passwords, so nothing else is kept.
-fn driver(config: &str) -> Option<CgroupDriver> {
+fn parse_driver(config: &str) -> Option<CgroupDriver> {
     let config: Value = serde_json::from_str(config).ok()?;
     let containerd = &config["containerd"];
     let runtime = containerd["runtimes"].get(containerd["defaultRuntimeName"].as_str()?)?;

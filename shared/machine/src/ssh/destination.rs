@@ -23,7 +23,7 @@ impl Destination {
 
     /// Replaces the host. Host names also come from the cluster, so they are checked here.
     pub fn with_host(&self, host: &str) -> Result<Self, String> {
-        if !is_plain(host, ":") {
+        if !is_safe_name(host, ":") {
             return Err(format!("{host:?} is not a valid host name"));
         }
         Ok(Self {
@@ -39,7 +39,7 @@ impl Destination {
 }
 
 /// ssh would read a leading dash as an option, and passes names to a shell in `ProxyCommand`.
-fn is_plain(text: &str, also_allowed: &str) -> bool {
+fn is_safe_name(text: &str, also_allowed: &str) -> bool {
     let is_allowed =
         |c: char| c.is_alphanumeric() || "-_.+".contains(c) || also_allowed.contains(c);
     !text.is_empty() && !text.starts_with('-') && text.chars().all(is_allowed)
@@ -54,7 +54,7 @@ impl FromStr for Destination {
             Some((user, address)) => (Some(user), address),
             None => (None, text),
         };
-        if user.is_some_and(|user| !is_plain(user, "@\\")) {
+        if user.is_some_and(|user| !is_safe_name(user, "@\\")) {
             return Err("the user name is not valid; expected [USER@]HOST[:PORT]".to_owned());
         }
         let is_only_host = address.ends_with(']') || address.parse::<Ipv6Addr>().is_ok();

@@ -83,7 +83,7 @@ pub async fn log_in(
     loop {
         match attempt(destination, helper, options, give_up.take()).await {
             Ok(machine) => return Ok(Arc::new(machine)),
-            Err(error) => match options.after(&error, may_prompt()) {
+            Err(error) => match options.for_retry(&error, may_prompt()) {
                 Some(next) => options = next,
                 None => return Err(error.explain(destination)),
             },
@@ -144,7 +144,7 @@ async fn connect(
     else {
         return Err(LoginError::NoSshClient("it has no pipes".to_owned()));
     };
-    let mut stderr = collect(stderr);
+    let mut stderr = collect_stderr(stderr);
     let mut shell = RemoteShell {
         stdin,
         stdout: BufReader::with_capacity(frames::MAX_PAYLOAD, stdout),
@@ -196,7 +196,7 @@ async fn shared_connection_timeout(destination: &Destination, options: SshOption
 }
 
 /// Reads ssh's stderr for as long as it is open, so that ssh never blocks on it.
-fn collect(mut stderr: ChildStderr) -> watch::Receiver<String> {
+fn collect_stderr(mut stderr: ChildStderr) -> watch::Receiver<String> {
     let (text, receiver) = watch::channel(String::new());
     tokio::spawn(async move {
         let mut buffer = [0; 4096];

@@ -4,7 +4,7 @@
 
 mod destination;
 mod error;
-#[cfg_attr(not(unix), path = "job_elsewhere.rs")]
+#[cfg_attr(not(unix), path = "job_non_unix.rs")]
 mod job;
 mod login;
 mod options;

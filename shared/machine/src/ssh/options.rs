@@ -33,7 +33,7 @@ impl SshOptions {
     }
 
     /// Returns the options with which a retry could succeed. Each change is made at most once.
-    pub fn after(mut self, error: &LoginError, may_prompt: bool) -> Option<Self> {
+    pub fn for_retry(mut self, error: &LoginError, may_prompt: bool) -> Option<Self> {
         match error {
             LoginError::RemoteCommand if !self.clears_remote_command => {
                 self.clears_remote_command = true;
@@ -98,14 +98,18 @@ mod tests {
         ] {
             let error = LoginError::from_ssh(&format!("{stderr}\n{closed}\n"));
             let first = SshOptions::new(Duration::from_secs(6));
-            assert_eq!(first.after(&error, false), None, "{stderr}");
-            let second = first.after(&error, true);
+            assert_eq!(first.for_retry(&error, false), None, "{stderr}");
+            let second = first.for_retry(&error, true);
             assert_eq!(
                 second.is_some_and(|o| o.is_interactive),
                 prompts,
                 "{stderr}"
             );
-            assert_eq!(second.and_then(|o| o.after(&error, true)), None, "{stderr}");
+            assert_eq!(
+                second.and_then(|o| o.for_retry(&error, true)),
+                None,
+                "{stderr}"
+            );
         }
     }
 }

@@ -34,7 +34,7 @@ impl Command {
         let (files, environment) = tokio::try_join!(files, environment(machine, unit))?;
         let words = exec_start(unit, &files)?;
         let words = expand(&words, &environment)
-            .ok_or_else(|| problem("uses a variable in an unsupported way"))?;
+            .ok_or_else(|| exec_start_error("uses a variable in an unsupported way"))?;
         Ok(Self {
             words: without_shell(words, &environment)?,
             environment,
@@ -42,7 +42,7 @@ impl Command {
     }
 }
 
-fn problem(text: &str) -> UnitError {
+fn exec_start_error(text: &str) -> UnitError {
     UnitError::new("ExecStart=", text)
 }
 
@@ -78,13 +78,14 @@ async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, 
 /// The unit's files give the boundaries, and comparing the two confirms that they were read correctly.
 fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     let [line] = &exec_start_lines(files)[..] else {
-        return Err(problem("must occur exactly once"));
+        return Err(exec_start_error("must occur exactly once"));
     };
     if line.starts_with(['@', '-', ':', '+', '!', '|']) {
-        return Err(problem("has a prefix before the binary"));
+        return Err(exec_start_error("has a prefix before the binary"));
     }
-    let written = split_words(line).ok_or_else(|| problem("contains unsupported quoting"))?;
-    let differs = || problem("differs from the command that systemd has loaded");
+    let written =
+        split_words(line).ok_or_else(|| exec_start_error("contains unsupported quoting"))?;
+    let differs = || exec_start_error("differs from the command that systemd has loaded");
     let (shown, _) = unit
         .get("ExecStart")
         .rsplit_once(" ; ignore_errors=")
@@ -131,5 +132,5 @@ fn without_shell(words: Vec<String>, environment: &[String]) -> Result<Vec<Strin
         .filter(|_| is_plain(script) || !script.contains(['"', '\'', '\\', '\n']))
         .and_then(|words| expand(&words, environment))
         .filter(|words| words.iter().all(|word| is_plain(word)))
-        .ok_or_else(|| problem("is a shell script"))
+        .ok_or_else(|| exec_start_error("is a shell script"))
 }

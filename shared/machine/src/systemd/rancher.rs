@@ -105,7 +105,7 @@ impl RancherServer {
             str::to_owned,
         );
         server.drop_in_directory = format!("{main}.d");
-        let mut names = optional(
+        let mut names = or_empty(
             &server.drop_in_directory,
             machine.list(&server.drop_in_directory).await,
         )?;
@@ -118,7 +118,7 @@ impl RancherServer {
         for path in
             std::iter::once(main.clone()).chain(names.iter().map(|name| format!("{main}.d/{name}")))
         {
-            let text = optional(&path, machine.read_text(&path).await)?;
+            let text = or_empty(&path, machine.read_text(&path).await)?;
             for (key, value) in parse_settings(&path, &text)? {
                 let mut value = match value {
                     Value::String(text) => text,
@@ -298,7 +298,7 @@ fn parse_settings(path: &str, text: &str) -> Result<Map<String, Value>, UnitErro
     Err(UnitError::new(path, problem))
 }
 
-fn optional<T: Default>(path: &str, read: io::Result<T>) -> Result<T, UnitError> {
+fn or_empty<T: Default>(path: &str, read: io::Result<T>) -> Result<T, UnitError> {
     match read {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(UnitError::unreadable(path, &error))

@@ -13,7 +13,7 @@ use diagnosis::model::Distribution;
 use super::{RancherServer, Source};
 
 /// Settings with their defaults. A default of `false` marks a boolean.
-const COMMON: [(&str, &str); 6] = [
+const COMMON_SETTINGS: [(&str, &str); 6] = [
     ("cluster-domain", "cluster.local"),
     ("disable-cloud-controller", "false"),
     ("egress-selector-mode", "agent"),
@@ -22,7 +22,7 @@ const COMMON: [(&str, &str); 6] = [
     ("supervisor-metrics", "false"),
 ];
 /// RKE2 ignores these, or always sets them itself (rke2, pkg/cli/cmds/server.go and pkg/rke2/rke2.go).
-const K3S_ONLY: [(&str, &str); 6] = [
+const K3S_SETTINGS: [(&str, &str); 6] = [
     ("disable-helm-controller", "false"),
     ("disable-network-policy", "false"),
     ("flannel-backend", "vxlan"),
@@ -80,9 +80,9 @@ impl RancherServer {
         let is_k3s = self.distribution == Distribution::K3s;
         let provider = self.get("cloud-provider-name").filter(|_| !is_k3s);
         let has_provider = provider.is_some_and(|name| RKE2_CLOUD_PROVIDERS.contains(&name));
-        for (key, default) in COMMON
+        for (key, default) in COMMON_SETTINGS
             .into_iter()
-            .chain(K3S_ONLY.into_iter().filter(|_| is_k3s))
+            .chain(K3S_SETTINGS.into_iter().filter(|_| is_k3s))
         {
             let value = self.get(key).unwrap_or(default);
             let value = match (key, default) {

@@ -17,7 +17,7 @@ struct CommandLine {
     had_cmd: bool,
 }
 
-fn words_of(source: &Source) -> CommandLine {
+fn command_line(source: &Source) -> CommandLine {
     let config = at(&source.container, "Config");
     let mut words: Vec<String> = texts(at(config, "Entrypoint"))
         .into_iter()
@@ -70,7 +70,7 @@ struct Occurrence {
 }
 
 /// Init programs, which run the real program as their child.
-const INITS: [&str; 5] = [
+const INIT_PROGRAMS: [&str; 5] = [
     "tini",
     "tini-static",
     "docker-init",
@@ -78,22 +78,22 @@ const INITS: [&str; 5] = [
     "catatonit",
 ];
 /// The init programs' options that take a value (`tini -h`, `dumb-init --help`).
-const INIT_VALUES: [&str; 4] = ["-p", "-e", "-r", "--rewrite"];
+const INIT_VALUE_OPTIONS: [&str; 4] = ["-p", "-e", "-r", "--rewrite"];
 
 fn file_name(word: &str) -> &str {
     word.rsplit('/').next().unwrap_or_default()
 }
 
 /// Returns the index of the real program, skipping a prefix such as `tini --`.
-fn program(words: &[String]) -> usize {
+fn program_index(words: &[String]) -> usize {
     let mut at = 0;
     while words
         .get(at)
-        .is_some_and(|word| INITS.contains(&file_name(word)))
+        .is_some_and(|word| INIT_PROGRAMS.contains(&file_name(word)))
     {
         at += 1;
         while let Some(option) = words.get(at).filter(|word| word.starts_with('-')) {
-            at += 1 + usize::from(INIT_VALUES.contains(&option.as_str()));
+            at += 1 + usize::from(INIT_VALUE_OPTIONS.contains(&option.as_str()));
             if option == "--" {
                 break;
             }
@@ -105,7 +105,7 @@ fn program(words: &[String]) -> usize {
 /// Finds every occurrence of `name` between the program and a lone `--`.
 fn find(words: &[String], name: &str) -> Vec<Occurrence> {
     let mut found = Vec::new();
-    let before = program(words) + 1;
+    let before = program_index(words) + 1;
     let mut rest = words.iter().enumerate().skip(before).peekable();
     while let Some((index, word)) = rest.next() {
         if word == "--" {
@@ -153,7 +153,7 @@ fn is_value(word: &str) -> bool {
 fn is_within_a_word(words: &[String], name: &str) -> bool {
     let is_argument = |part: &str| {
         let part = part.trim_start_matches(['"', '\'', '(']);
-        part.starts_with('-') && bare(part).split('=').next() == Some(name)
+        part.starts_with('-') && strip_dashes(part).split('=').next() == Some(name)
     };
     let lists = words
         .iter()
@@ -165,12 +165,12 @@ fn is_within_a_word(words: &[String], name: &str) -> bool {
 
 /// Returns the container's variables that set the argument. Their prefix is the program's name, or
 /// `ETCD_` if a script runs etcd. Other programs use `ETCD_` variables to locate etcd.
-fn variables(source: &Source, name: &str) -> Vec<String> {
+fn equivalent_variables(source: &Source, name: &str) -> Vec<String> {
     let upper = |text: &str| text.to_uppercase().replace(['-', '.'], "_");
-    let words = words_of(source).words;
+    let words = command_line(source).words;
     let image = text(at(at(&source.container, "Config"), "Image"));
     let is_etcd = image.contains("etcd") || words.iter().any(|word| word.contains("etcd"));
-    let program = words.get(program(&words));
+    let program = words.get(program_index(&words));
     let program = program.map_or("", |word| file_name(word));
     let mut names = Vec::new();
     if is_etcd {
@@ -183,11 +183,11 @@ fn variables(source: &Source, name: &str) -> Vec<String> {
     names
 }
 
-fn bare(name: &str) -> &str {
+fn strip_dashes(name: &str) -> &str {
     name.trim_start_matches('-')
 }
 
-fn field(words: &CommandLine, index: usize) -> String {
+fn field_at(words: &CommandLine, index: usize) -> String {
     let part = if index < words.entrypoint {
         "Config.Entrypoint"
     } else {
@@ -209,10 +209,10 @@ pub(super) fn set(
     name: &str,
     value: &str,
 ) -> Result<Vec<Changed>, InspectError> {
-    let name = bare(name);
-    let mut words = words_of(source);
+    let name = strip_dashes(name);
+    let mut words = command_line(source);
     let mut changed = Vec::new();
-    let found = find_all(source, &words.words, name)?;
+    let found = find_editable(source, &words.words, name)?;
     for found in found {
         let from = format_argument(&found);
         let (slot, word) = if found.separate {
@@ -229,13 +229,13 @@ pub(super) fn set(
             *old = word;
         }
         changed.push(Changed {
-            field: field(&words, found.index),
+            field: field_at(&words, found.index),
             from: Some(from),
             to: Some(to),
         });
     }
     store(source, &words);
-    for variable in variables(source, name) {
+    for variable in equivalent_variables(source, name) {
         changed.push(environment::set(source, &variable, value));
     }
     if changed.is_empty() {
@@ -246,12 +246,12 @@ pub(super) fn set(
 }
 
 pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, InspectError> {
-    let name = bare(name);
-    let mut words = words_of(source);
+    let name = strip_dashes(name);
+    let mut words = command_line(source);
     let mut changed = Vec::new();
-    let found = find_all(source, &words.words, name)?;
+    let found = find_editable(source, &words.words, name)?;
     for found in found.iter().rev() {
-        let field = field(&words, found.index);
+        let field = field_at(&words, found.index);
         for _ in 0..=usize::from(found.separate) {
             if found.index < words.words.len() {
                 words.words.remove(found.index);
@@ -268,7 +268,7 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
         );
     }
     store(source, &words);
-    for variable in variables(source, name) {
+    for variable in equivalent_variables(source, name) {
         changed.push(environment::unset(source, &variable)?);
     }
     if changed.is_empty() {
@@ -280,7 +280,7 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
 
 /// Like [`find`], but fails if the argument is inside a shell command, where it would override a
 /// changed variable.
-fn find_all(
+fn find_editable(
     source: &Source,
     words: &[String],
     name: &str,
@@ -293,7 +293,7 @@ fn find_all(
 }
 
 fn no_match(source: &Source, name: &str) -> InspectError {
-    let hint = if is_within_a_word(&words_of(source).words, name) {
+    let hint = if is_within_a_word(&command_line(source).words, name) {
         "the argument is inside a shell command; print the command and edit it manually"
     } else {
         "see what the container runs with `docker inspect --format '{{.Path}} {{.Args}}' CONTAINER`"

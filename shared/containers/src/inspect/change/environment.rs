@@ -32,8 +32,8 @@ pub(super) fn get(source: &Source, name: &str) -> Option<String> {
 }
 
 /// Stores the user's variables followed by the inherited ones, as the engine does.
-fn store(source: &mut Source, asked: Vec<String>) {
-    let mut env = asked;
+fn store(source: &mut Source, user_env: Vec<String>) {
+    let mut env = user_env;
     for entry in image_env(source) {
         if !env.iter().any(|own| key(own) == key(&entry)) {
             env.push(entry);
@@ -51,12 +51,12 @@ fn store(source: &mut Source, asked: Vec<String>) {
 pub(super) fn set(source: &mut Source, name: &str, value: &str) -> Changed {
     let from = get(source, name);
     let to = format!("{name}={value}");
-    let (mut asked, _) = requested_env(&container_env(source), &image_env(source));
+    let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
     // Remove duplicates, because programs differ in which one they use.
-    let place = asked.iter().position(|entry| key(entry) == name);
-    asked.retain(|entry| key(entry) != name);
-    asked.insert(place.unwrap_or(asked.len()), to.clone());
-    store(source, asked);
+    let place = user_env.iter().position(|entry| key(entry) == name);
+    user_env.retain(|entry| key(entry) != name);
+    user_env.insert(place.unwrap_or(user_env.len()), to.clone());
+    store(source, user_env);
     Changed {
         field: "Config.Env".to_owned(),
         from,
@@ -74,14 +74,14 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectE
             ),
         });
     };
-    let (mut asked, _) = requested_env(&container_env(source), &image_env(source));
-    asked.retain(|entry| key(entry) != name);
+    let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
+    user_env.retain(|entry| key(entry) != name);
     // In Docker, a name without a value unsets a variable of the image.
     let inherited = image_env(source).iter().any(|entry| key(entry) == name);
     if inherited {
-        asked.push(name.to_owned());
+        user_env.push(name.to_owned());
     }
-    store(source, asked);
+    store(source, user_env);
     let to = inherited.then(|| name.to_owned());
     Ok(Changed {
         field: "Config.Env".to_owned(),

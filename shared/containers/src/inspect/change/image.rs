@@ -9,15 +9,15 @@ use crate::inspect::{Request, Source};
 /// Predicts a container's inspect data on another image, by merging the request with that image as
 /// the engine does (moby `daemon/commit.go`, `merge`).
 pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
-    let given = at(image, "Config");
-    let mut made = source.clone();
-    if let Some(container) = made.container.as_object_mut() {
+    let defaults = at(image, "Config");
+    let mut predicted = source.clone();
+    if let Some(container) = predicted.container.as_object_mut() {
         container.insert("Image".to_owned(), at(image, "Id").clone());
     }
-    let config = made.container.get_mut("Config");
+    let config = predicted.container.get_mut("Config");
     if let Some(config) = config.and_then(Value::as_object_mut) {
         config.insert("Image".to_owned(), json!(request.image));
-        for (key, value) in config_of(&request.config, given) {
+        for (key, value) in merge_config(&request.config, defaults) {
             let before = of(config, key);
             // Treat null, empty and absent values as equal.
             if !(is_empty(before) && is_empty(&value)) {
@@ -25,35 +25,42 @@ pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
             }
         }
     }
-    made.image = Some(image.clone());
-    made
+    predicted.image = Some(image.clone());
+    predicted
 }
 
 /// Merges the fields of `Config` that an image can provide.
-fn config_of(asked: &Map<String, Value>, given: &Value) -> Vec<(&'static str, Value)> {
+fn merge_config(requested: &Map<String, Value>, defaults: &Value) -> Vec<(&'static str, Value)> {
     let mut fields = Vec::new();
     for key in ["User", "WorkingDir", "StopSignal", "Shell"] {
-        let own = of(asked, key);
-        let value = if is_empty(own) { at(given, key) } else { own };
+        let own = of(requested, key);
+        let value = if is_empty(own) {
+            at(defaults, key)
+        } else {
+            own
+        };
         fields.push((key, value.clone()));
     }
     for key in ["Labels", "Volumes", "ExposedPorts", "Healthcheck"] {
         let map = |value: &Value| value.as_object().cloned().unwrap_or_default();
-        let mut both = map(at(given, key));
-        both.extend(map(of(asked, key)));
-        fields.push((key, Value::Object(both)));
+        let mut merged = map(at(defaults, key));
+        merged.extend(map(of(requested, key)));
+        fields.push((key, Value::Object(merged)));
     }
     let list = |value: &Value| strings(value).unwrap_or_default();
-    let environment = merge_env(&list(of(asked, "Env")), &list(at(given, "Env")));
+    let environment = merge_env(&list(of(requested, "Env")), &list(at(defaults, "Env")));
     fields.push(("Env", json!(environment)));
     let words = |entrypoint, cmd| CommandLine {
         entrypoint: strings(entrypoint),
         cmd: strings(cmd),
     };
-    let own = words(of(asked, "Entrypoint"), of(asked, "Cmd"));
-    let both = merge_command(&own, &words(at(given, "Entrypoint"), at(given, "Cmd")));
-    fields.push(("Entrypoint", json!(both.entrypoint)));
-    fields.push(("Cmd", json!(both.cmd)));
+    let own = words(of(requested, "Entrypoint"), of(requested, "Cmd"));
+    let merged = merge_command(
+        &own,
+        &words(at(defaults, "Entrypoint"), at(defaults, "Cmd")),
+    );
+    fields.push(("Entrypoint", json!(merged.entrypoint)));
+    fields.push(("Cmd", json!(merged.cmd)));
     fields
 }
 

@@ -35,7 +35,7 @@ pub fn process_config(source: &Source) -> ProcessConfig {
 /// Replaces the entrypoint, command and environment. Inherited values stay inherited, and the
 /// image's variables that `words` omits are unset.
 pub fn set_process_config(source: &mut Source, words: &ProcessConfig) {
-    let environment = environment(source, &words.environment);
+    let environment = ordered_environment(source, &words.environment);
     let Some(config) = source
         .container
         .get_mut("Config")
@@ -57,24 +57,24 @@ fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
 }
 
 /// Orders `wanted` as the engine does, with the user's variables before the inherited ones.
-fn environment(source: &Source, wanted: &[String]) -> Vec<String> {
+fn ordered_environment(source: &Source, wanted: &[String]) -> Vec<String> {
     let (before, image) = (container_env(source), image_env(source));
-    let (asked, _) = requested_env(&before, &image);
+    let (requested, _) = requested_env(&before, &image);
     let old: BTreeSet<&str> = before.iter().map(|entry| key(entry)).collect();
     let new: BTreeSet<&str> = wanted.iter().map(|entry| key(entry)).collect();
     let (kept, added): (Vec<&String>, Vec<&String>) =
         wanted.iter().partition(|entry| old.contains(key(entry)));
-    let still = |entry: &&String| new.contains(key(entry));
-    let of_user = asked.iter().filter(still).count().min(kept.len());
+    let is_wanted = |entry: &&String| new.contains(key(entry));
+    let of_user = requested.iter().filter(is_wanted).count().min(kept.len());
     let (of_user, inherited) = kept.split_at(of_user);
     // The engine adds each missing variable of the image unless its bare name is listed.
-    let taken_away = image
+    let unset_names = image
         .iter()
         .map(|entry| key(entry))
         .filter(|name| old.contains(name) && !new.contains(name));
     let mut all: Vec<String> = of_user.iter().copied().cloned().collect();
     all.extend(added.into_iter().cloned());
-    all.extend(taken_away.map(str::to_owned));
+    all.extend(unset_names.map(str::to_owned));
     all.extend(inherited.iter().copied().cloned());
     all
 }

@@ -60,7 +60,7 @@ pub(in crate::inspect) fn unknown_fields(request: &Request) -> Vec<(String, Stri
                 .any(|field| field == name);
             if !known && !is_empty(value) {
                 // An unknown field may hold a secret.
-                let value = shown(&mask_field(&name, value));
+                let value = abbreviate(&mask_field(&name, value));
                 unknown.push((name, value));
             }
         }
@@ -69,7 +69,7 @@ pub(in crate::inspect) fn unknown_fields(request: &Request) -> Vec<(String, Stri
 }
 
 /// Formats a value, truncated to 60 characters.
-fn shown(value: &Value) -> String {
+fn abbreviate(value: &Value) -> String {
     let text = value.to_string();
     match text.char_indices().nth(60) {
         Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),

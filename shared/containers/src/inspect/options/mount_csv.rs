@@ -11,7 +11,7 @@ use crate::inspect::spec::RunSpec;
 const FIELD: &str = "HostConfig.Mounts";
 
 /// The keys that `--mount` can express, by section.
-const KNOWN: &[(&str, &[&str])] = &[
+const KNOWN_KEYS: &[(&str, &[&str])] = &[
     ("", &["Type", "Source", "Target", "ReadOnly", "Consistency"]),
     (
         "BindOptions",
@@ -102,7 +102,7 @@ fn as_volume(mount: &Value) -> Option<String> {
 pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
     let mut unknown = Vec::new();
     for (key, value) in pairs(mount) {
-        let section = KNOWN
+        let section = KNOWN_KEYS
             .iter()
             .find(|(name, _)| *name == key && !name.is_empty());
         match section {
@@ -114,7 +114,9 @@ pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
                 }
             }
             None => {
-                let known = KNOWN.first().is_some_and(|(_, keys)| keys.contains(&key));
+                let known = KNOWN_KEYS
+                    .first()
+                    .is_some_and(|(_, keys)| keys.contains(&key));
                 if !known && !is_empty(value) {
                     unknown.push(key.to_owned());
                 }

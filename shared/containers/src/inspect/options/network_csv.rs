@@ -25,15 +25,15 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
         spec.option("--network", mode, "HostConfig.NetworkMode");
     }
     // Several `--network` options need API 1.44 and user-defined networks.
-    let several = view.facts.supports_api(1, 44) && is_user_defined(mode);
+    let multiple = view.facts.supports_api(1, 44) && is_user_defined(mode);
     let mac = text(view.config("MacAddress"));
     if has_first && let Some(first) = endpoints.next() {
-        first_endpoint(first, mode, mac, several, spec);
+        first_endpoint(first, mode, mac, multiple, spec);
     } else if !mac.is_empty() {
         spec.option("--mac-address", mac, "Config.MacAddress");
     }
     for endpoint in endpoints {
-        let long = if several { long_form(endpoint) } else { None };
+        let long = if multiple { long_form(endpoint) } else { None };
         match long {
             Some(value) => spec.option("--network", value, FIELD),
             None => connect(endpoint, false, spec),
@@ -41,12 +41,12 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     }
 }
 
-fn first_endpoint(endpoint: &Endpoint, mode: &str, mac: &str, several: bool, spec: &mut RunSpec) {
+fn first_endpoint(endpoint: &Endpoint, mode: &str, mac: &str, multiple: bool, spec: &mut RunSpec) {
     let settings = &endpoint.settings;
-    let special =
+    let needs_long_form =
         !pairs(of(settings, "DriverOpts")).is_empty() || int(of(settings, "GwPriority")) != 0;
-    if special && is_user_defined(mode) {
-        if let (true, Some(value)) = (several, long_form(endpoint)) {
+    if needs_long_form && is_user_defined(mode) {
+        if let (true, Some(value)) = (multiple, long_form(endpoint)) {
             spec.option("--network", value, FIELD);
             links(settings, spec);
         } else {
@@ -122,7 +122,7 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
     if priority != 0 {
         fields.push(format!("gw-priority={priority}"));
     }
-    let plain = |field: &String| {
+    let survives_parsing = |field: &String| {
         let value = field
             .split_once('=')
             .map(|(_, value)| value)
@@ -132,7 +132,7 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
             && !value.is_empty()
             && !field.contains([',', '"', '\n', '\r'])
     };
-    if !fields.iter().all(plain) {
+    if !fields.iter().all(survives_parsing) {
         return None;
     }
     // Prefer the familiar short form for a name alone. The only difference is that the long form
@@ -143,7 +143,7 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
     }
 }
 
-fn connect(endpoint: &Endpoint, again: bool, spec: &mut RunSpec) {
+fn connect(endpoint: &Endpoint, reconnect: bool, spec: &mut RunSpec) {
     let settings = &endpoint.settings;
     let mut options = Vec::new();
     for alias in texts(of(settings, "Aliases")) {
@@ -184,6 +184,6 @@ fn connect(endpoint: &Endpoint, again: bool, spec: &mut RunSpec) {
     spec.connects.push(Connect {
         network,
         options,
-        again,
+        reconnect,
     });
 }

@@ -35,7 +35,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for entry in texts(view.config("Env")) {
         environment(entry, spec);
     }
-    words(view, spec);
+    entrypoint_and_command(view, spec);
     if view.is_set("Config.StopSignal") {
         spec.option(
             "--stop-signal",
@@ -71,7 +71,7 @@ fn environment(entry: &str, spec: &mut RunSpec) {
     }
 }
 
-fn words(view: &View<'_>, spec: &mut RunSpec) {
+fn entrypoint_and_command(view: &View<'_>, spec: &mut RunSpec) {
     let entrypoint = strings(view.config("Entrypoint"));
     let mut command = strings(view.config("Cmd")).unwrap_or_default();
     match entrypoint.as_deref() {

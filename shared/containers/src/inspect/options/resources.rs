@@ -49,7 +49,7 @@ pub(super) const FAMILY: Family = Family {
 const DEFAULT_SHM_BYTES: i64 = 67_108_864;
 
 /// Options whose number is printed as it is, omitted at 0.
-const NUMBERS: &[(&str, &str)] = &[
+const NUMERIC_OPTIONS: &[(&str, &str)] = &[
     ("--oom-score-adj", "HostConfig.OomScoreAdj"),
     ("--cpu-shares", "HostConfig.CpuShares"),
     ("--cpu-period", "HostConfig.CpuPeriod"),
@@ -97,7 +97,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     if nano != 0 {
         spec.option("--cpus", nano_cpus(nano), "HostConfig.NanoCpus");
     }
-    for (option, field) in NUMBERS {
+    for (option, field) in NUMERIC_OPTIONS {
         let number = int(view.field(field));
         if number != 0 {
             spec.option(option, number.to_string(), field);

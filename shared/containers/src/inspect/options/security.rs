@@ -9,7 +9,7 @@ use super::identity::key_value;
 use super::view::{Family, View};
 use crate::inspect::json::{flag, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
-use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};
+use crate::inspect::system_paths::{EXTRA_PATHS_NOTE, system_paths_of};
 
 pub(super) const FAMILY: Family = Family {
     fields: &[
@@ -117,11 +117,11 @@ fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
             "HostConfig.MaskedPaths",
         );
     }
-    for field in paths.single {
+    for field in paths.custom_fields {
         spec.loss(field, "no option sets individual paths");
     }
-    for field in paths.more {
-        spec.note(field, MORE_PATHS);
+    for field in paths.extended_fields {
+        spec.note(field, EXTRA_PATHS_NOTE);
     }
 }
 

@@ -27,7 +27,7 @@ struct Streams {
     once: bool,
 }
 
-const ATTACH: [&[&str]; 7] = [
+const ATTACH_COMBINATIONS: [&[&str]; 7] = [
     &["stdin"],
     &["stdout"],
     &["stderr"],
@@ -60,7 +60,7 @@ fn streams_for(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
 
 fn emit(view: &View<'_>, spec: &mut RunSpec) {
     let interactive = flag(view.config("OpenStdin"));
-    let asked = Streams {
+    let wanted = Streams {
         stdin: flag(view.config("AttachStdin")),
         stdout: flag(view.config("AttachStdout")),
         stderr: flag(view.config("AttachStderr")),
@@ -72,17 +72,17 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     if flag(view.config("Tty")) {
         spec.switch("--tty", "Config.Tty");
     }
-    if streams_for(interactive, false, &[]) == asked {
+    if streams_for(interactive, false, &[]) == wanted {
         return;
     }
-    if streams_for(interactive, true, &[]) == asked {
+    if streams_for(interactive, true, &[]) == wanted {
         spec.detach = true;
         spec.streams_unknown = view.facts.podman;
         return;
     }
-    if let Some(attach) = ATTACH
+    if let Some(attach) = ATTACH_COMBINATIONS
         .iter()
-        .find(|attach| streams_for(interactive, false, attach) == asked)
+        .find(|attach| streams_for(interactive, false, attach) == wanted)
     {
         for stream in *attach {
             spec.option("--attach", *stream, "Config.AttachStdin");
@@ -90,24 +90,24 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         return;
     }
     // Another API client set this combination. Only StdinOnce affects how the process runs.
-    spec.detach = !(asked.stdout || asked.stderr || asked.stdin);
-    let made = streams_for(interactive, spec.detach, &[]);
-    for (field, asked, made) in [
-        ("Config.AttachStdin", asked.stdin, made.stdin),
-        ("Config.AttachStdout", asked.stdout, made.stdout),
-        ("Config.AttachStderr", asked.stderr, made.stderr),
+    spec.detach = !(wanted.stdout || wanted.stderr || wanted.stdin);
+    let actual = streams_for(interactive, spec.detach, &[]);
+    for (field, wanted, actual) in [
+        ("Config.AttachStdin", wanted.stdin, actual.stdin),
+        ("Config.AttachStdout", wanted.stdout, actual.stdout),
+        ("Config.AttachStderr", wanted.stderr, actual.stderr),
     ] {
-        if asked != made {
+        if wanted != actual {
             spec.note(
                 field,
-                format!("no combination of options sets it to {asked}; this only affects how a client attaches"),
+                format!("no combination of options sets it to {wanted}; this only affects how a client attaches"),
             );
         }
     }
-    if asked.once != made.once {
+    if wanted.once != actual.once {
         spec.loss(
             "Config.StdinOnce",
-            format!("no combination of options sets it to {}", asked.once),
+            format!("no combination of options sets it to {}", wanted.once),
         );
     }
 }

@@ -112,14 +112,14 @@ fn short_option(word: &str) -> Option<&'static str> {
 pub(super) fn expected_after(word: &str) -> Expected {
     match word {
         "-U" | "--user" | "--proxy-user" => Expected::Login,
-        _ if is_cluster_with_u(word) => Expected::Login,
+        _ if ends_with_u_option(word) => Expected::Login,
         _ if word.starts_with('-') && !word.contains('=') && is_secret(word) => Expected::Secret,
         _ => Expected::Plain,
     }
 }
 
 /// Matches `-u` and combined short options such as `-fsSu`.
-fn is_cluster_with_u(word: &str) -> bool {
+fn ends_with_u_option(word: &str) -> bool {
     let letters = word
         .strip_prefix('-')
         .and_then(|rest| rest.strip_suffix('u'));

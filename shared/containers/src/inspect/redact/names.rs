@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /// Substrings that mark a name's value as a secret.
-const SECRET: &[&str] = &[
+const SECRET_SUBSTRINGS: &[&str] = &[
     "password",
     "passwd",
     "passphrase",
@@ -51,8 +51,8 @@ const LOCATION_WORDS: &[&str] = &["file", "path", "dir", "folder"];
 
 /// Whether a name says that its value is a secret.
 pub(super) fn is_secret(name: &str) -> bool {
-    let apart = split_camel_case(name);
-    let words: Vec<&str> = apart
+    let spaced = split_camel_case(name);
+    let words: Vec<&str> = spaced
         .split(|c: char| !c.is_alphabetic())
         .filter(|word| !word.is_empty())
         .collect();
@@ -62,7 +62,7 @@ pub(super) fn is_secret(name: &str) -> bool {
     if LOCATION_WORDS.contains(&last) || matches!(name.as_str(), "pwd" | "oldpwd") {
         return false;
     }
-    SECRET.iter().any(|part| name.contains(part))
+    SECRET_SUBSTRINGS.iter().any(|part| name.contains(part))
         || words.iter().any(|word| SECRET_WORDS.contains(word))
         || words.iter().any(|word| {
             word.ends_with("pw") || (word.ends_with("pass") && !NOT_PASSWORDS.contains(word))
@@ -72,16 +72,16 @@ pub(super) fn is_secret(name: &str) -> bool {
 
 /// Splits camel case, so that `AccountKey` becomes `account key`.
 fn split_camel_case(name: &str) -> String {
-    let mut apart = String::with_capacity(name.len() + 4);
+    let mut spaced = String::with_capacity(name.len() + 4);
     let mut was_lower = false;
     for c in name.chars() {
         if was_lower && c.is_uppercase() {
-            apart.push(' ');
+            spaced.push(' ');
         }
         was_lower = c.is_lowercase();
-        apart.extend(c.to_lowercase());
+        spaced.extend(c.to_lowercase());
     }
-    apart
+    spaced
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub fn redact(request: &mut Request) -> usize {
             "Config.Cmd" => mask_command(&entrypoint, value),
             _ => mask_field(field, value),
         };
-        count += changed(value, &new);
+        count += count_changes(value, &new);
         *value = new;
     };
     for (section, map) in [
@@ -45,16 +45,16 @@ pub(in crate::inspect) fn mask_command(entrypoint: &Value, command: &Value) -> V
 }
 
 /// Counts the differing leaves of two values with the same shape.
-fn changed(old: &Value, new: &Value) -> usize {
+fn count_changes(old: &Value, new: &Value) -> usize {
     match (old, new) {
         (Value::Object(map), Value::Object(_)) => map
             .iter()
-            .map(|(key, value)| changed(value, at(new, key)))
+            .map(|(key, value)| count_changes(value, at(new, key)))
             .sum(),
         (Value::Array(_), Value::Array(_)) => list(old)
             .iter()
             .zip(list(new))
-            .map(|(old, new)| changed(old, new))
+            .map(|(old, new)| count_changes(old, new))
             .sum(),
         _ => usize::from(old != new),
     }

@@ -15,10 +15,10 @@ const MAX_DEPTH: usize = 16;
 /// Masks passwords in URLs, and the values in `name=value`, `--name value` and `"name": value` if
 /// the name suggests a secret. It prefers masking too much to masking too little.
 pub fn mask_text(text: &str) -> String {
-    masked(text, 0)
+    mask_nested(text, 0)
 }
 
-pub(super) fn masked(text: &str, depth: usize) -> String {
+pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     if depth > MAX_DEPTH || text.contains("PRIVATE KEY-----") {
         return MASK.to_owned();
     }
@@ -35,33 +35,33 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
     }
     let text = mask_urls(text);
     let mut out = String::with_capacity(text.len());
-    let mut line = ArgumentScanner::default();
-    for piece in pieces(&text) {
+    let mut scanner = ArgumentScanner::default();
+    for piece in split_words(&text) {
         let (word, gap) = piece;
-        let (open, bare, close) = unquoted(word);
+        let (open, bare, close) = split_quotes(word);
         if word.is_empty() {
             // Two separators in a row.
-        } else if line.next == Expected::Secret && !bare.starts_with('-') {
+        } else if scanner.next == Expected::Secret && !bare.starts_with('-') {
             // `Authorization: Bearer …`
-            let goes_on = ["bearer", "basic", "token"].contains(&bare.to_lowercase().as_str());
-            let shown = if goes_on { bare } else { MASK };
+            let is_scheme = ["bearer", "basic", "token"].contains(&bare.to_lowercase().as_str());
+            let shown = if is_scheme { bare } else { MASK };
             out.extend([open, shown, close]);
-            if !goes_on {
-                line.next = Expected::Plain;
+            if !is_scheme {
+                scanner.next = Expected::Plain;
             }
-        } else if line.next == Expected::Login && !bare.starts_with('-') {
+        } else if scanner.next == Expected::Login && !bare.starts_with('-') {
             out.extend([open, &mask_user(bare), close]);
-            line.next = Expected::Plain;
-        } else if let Some(masked) = line.mask_attached(bare) {
+            scanner.next = Expected::Plain;
+        } else if let Some(masked) = scanner.mask_attached(bare) {
             out.extend([open, &masked, close]);
         } else {
-            line.read(bare);
+            scanner.read(bare);
             if bare.strip_suffix(':').is_some_and(is_secret) {
-                line.next = Expected::Secret;
+                scanner.next = Expected::Secret;
             }
             out.push_str(open);
             match bare.split_once('=') {
-                _ if !open.is_empty() => out.push_str(&masked(bare, depth + 1)),
+                _ if !open.is_empty() => out.push_str(&mask_nested(bare, depth + 1)),
                 Some((name, value)) if !value.is_empty() && is_secret(name) => {
                     out.extend([name, "=", MASK]);
                 }
@@ -69,7 +69,7 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
                     out.extend([name, "=", &mask_user(value)]);
                 }
                 Some((name, value)) => {
-                    out.extend([name, "=", &masked(value, depth + 1)]);
+                    out.extend([name, "=", &mask_nested(value, depth + 1)]);
                 }
                 None => out.push_str(&mask_address(bare)),
             }
@@ -77,14 +77,14 @@ pub(super) fn masked(text: &str, depth: usize) -> String {
         }
         out.push_str(gap);
         if matches!(gap, ";" | "&" | "|") {
-            line.end_command();
+            scanner.end_command();
         }
     }
     out
 }
 
 /// Splits text into pairs of a word and its following separator. Quoted text is not split.
-fn pieces(text: &str) -> Vec<(&str, &str)> {
+fn split_words(text: &str) -> Vec<(&str, &str)> {
     let is_gap = |c: char| c.is_whitespace() || ",;&|?()".contains(c);
     let mut found = Vec::new();
     let mut begin = 0;
@@ -114,7 +114,7 @@ fn pieces(text: &str) -> Vec<(&str, &str)> {
 }
 
 /// Splits a word into its opening quote, content and closing quote.
-fn unquoted(word: &str) -> (&str, &str, &str) {
+fn split_quotes(word: &str) -> (&str, &str, &str) {
     for quote in ['\'', '"'] {
         let inner = word
             .strip_prefix(quote)
@@ -150,16 +150,16 @@ fn mask_urls(text: &str) -> String {
 /// Returns the part of a URL between `://` and `@`. Allows an unescaped slash in the password.
 fn login_of(after: &str) -> Option<&str> {
     // Stop at the next URL, to keep the scan linear.
-    let own = after.split_once("://").map_or(after, |(own, _)| own);
+    let url = after.split_once("://").map_or(after, |(url, _)| url);
     let ends = |c: char| c.is_whitespace() || "'\"<>".contains(c);
-    let own = own.split(ends).next()?;
-    let authority = own.split(['/', '?', '#']).next()?;
+    let url = url.split(ends).next()?;
+    let authority = url.split(['/', '?', '#']).next()?;
     if let Some((login, _)) = authority.rsplit_once('@') {
         return Some(login);
     }
     let (_, port) = authority.split_once(':')?;
     let is_host = authority.starts_with('[') || port.bytes().all(|b| b.is_ascii_digit());
-    own.split_once('@')
+    url.split_once('@')
         .filter(|_| !is_host)
         .map(|(login, _)| login)
 }

@@ -7,32 +7,32 @@ use serde_json::{Map, Value, json};
 use super::MASK;
 use super::arguments::{ArgumentScanner, Expected};
 use super::names::is_secret;
-use super::text::{mask_user, masked};
+use super::text::{mask_nested, mask_user};
 
 /// Masks the secrets in an environment entry of the form `NAME=value`.
 pub fn mask_entry(entry: &str) -> String {
     match entry.split_once('=') {
         Some((name, value)) if !value.is_empty() && is_secret(name) => format!("{name}={MASK}"),
-        Some((name, value)) => format!("{name}={}", masked(value, 0)),
+        Some((name, value)) => format!("{name}={}", mask_nested(value, 0)),
         None => entry.to_owned(),
     }
 }
 
 /// Masks the secrets in a command line's `--name=value` and `--name value` arguments.
 pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    let mut line = ArgumentScanner::default();
+    let mut scanner = ArgumentScanner::default();
     let mask = |word: &str| {
         let is_value = !word.starts_with('-');
-        let new = match (line.mask_attached(word), word.split_once('=')) {
+        let new = match (scanner.mask_attached(word), word.split_once('=')) {
             (Some(masked), _) => masked,
-            _ if line.next == Expected::Secret && is_value => MASK.to_owned(),
-            _ if line.next == Expected::Login && is_value => mask_user(word),
+            _ if scanner.next == Expected::Secret && is_value => MASK.to_owned(),
+            _ if scanner.next == Expected::Login && is_value => mask_user(word),
             (_, Some((name, value))) if !value.is_empty() && is_option(name) && is_secret(name) => {
                 format!("{name}={MASK}")
             }
-            _ => masked(word, 0),
+            _ => mask_nested(word, 0),
         };
-        line.read(word);
+        scanner.read(word);
         new
     };
     words.into_iter().map(mask).collect()
@@ -57,7 +57,7 @@ pub(super) fn mask_map(map: &Map<String, Value>, depth: usize) -> Map<String, Va
 
 pub(super) fn mask_json(value: &Value, depth: usize) -> Value {
     match value {
-        Value::String(text) => json!(masked(text, depth)),
+        Value::String(text) => json!(mask_nested(text, depth)),
         Value::Array(list) if list.iter().all(Value::is_string) => {
             json!(mask_words(list.iter().filter_map(Value::as_str)))
         }

@@ -87,7 +87,7 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
             file.set(key, json!(true));
         }
     }
-    entry(request, file);
+    entrypoint_and_command(request, file);
     environment(config("Env"), file);
     // Use a map, because a label's name may contain "=".
     file.set("labels", config("Labels").clone());
@@ -143,7 +143,7 @@ fn streams(request: &Request, file: &mut File) {
     }
 }
 
-fn entry(request: &Request, file: &mut File) {
+fn entrypoint_and_command(request: &Request, file: &mut File) {
     let entrypoint = of(&request.config, "Entrypoint");
     match list(entrypoint) {
         [Value::String(only)] if only.is_empty() => {

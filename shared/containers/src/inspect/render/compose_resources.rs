@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::compose_file::File;
 use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
 use crate::inspect::options::device_value;
-use crate::inspect::system_paths::{MORE_PATHS, system_paths_of};
+use crate::inspect::system_paths::{EXTRA_PATHS_NOTE, system_paths_of};
 use crate::inspect::{EngineFacts, Request};
 
 /// The Compose keys that take the value of a `HostConfig` field unchanged.
@@ -39,7 +39,7 @@ const COPIED_FIELDS: &[(&str, &str)] = &[
 ];
 
 /// Fields for which Compose has no key.
-const NO_KEY: &[&str] = &[
+const UNSUPPORTED_FIELDS: &[&str] = &[
     "CpusetMems",
     "KernelMemory",
     "IOMaximumBandwidth",
@@ -53,7 +53,10 @@ pub(super) fn add(request: &Request, facts: &EngineFacts, file: &mut File) {
             file.set(key, host(field).clone());
         }
     }
-    for field in NO_KEY.iter().filter(|field| !is_empty(host(field))) {
+    for field in UNSUPPORTED_FIELDS
+        .iter()
+        .filter(|field| !is_empty(host(field)))
+    {
         file.loss(&format!("HostConfig.{field}"), "compose has no key for it");
     }
     for (key, field) in [
@@ -129,11 +132,11 @@ fn security(request: &Request, file: &mut File) {
     if paths.unconfined {
         options.push(json!("systempaths=unconfined"));
     }
-    for field in paths.single {
+    for field in paths.custom_fields {
         file.loss(field, "compose has no key for individual paths");
     }
-    for field in paths.more {
-        file.note(field, MORE_PATHS);
+    for field in paths.extended_fields {
+        file.note(field, EXTRA_PATHS_NOTE);
     }
     file.set("security_opt", Value::Array(options));
 }

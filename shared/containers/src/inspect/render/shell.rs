@@ -76,7 +76,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         text.push_str(&quote(word));
     }
     for connect in &spec.connects {
-        if connect.again {
+        if connect.reconnect {
             let network = quote(&connect.network);
             text.push_str(&format!(
                 "{and}{program} network disconnect {network} {}",

@@ -163,7 +163,7 @@ impl Agent {
 
     /// Handles one frame. A frame that is cut short has no effect.
     fn receive(&mut self) -> Result<()> {
-        let read = |bytes: &mut [u8]| fill(bytes)?.then_some(()).ok_or(Errno::PIPE);
+        let read = |bytes: &mut [u8]| read_stdin(bytes)?.then_some(()).ok_or(Errno::PIPE);
         let mut header = [0; 6];
         read(&mut header)?;
         let (kind, channel, number) = frames::parse(header);
@@ -240,7 +240,7 @@ fn outlive_connection() -> Result<()> {
 }
 
 /// Fills `bytes` from stdin and reads no further. Returns false if stdin ends first.
-pub fn fill(mut bytes: &mut [u8]) -> Result<bool> {
+pub fn read_stdin(mut bytes: &mut [u8]) -> Result<bool> {
     // SAFETY: descriptor 0 is never closed by this program.
     let stdin = unsafe { rustix::stdio::stdin() };
     while !bytes.is_empty() {

@@ -10,7 +10,7 @@ use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-const LIMIT: usize = 64 << 10;
+const MAX_BYTES: usize = 64 << 10;
 
 /// `head DIRECTORY SUFFIX`: prints the first 64 KiB of the first file, by name, that ends in
 /// SUFFIX. The format is that of `read`, with `"absent":true` if there is no such file. A failure
@@ -39,7 +39,7 @@ fn head(directory: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str,
         Err(Errno::NOENT) => return Ok(None),
         Err(error) => return Err(("open directory", error)),
     };
-    let Some(first) = first(&opened, suffix).map_err(|error| ("list", error))? else {
+    let Some(first) = lowest_name(&opened, suffix).map_err(|error| ("list", error))? else {
         return Ok(None);
     };
     path.push(first.as_bytes())
@@ -52,7 +52,7 @@ fn head(directory: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str,
     .map_err(|error| ("open", error))?;
     let mut total = 0;
     let mut buffer = [0_u8; 1024];
-    while total < LIMIT {
+    while total < MAX_BYTES {
         let read = rustix::io::retry_on_intr(|| rustix::io::read(&file, &mut buffer))
             .map_err(|error| ("read", error))?;
         let bytes = buffer.get(..read).unwrap_or_default();
@@ -70,17 +70,19 @@ fn head(directory: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str,
 }
 
 /// Returns the lowest name, in byte order, that ends in `suffix`.
-fn first(directory: impl AsFd, suffix: &[u8]) -> rustix::io::Result<Option<Path>> {
-    let mut least: Option<Path> = None;
+fn lowest_name(directory: impl AsFd, suffix: &[u8]) -> rustix::io::Result<Option<Path>> {
+    let mut lowest: Option<Path> = None;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
     let mut entries = RawDir::new(directory, &mut buffer);
     while let Some(entry) = entries.next() {
         let entry = entry?;
         let name = entry.file_name().to_bytes();
-        let is_less = least.as_ref().is_none_or(|least| name < least.as_bytes());
+        let is_less = lowest
+            .as_ref()
+            .is_none_or(|lowest| name < lowest.as_bytes());
         if name.ends_with(suffix) && is_less {
-            least = Some(Path::new(name)?);
+            lowest = Some(Path::new(name)?);
         }
     }
-    Ok(least)
+    Ok(lowest)
 }

@@ -14,7 +14,7 @@ use crate::line::Line;
 
 /// How many times to check that the killed processes have exited.
 const EXIT_CHECKS: usize = 100;
-const PAUSE: Timespec = Timespec {
+const POLL_INTERVAL: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 50_000_000,
 };
@@ -36,13 +36,13 @@ pub fn run(words: Command) -> i32 {
 }
 
 fn holders(words: Command) -> Result<u64> {
-    let ends = words.flag(c"--end");
-    let found = count_holders(words, ends)?;
-    if !ends || found == 0 {
+    let should_kill = words.flag(c"--end");
+    let found = count_holders(words, should_kill)?;
+    if !should_kill || found == 0 {
         return Ok(found);
     }
     for _ in 0..EXIT_CHECKS {
-        let _ = rustix::event::poll(&mut [], Some(&PAUSE));
+        let _ = rustix::event::poll(&mut [], Some(&POLL_INTERVAL));
         if count_holders(words, true)? == 0 {
             return Ok(found);
         }
@@ -50,7 +50,7 @@ fn holders(words: Command) -> Result<u64> {
     Err(Errno::BUSY)
 }
 
-fn count_holders(words: Command, ends: bool) -> Result<u64> {
+fn count_holders(words: Command, should_kill: bool) -> Result<u64> {
     let processes = files::open_directory(rustix::fs::CWD, c"/proc")?;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
     let mut entries = RawDir::new(processes.as_fd(), &mut buffer);
@@ -64,7 +64,7 @@ fn count_holders(words: Command, ends: bool) -> Result<u64> {
         };
         if is_holder(&processes, name.to_bytes(), words) {
             found += 1;
-            if ends {
+            if should_kill {
                 // The process may already have exited.
                 let _ = rustix::process::kill_process(id, Signal::KILL);
             }
@@ -83,8 +83,8 @@ fn is_holder(processes: &OwnedFd, id: &[u8], words: Command) -> bool {
     let mut arguments = arguments.split(|byte| *byte == 0);
     let program = arguments.next().unwrap_or_default();
     let mut programs = (1..words.len()).filter_map(|at| words.get(at));
-    let is_ours = programs.any(|known| known.to_bytes() == program);
-    is_ours
+    let is_helper = programs.any(|known| known.to_bytes() == program);
+    is_helper
         && arguments.next() == Some(b"lock")
         && arguments.next().is_some_and(|path| !path.is_empty())
         // The command line ends with a NUL, so the last piece is empty.

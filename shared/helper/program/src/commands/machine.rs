@@ -113,7 +113,9 @@ pub fn buffer(_: &CStr, words: Command) -> Result<()> {
     let mut buffer = [0; 65536];
     while left > 0 {
         let part = &mut buffer[..left.min(65536) as usize];
-        super::agent::fill(part)?.then_some(()).ok_or(Errno::IO)?;
+        super::agent::read_stdin(part)?
+            .then_some(())
+            .ok_or(Errno::IO)?;
         files::write_all(&file, part)?;
         left -= part.len() as u64;
     }

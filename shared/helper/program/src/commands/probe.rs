@@ -10,8 +10,8 @@ use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-const BEFORE: &[u8] = b".kubectl-etcd-probe-a";
-const AFTER: &[u8] = b".kubectl-etcd-probe-b";
+const INITIAL_NAME: &[u8] = b".kubectl-etcd-probe-a";
+const FINAL_NAME: &[u8] = b".kubectl-etcd-probe-b";
 
 /// `probe DIRECTORY [--like OTHER]`: tests the operations needed to set data aside, by creating,
 /// renaming and unlinking a small file. If OTHER exists, also gives the file its owner, as a copy
@@ -39,7 +39,7 @@ fn probe(directory: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, E
         path.push(name).map_err(|error| ("path", error))?;
         Ok(path)
     };
-    let (before, after) = (path(BEFORE)?, path(AFTER)?);
+    let (before, after) = (path(INITIAL_NAME)?, path(FINAL_NAME)?);
     // A killed run may have left these files.
     let _ = rustix::fs::unlink(before.as_c_str());
     let _ = rustix::fs::unlink(after.as_c_str());

@@ -7,7 +7,7 @@ use crate::arguments::Command;
 use crate::line::Line;
 
 /// Larger files are refused instead of truncated.
-const LIMIT: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// `read FILE [--if-there]`: prints the file in hex, 1 KiB per line, and then its size. With
 /// `--if-there`, a missing file gives `"absent":true` instead of a failure.
@@ -47,7 +47,7 @@ pub fn run(words: Command) -> i32 {
             break;
         }
         total += read;
-        if total > LIMIT {
+        if total > MAX_BYTES {
             return failed("read", Errno::FBIG);
         }
         Line::new("part")

@@ -47,32 +47,32 @@ pub fn run(words: Command) -> i32 {
 }
 
 fn remove(path: &CStr) -> Result<()> {
-    let here = rustix::fs::CWD;
-    let stat = rustix::fs::statat(here, path, AtFlags::SYMLINK_NOFOLLOW)?;
+    let cwd = rustix::fs::CWD;
+    let stat = rustix::fs::statat(cwd, path, AtFlags::SYMLINK_NOFOLLOW)?;
     match FileType::from_raw_mode(stat.st_mode) {
         FileType::Directory => {}
-        FileType::RegularFile => return rustix::fs::unlinkat(here, path, AtFlags::empty()),
+        FileType::RegularFile => return rustix::fs::unlinkat(cwd, path, AtFlags::empty()),
         _ => return Err(Errno::NOTDIR),
     }
-    remove_children(here, path, stat.st_dev, 0)?;
-    rustix::fs::unlinkat(here, path, AtFlags::REMOVEDIR)
+    remove_children(cwd, path, stat.st_dev, 0)?;
+    rustix::fs::unlinkat(cwd, path, AtFlags::REMOVEDIR)
 }
 
 /// Whether a path ends in `.before-` and a stamp.
 pub(super) fn is_aside(path: &[u8]) -> bool {
-    before_stamp(path).is_some_and(|head| head.ends_with(b".before-"))
+    strip_stamp(path).is_some_and(|head| head.ends_with(b".before-"))
 }
 
 /// Whether the last part of a path is the name of a copy, finished or not.
 fn is_copy(path: &[u8]) -> bool {
     let path = path.strip_suffix(b".partial").unwrap_or(path);
-    before_stamp(path).is_some_and(|head| head.ends_with(b"/etcd-before-"))
+    strip_stamp(path).is_some_and(|head| head.ends_with(b"/etcd-before-"))
 }
 
 /// Strips a trailing timestamp, or returns `None` if there is none.
-fn before_stamp(path: &[u8]) -> Option<&[u8]> {
-    const STAMP: usize = 16;
-    let (head, stamp) = path.split_at_checked(path.len().checked_sub(STAMP)?)?;
+fn strip_stamp(path: &[u8]) -> Option<&[u8]> {
+    const STAMP_BYTES: usize = 16;
+    let (head, stamp) = path.split_at_checked(path.len().checked_sub(STAMP_BYTES)?)?;
     let is_stamp = stamp.iter().enumerate().all(|(at, byte)| match at {
         8 => *byte == b'T',
         15 => *byte == b'Z',

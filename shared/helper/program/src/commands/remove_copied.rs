@@ -27,27 +27,27 @@ fn remove(path: &'static CStr, copy: &'static CStr) -> Result<(), Fault> {
     if !parts.any(is_aside) {
         return Err((path, "not set aside", Errno::PERM));
     }
-    let here = rustix::fs::CWD;
-    let stat = match rustix::fs::statat(here, path, AtFlags::SYMLINK_NOFOLLOW) {
+    let cwd = rustix::fs::CWD;
+    let stat = match rustix::fs::statat(cwd, path, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => return Ok(()),
         stat => stat.map_err(|error| (path, "stat", error))?,
     };
-    let kept = rustix::fs::statat(here, copy, AtFlags::SYMLINK_NOFOLLOW)
+    let copy_stat = rustix::fs::statat(cwd, copy, AtFlags::SYMLINK_NOFOLLOW)
         .map_err(|error| (copy, "stat", error))?;
     let kind = FileType::from_raw_mode(stat.st_mode);
     let is_file = kind == FileType::RegularFile;
-    let is_a_copy = kind == FileType::from_raw_mode(kept.st_mode)
-        && (kept.st_dev, kept.st_ino) != (stat.st_dev, stat.st_ino)
-        && (kept.st_size == stat.st_size || !is_file);
+    let is_a_copy = kind == FileType::from_raw_mode(copy_stat.st_mode)
+        && (copy_stat.st_dev, copy_stat.st_ino) != (stat.st_dev, stat.st_ino)
+        && (copy_stat.st_size == stat.st_size || !is_file);
     if !is_a_copy {
         return Err((path, "not copied", Errno::PERM));
     }
-    let how = if is_file {
+    let flags = if is_file {
         AtFlags::empty()
     } else {
         AtFlags::REMOVEDIR
     };
-    match rustix::fs::unlinkat(here, path, how) {
+    match rustix::fs::unlinkat(cwd, path, flags) {
         Ok(()) | Err(Errno::NOENT) => {}
         Err(error) => return Err((path, "remove", error)),
     }

@@ -31,30 +31,30 @@ pub fn run(words: Command) -> i32 {
 fn compare(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), Fault> {
     let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let target = files::open_no_follow(to).map_err(|error| (to, "open", error))?;
-    let size_of_source = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;
-    let size_of_target = rustix::fs::fstat(&target).map_err(|error| (to, "stat", error))?;
-    let differs = (to, "compare", Errno::IO);
-    if size_of_source.st_size != size_of_target.st_size {
-        return Err(differs);
+    let source_stat = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;
+    let target_stat = rustix::fs::fstat(&target).map_err(|error| (to, "stat", error))?;
+    let mismatch = (to, "compare", Errno::IO);
+    if source_stat.st_size != target_stat.st_size {
+        return Err(mismatch);
     }
     // This evicts only clean pages, which is enough because `copy-part` syncs every part. It has no
     // effect on a file system in memory.
     let _ = rustix::fs::fadvise(&target, offset, NonZeroU64::new(length), Advice::DontNeed);
-    let (mut ours, mut theirs) = ([0_u8; 65536], [0_u8; 65536]);
+    let (mut source_buffer, mut target_buffer) = ([0_u8; 65536], [0_u8; 65536]);
     let mut done = 0;
     while done < length {
-        let wanted = usize::try_from(length - done).unwrap_or(ours.len());
-        let wanted = wanted.min(ours.len());
+        let wanted = usize::try_from(length - done).unwrap_or(source_buffer.len());
+        let wanted = wanted.min(source_buffer.len());
         let (chunk, other) = (
-            ours.get_mut(..wanted).unwrap_or_default(),
-            theirs.get_mut(..wanted).unwrap_or_default(),
+            source_buffer.get_mut(..wanted).unwrap_or_default(),
+            target_buffer.get_mut(..wanted).unwrap_or_default(),
         );
         let read = files::read_at(&source, &mut *chunk, offset + done)
             .map_err(|error| (from, "read", error))?;
         let read_back = files::read_at(&target, &mut *other, offset + done)
             .map_err(|error| (to, "read", error))?;
         if read == 0 || chunk.get(..read) != other.get(..read_back) {
-            return Err(differs);
+            return Err(mismatch);
         }
         done += read as u64;
     }

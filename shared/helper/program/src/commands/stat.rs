@@ -58,24 +58,24 @@ pub fn add_metadata(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(),
         .number("links", u64::from(stat.st_nlink as u32))
         .signed("modified_seconds", stat.st_mtime);
     // STATX_ATTR_MOUNT_ROOT needs Linux 5.8. Without it, the caller compares device numbers.
-    if let Ok(more) = rustix::fs::statx(
+    if let Ok(statx) = rustix::fs::statx(
         &at,
         path,
         AtFlags::SYMLINK_NOFOLLOW,
         StatxFlags::BASIC_STATS,
     ) {
-        if more
+        if statx
             .stx_attributes_mask
             .contains(StatxAttributes::MOUNT_ROOT)
         {
             line = line.flag(
                 "mount_point",
-                more.stx_attributes.contains(StatxAttributes::MOUNT_ROOT),
+                statx.stx_attributes.contains(StatxAttributes::MOUNT_ROOT),
             );
         }
         // Even root cannot remove a file after `chattr +i` or `+a`.
-        let fixed = StatxAttributes::IMMUTABLE | StatxAttributes::APPEND;
-        if more.stx_attributes.intersects(fixed) {
+        let immutable = StatxAttributes::IMMUTABLE | StatxAttributes::APPEND;
+        if statx.stx_attributes.intersects(immutable) {
             line = line.flag("immutable", true);
         }
     }

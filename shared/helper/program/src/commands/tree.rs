@@ -24,12 +24,12 @@ pub fn run(words: Command) -> i32 {
         return super::usage(b"tree");
     };
     let mut walk = Walk {
-        quiet: words.flag(c"--sum"),
+        totals_only: words.flag(c"--sum"),
         flat: words.flag(c"--flat"),
         entries: 0,
         size_bytes: 0,
         disk_bytes: 0,
-        crossed: 0,
+        other_file_systems: 0,
     };
     let walked = (|| {
         let mut path = Path::new(root.to_bytes())?;
@@ -47,7 +47,7 @@ pub fn run(words: Command) -> i32 {
                 .number("entries", walk.entries)
                 .number("size_bytes", walk.size_bytes)
                 .number("disk_bytes", walk.disk_bytes)
-                .number("other_file_systems", walk.crossed)
+                .number("other_file_systems", walk.other_file_systems)
                 .print();
             crate::SUCCESS
         }
@@ -59,12 +59,12 @@ pub fn run(words: Command) -> i32 {
 }
 
 struct Walk {
-    quiet: bool,
+    totals_only: bool,
     flat: bool,
     entries: u64,
     size_bytes: u64,
     disk_bytes: u64,
-    crossed: u64,
+    other_file_systems: u64,
 }
 
 impl Walk {
@@ -100,7 +100,7 @@ impl Walk {
             self.disk_bytes += u64::try_from(stat.st_blocks)
                 .unwrap_or(0)
                 .saturating_mul(512);
-            if !self.quiet {
+            if !self.totals_only {
                 let line = Line::new("entry").text("path", path.as_bytes());
                 match stat::add_metadata(line, &directory, name) {
                     (line, Ok(())) => line.print(),
@@ -114,7 +114,7 @@ impl Walk {
                         inner => self.directory(inner?, path, device, depth + 1)?,
                     }
                 } else {
-                    self.crossed += 1;
+                    self.other_file_systems += 1;
                 }
             }
             path.truncate(length);

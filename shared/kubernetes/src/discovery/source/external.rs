@@ -19,11 +19,13 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if servers.is_empty() {
         return None;
     }
-    let own: Vec<String> = control_plane(objects)
+    let node_addresses: Vec<String> = control_plane(objects)
         .into_iter()
         .flat_map(host_addresses)
         .collect();
-    let stacked = servers.iter().all(|server| own.contains(&server.host));
+    let stacked = servers
+        .iter()
+        .all(|server| node_addresses.contains(&server.host));
     let (what, placement) = if stacked {
         (
             "a service on the control plane nodes, according to the API server's --etcd-servers",

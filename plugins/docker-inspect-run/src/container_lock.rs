@@ -9,13 +9,13 @@ use base::error::ShownError;
 use cli::system::machine_name;
 
 /// A lock on a container. The operating system releases it when the process exits for any reason.
-pub struct Alone {
+pub struct ContainerLock {
     #[cfg(target_os = "linux")]
-    _name: Option<std::os::unix::net::UnixListener>,
+    _socket: Option<std::os::unix::net::UnixListener>,
 }
 
 /// Locks a container of an engine, or refuses if another run on this machine holds the lock.
-pub fn take(engine: &str, container: &str) -> Result<Alone, ShownError> {
+pub fn acquire(engine: &str, container: &str) -> Result<ContainerLock, ShownError> {
     #[cfg(target_os = "linux")]
     {
         use std::os::linux::net::SocketAddrExt as _;
@@ -28,13 +28,15 @@ pub fn take(engine: &str, container: &str) -> Result<Alone, ShownError> {
                     .hinted("wait for it to finish, then run this command again"),
             ),
             // Without abstract sockets, concurrent runs cannot be excluded.
-            other => Ok(Alone { _name: other.ok() }),
+            other => Ok(ContainerLock {
+                _socket: other.ok(),
+            }),
         }
     }
     #[cfg(not(target_os = "linux"))]
     {
         let _ = (engine, container);
-        Ok(Alone {})
+        Ok(ContainerLock {})
     }
 }
 
@@ -57,14 +59,14 @@ mod tests {
     #[test]
     fn only_one_run_has_a_container() {
         let name = format!("test-{}", std::process::id());
-        let first = take("engine", &name);
+        let first = acquire("engine", &name);
         assert!(first.is_ok());
         if cfg!(target_os = "linux") {
-            assert!(take("engine", &name).is_err());
+            assert!(acquire("engine", &name).is_err());
         }
-        assert!(take("other engine", &name).is_ok());
+        assert!(acquire("other engine", &name).is_ok());
         drop(first);
-        assert!(take("engine", &name).is_ok());
+        assert!(acquire("engine", &name).is_ok());
     }
 
     #[test]
