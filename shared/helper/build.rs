@@ -58,7 +58,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// A target that is added later must be embedded by the next build.
+/// Reruns this script when a target is installed, so that the next build embeds it.
 pub fn watch_installed_targets() {
     if let Some(targets) = library_directory(TARGETS[0].1[0])
         .and_then(|path| Some(path.parent()?.parent()?.to_owned()))
@@ -119,7 +119,7 @@ pub fn build(
     Err(format!("cannot build the helper binary for {triple}:\n{errors}").into())
 }
 
-/// Returns the directory with the binaries, or cargo's messages.
+/// Runs a release build, and returns the directory with the binaries or cargo's messages.
 pub fn build_release(
     mut cargo: Command,
     manifest: &Path,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Prevents two runs from changing one container. A second run on the same machine is refused. A run
-//! that began on another machine is not assumed to have ended.
+//! Locks a container against other runs on this machine, and identifies the machine.
 
 use std::hash::{DefaultHasher, Hasher as _};
 

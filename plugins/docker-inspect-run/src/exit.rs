@@ -4,9 +4,7 @@ use std::process::ExitCode;
 
 use base::error::Kind;
 
-/// The documented exit codes (`docs/guides/inspect-run.md`).
-///
-/// 0 done, 1 failed, 2 wrong usage, 3 refused, 5 stopped by the user.
+/// Returns an error's exit code, as documented in `docs/guides/inspect-run.md`.
 pub fn code(kind: Kind) -> ExitCode {
     ExitCode::from(match kind {
         Kind::Unknown | Kind::Failed => 1,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads inspect data from an engine, a file or stdin.
+
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
@@ -10,7 +12,7 @@ use docker_client::{Engine, Environment, resolve};
 
 use crate::args::{Cli, EngineArgs, Input};
 
-/// The engine that the command line and the environment name.
+/// Returns the engine that the flags and the environment select.
 pub fn engine(args: &EngineArgs) -> Result<Engine, ShownError> {
     let found = resolve(&args.options(), &Environment::from_process())?;
     Ok(Engine::new(&found.endpoint)?)
@@ -42,7 +44,7 @@ pub fn is_saved(input: &Input) -> bool {
     input.file.is_some() || input.containers == ["-"]
 }
 
-/// The container that `--diff OTHER` names: another one of the file, or else one of the engine.
+/// Finds the container that `--diff OTHER` names: first in the file, then on the engine.
 pub async fn diff_target(cli: &Cli, source: &Source, name: &str) -> Result<Source, ShownError> {
     if let Some(file) = cli.input.file.as_deref().filter(|file| !is_stdin(file)) {
         let source_id = source.container.get("Id");
@@ -88,7 +90,7 @@ fn read_saved(input: &Input) -> Result<Vec<Source>, ShownError> {
     Ok(sources)
 }
 
-/// All containers in a file, with the images in it and in `--image-file`.
+/// Reads a file's containers, with the images in it and in `--image-file`.
 fn from_file(file: &Path, input: &Input) -> Result<Vec<Source>, ShownError> {
     let images = match &input.image_file {
         Some(file) => parse_images(&read_limited(file)?, &origin(file))?,
@@ -113,7 +115,7 @@ fn origin(file: &Path) -> String {
     }
 }
 
-/// Reads one byte more than the limit, which is enough for the parser to refuse the input.
+/// Reads up to one byte more than the limit, which is enough for the parser to refuse the input.
 fn read_limited(file: &Path) -> Result<Vec<u8>, ShownError> {
     let limit = MAX_SAVED_BYTES as u64 + 1;
     let mut bytes = Vec::new();

@@ -6,11 +6,9 @@ use std::path::{Path, PathBuf};
 
 use cli::system::{create_private_dir, private_file};
 
-/// Name and image of a container.
 pub type NameAndImage = (String, String);
 
-/// The last known containers of an engine, for completion when the engine is slow. Losing it is
-/// harmless.
+/// Caches an engine's containers, for completion when the engine is slow. Losing it is harmless.
 pub struct NameCache {
     file: PathBuf,
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements the protocol by which the docker CLI calls a plugin.
+
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -25,7 +27,6 @@ const OPTIONS_WITH_VALUE: [&str; 9] = [
     "--tlscert",
 ];
 
-/// The kind of invocation.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Call {
     /// `docker-cli-plugin-metadata`.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! How docker's client tells its plugin to end: it closes a socket (docker/cli
-//! `cli-plugins/socket`, from 25.0). On a terminal the signal itself comes as well.
+//! Detects that the docker CLI wants its plugin to exit: it closes a socket (docker/cli
+//! `cli-plugins/socket`, from 25.0). On a terminal, the plugin also receives the signal.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -9,13 +9,12 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead as _, ReadBuf};
 use tokio::net::UnixStream;
 
-/// The variable that has the socket's address.
 const SOCKET_VARIABLE: &str = "DOCKER_CLI_PLUGIN_SOCKET";
 
 /// The connection to docker's client that runs this program.
 pub struct PluginSocket(UnixStream);
 
-/// Returns `None` unless a docker client that supports the socket started this process.
+/// Connects to the docker CLI that started this process, if there is one and it has the socket.
 pub fn connect() -> Option<PluginSocket> {
     let address = std::env::var(SOCKET_VARIABLE)
         .ok()

@@ -10,7 +10,6 @@ use containers::inspect::{
 
 use crate::args::{Cli, Format};
 
-/// Prints the commands of the containers.
 pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), ShownError> {
     let changes = cli.change.changes()?;
     let many = cli.input.all || sources.len() != 1;

@@ -17,7 +17,7 @@ use crate::args::Cli;
 use crate::print::print_changes;
 use crate::{ask, container_lock, earlier_run, gather, new_image, signals};
 
-/// `--recreate`.
+/// Runs `--recreate`: locks the container, confirms the plan and replaces the container.
 pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     let [container] = cli.input.containers.as_slice() else {
         return Err(ShownError::usage("--recreate needs exactly one container"));
@@ -117,7 +117,7 @@ async fn build_plan(
     for loss in &request.losses {
         printer.warning(&format!("{}: {}", loss.field, loss.why));
     }
-    // What the engine keeps apart must be asked for apart: an image that is gone cannot be used.
+    // The losses were reported above.
     request.losses.clear();
     let mut plan = Plan::new(&old, request)?;
     plan.fresh_volumes = cli.output.fresh_volumes;

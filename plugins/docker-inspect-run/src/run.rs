@@ -31,7 +31,7 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
         Call::Complete(words) => return print_completions(&words),
         Call::Run(argv) => argv,
     };
-    // krew's users have no `docker-inspect-run`.
+    // Examples use the invoked name, because krew installs no `docker-inspect-run` command.
     let with_invoked_names = |text: &str| text.replace(NAMES.file, &name);
     let parsed = rewrite_examples(Cli::command(), &with_invoked_names)
         .bin_name(&name)

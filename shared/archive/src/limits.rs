@@ -7,7 +7,7 @@ use std::io::{self, Read};
 
 const MAX_BYTES: u64 = 64 << 30;
 const MAX_ENTRIES: u64 = 500_000;
-/// A log compresses much less than this, because each line has another time.
+/// The highest compression ratio. Real logs stay far below it, because their timestamps differ.
 const MAX_EXPANSION: u64 = 500;
 /// The expansion is not limited below this size.
 const MIN_ALLOWED_BYTES: u64 = 64 << 20;
@@ -20,7 +20,7 @@ pub(crate) struct Usage {
     stored_bytes: Cell<u64>,
     unpacked_bytes: Cell<u64>,
     entries: Cell<u64>,
-    /// Kept, because decoders and visitors can replace or ignore a reader's error.
+    /// The first exceeded limit. Decoders and visitors can replace or ignore a reader's error.
     exceeded: OnceCell<String>,
 }
 

@@ -41,7 +41,8 @@ impl Temporary {
     }
 }
 
-/// On Linux the name is removed at once, so that not even a killed process leaves Secrets behind.
+/// Returns a path to the file, and its name if that must still be removed. On Linux the name is removed
+/// at once, so that not even a killed process leaves Secrets behind.
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
 fn unlink_if_possible(
     file: &std::fs::File,

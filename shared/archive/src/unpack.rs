@@ -71,7 +71,7 @@ pub(crate) fn failure(archive: &Path, error: &io::Error) -> ShownError {
     ShownError::unknown(format!("cannot unpack \"{}\"", archive.display())).caused_by(error)
 }
 
-/// `directory` is where `to` lies.
+/// Writes the snapshot to `to`, if it fits in the free space of its `directory`.
 pub(crate) fn extract(
     archive: &Path,
     format: Format,
@@ -120,7 +120,7 @@ fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
     )))
 }
 
-/// The reader verifies the size and the checksum at the end.
+/// Opens a zip entry. The reader verifies the size and the checksum at the end.
 pub(crate) fn open(zip: &Zip, (place, method): Entry) -> io::Result<impl Read> {
     let entry = zip.get_entry(place).map_err(io::Error::other)?;
     let reader: Box<dyn Read> = match method {
@@ -154,9 +154,10 @@ fn read_head(from: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// The size that a database's meta pages declare. `None` if `head` has no meta page. One may be
+/// Returns the database size that the meta pages in `head` declare, if there are any. One may be
 /// damaged, so the smaller size counts.
 fn declared_bytes(head: &[u8]) -> Option<u64> {
+    // A meta page has the magic number at byte 16, the page size at 24 and the page count at 56.
     let size_at = |page: usize| {
         let word = |offset: usize| {
             Some(u32::from_le_bytes(

@@ -130,7 +130,7 @@ impl Walker<'_> {
         }
     }
 
-    /// `nesting` is the number of archives around the stream.
+    /// Decompresses a stream if necessary, and visits it. `nesting` counts the archives around it.
     fn stream(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
         let stream = Stream::new(reader)?;
         let decoder: Box<dyn Read> = match stream.start() {
@@ -219,7 +219,7 @@ impl Walker<'_> {
                 || self.visitor.wants(path))
     }
 
-    /// An exceeded limit ends the walk. Any other error affects only its entry.
+    /// Reports an entry's error to the visitor. Only an exceeded limit ends the walk.
     fn finish_entry(&mut self, path: &str, result: io::Result<()>) -> io::Result<()> {
         self.usage.check()?;
         if let Err(error) = result {

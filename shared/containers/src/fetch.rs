@@ -10,12 +10,11 @@ use serde_json::{Map, Value};
 
 use crate::inspect::{EngineFacts, Source, names_image, referred_ids};
 
-/// The number of concurrent calls. Over ssh, each needs its own channel.
+/// Over ssh, each call needs its own channel.
 const MAX_CONCURRENT_CALLS: usize = 8;
 
 impl Source {
-    /// Fetches the inspect data, actual image and engine defaults of each container, in the given
-    /// order.
+    /// Fetches each container's inspect data, actual image and engine defaults, in the given order.
     pub async fn fetch_many(
         engine: &Engine,
         containers: &[String],

@@ -38,6 +38,7 @@ impl Engine {
             };
             tokio::select! {
                 () = forward => {}
+                // The caller never writes to `output`, so this completes when it is dropped.
                 _ = dropped.read_u8() => {}
             }
         });

@@ -76,7 +76,7 @@ fn parse_meta(text: &str) -> Result<(DockerHost, bool), String> {
     Ok((host, skip))
 }
 
-/// Docker uses TLS only if the context has a TLS file or skips verification.
+/// Loads a context's TLS files. Docker uses TLS only if one exists or verification is skipped.
 fn load_tls(directory: &Path, skip_verify: bool) -> Result<Option<TlsMaterial>, EngineError> {
     let load = |role: &'static str, name: &str| -> Result<Option<Pem>, EngineError> {
         let path: PathBuf = directory.join(name);

@@ -5,8 +5,7 @@ use std::fs;
 
 use super::Environment;
 
-/// Lists Docker's contexts, including `default`. Ignores errors, because it serves shell
-/// completion.
+/// Lists Docker's contexts, including `default`, for shell completion. Errors are ignored.
 pub fn context_names(environment: &Environment) -> Vec<String> {
     let directory = environment
         .docker_config

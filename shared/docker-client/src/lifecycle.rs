@@ -37,8 +37,7 @@ impl Engine {
         self.create_container_for(None, name, request).await
     }
 
-    /// Creates a container for a platform, such as `linux/arm64`, that may differ from the
-    /// engine's.
+    /// Creates a container for a platform, such as `linux/arm64`, that need not be the engine's.
     pub async fn create_container_for(
         &self,
         platform: Option<&str>,
@@ -100,8 +99,7 @@ impl Engine {
         done.map_err(|error| self.bollard_error("rename", error))
     }
 
-    /// Removes a container. `volumes` also removes its anonymous volumes, and `force` kills it
-    /// first.
+    /// Removes a container, with its anonymous volumes if `volumes` is set. `force` kills it first.
     pub async fn remove_container(
         &self,
         container: &str,

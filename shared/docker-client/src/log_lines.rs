@@ -14,7 +14,6 @@ pub enum LogStream {
     Stderr,
 }
 
-/// One line of a container's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
     /// The time at which the engine received the line.

@@ -22,8 +22,7 @@ pub struct EngineOptions {
     pub tls_key: Option<PathBuf>,
 }
 
-/// The environment variables that select an engine. As in docker, an empty variable counts as
-/// unset.
+/// The variables that select an engine. As in docker, an empty variable counts as unset.
 #[derive(Debug, Clone, Default)]
 pub struct Environment {
     pub docker_host: Option<String>,

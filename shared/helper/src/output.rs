@@ -63,7 +63,7 @@ pub enum Outcome {
         architecture: String,
     },
     Stat(Stat),
-    /// An entry of a tree.
+    /// An entry that `tree` found.
     Entry(Stat),
     /// The totals of a tree.
     Tree {
@@ -275,7 +275,7 @@ pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
     None
 }
 
-/// The error for a node's error number, which means something else on macOS and Windows.
+/// Converts a node's error number, which would mean something else on macOS and Windows.
 #[allow(clippy::disallowed_methods)]
 pub fn linux_error(errno: i32) -> io::Error {
     if cfg!(target_os = "linux") {

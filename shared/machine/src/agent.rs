@@ -26,7 +26,7 @@ pub(super) struct RemoteProcess {
 }
 
 struct Channels {
-    /// Closed when the connection is lost.
+    /// One permit for each unused channel. Closed when the connection is lost.
     free: Semaphore,
     open: Mutex<BTreeMap<u8, Channel>>,
 }

@@ -26,7 +26,7 @@ pub struct LocalMachine {
 }
 
 impl LocalMachine {
-    /// The helper is loaded from `source` when it is first needed.
+    /// Creates the machine. The helper is loaded from `source` when it is first needed.
     pub fn new(source: HelperSource) -> Self {
         Self {
             root: PathBuf::from("/"),
@@ -47,7 +47,7 @@ impl LocalMachine {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// The helper runs from memory, because every directory may be read-only or `noexec`.
+    /// Prepares to run the helper from memory, because every directory may be read-only or `noexec`.
     async fn helper(&self, arguments: &[&str]) -> io::Result<Command> {
         let load = async || {
             let binary = self.source.program(std::env::consts::ARCH);

@@ -48,11 +48,10 @@ impl fmt::Debug for Pem {
 /// The certificates and key of a TLS client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsMaterial {
-    /// The CAs to trust; without one the system's.
+    /// The CAs to trust. The default is the system's.
     pub ca: Option<Pem>,
     /// The client's certificate (with `key`).
     pub cert: Option<Pem>,
-    /// The client's private key.
     pub key: Option<Pem>,
     /// Accept any certificate of the server. Only where the user asked for it.
     pub insecure: bool,
@@ -85,7 +84,7 @@ impl TlsMaterial {
     }
 }
 
-/// A rustls client configuration (ring, TLS 1.2 and 1.3) from `material`.
+/// Builds a rustls client configuration (ring, TLS 1.2 and 1.3).
 pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
     let provider = Arc::new(ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
@@ -122,7 +121,7 @@ pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
     }
 }
 
-/// The verifier of the server's certificate that `material` asks for.
+/// Builds the verifier of the server's certificate.
 pub fn server_verifier(material: &TlsMaterial) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
     let provider = Arc::new(ring::default_provider());
     Ok(match (&material.ca, material.insecure) {
@@ -159,10 +158,7 @@ fn roots(ca: &Pem) -> Result<RootCertStore, TlsError> {
     Ok(store)
 }
 
-/// The certificates of a CA file.
-///
-/// # Errors
-/// It holds none, or broken ones.
+/// Parses a CA file. Fails if it has no certificate or a malformed one.
 pub fn ca_certificates(ca: &Pem) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     certificates("CA certificate", ca)
 }
@@ -253,7 +249,7 @@ impl ServerCertVerifier for SystemRoots {
     }
 }
 
-/// Trusts whatever the server shows, but still checks that it owns the key.
+/// Accepts any certificate, but still checks that the server has its key.
 #[derive(Debug)]
 struct AcceptAny {
     provider: Arc<CryptoProvider>,

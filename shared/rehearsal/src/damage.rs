@@ -77,7 +77,7 @@ impl Database {
         Ok(database)
     }
 
-    /// The root page of a top-level bucket.
+    /// Finds the root page of a top-level bucket.
     fn bucket_root(&self, name: &[u8]) -> io::Result<u64> {
         let (flags, count) = self.page_head(self.root)?;
         if flags & IS_LEAF == 0 {

@@ -17,7 +17,6 @@ const CRASH_LOOP_RESTARTS: u64 = 2;
 /// etcd walks the whole database before it finds the fault.
 const CRASH_LOOP_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long etcd may take to shut down gracefully.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Corrupts a member's database and waits until it crash-loops. Returns the database's size.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Writes test keys to the rehearsal's cluster, and verifies them afterwards.
+
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;

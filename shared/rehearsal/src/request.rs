@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds the Docker create requests of a rehearsal's containers.
+
 use serde_json::{Value, json};
 
 use super::names;
@@ -29,7 +31,6 @@ pub struct Member<'a> {
     pub flags: &'a [(String, String)],
 }
 
-/// The client URL that a member advertises.
 pub fn client_url(id: &str, number: usize) -> String {
     format!("http://{}:{CLIENT_PORT}", names::member(id, number))
 }

@@ -8,11 +8,9 @@ use super::error::RehearsalError;
 use super::one_shot::{ContainerOutput, run_once};
 use super::{names, request, tar_file};
 
-/// The name of the snapshot on its volume.
 const SNAPSHOT_FILE: &str = "snapshot.db";
 
-/// Restores a snapshot into the empty volumes of all members, with the image's own etcdutl or
-/// etcdctl.
+/// Restores a snapshot into every member's empty volume, with the image's etcdutl or etcdctl.
 pub async fn restore(
     engine: &Engine,
     id: &str,

@@ -90,7 +90,7 @@ fn remove_defaults(
     }
 }
 
-/// Podman reports the mode "bridge" for any user-defined network, so use the first network's name.
+/// Sets the mode to the first network's name. Podman reports "bridge" for any user-defined network.
 fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     let mode = text(of(host, "NetworkMode"));
     let is_on_bridge = endpoints.iter().any(|endpoint| endpoint.network == mode);
@@ -103,9 +103,10 @@ fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
     }
 }
 
-/// Podman 4.3 reports capabilities relative to Docker's defaults, so those in
-/// [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not at all if the user added them.
-/// Newer versions omit them by default, so their absence alone does not show that they were added.
+/// Recovers the capabilities that the user added and dropped. Podman 4.3 reports capabilities relative
+/// to Docker's defaults, so those in [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not
+/// at all if the user added them. Newer versions omit them by default, so their absence alone does not
+/// show that they were added.
 fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
     let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
     let all: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(bare).collect();

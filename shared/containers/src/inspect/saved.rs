@@ -154,8 +154,8 @@ fn starts_document(text: &str) -> bool {
         .is_some_and(|rest| rest.trim_start().starts_with('"'))
 }
 
-/// Windows PowerShell redirects output as UTF-16. Nothing is guessed or replaced, because the
-/// printed command must be exact.
+/// Decodes UTF-8, or the UTF-16 that Windows PowerShell writes. Nothing is guessed or replaced, because
+/// the printed command must be exact.
 fn decode(bytes: &[u8]) -> Option<String> {
     let utf16 = |unit: fn([u8; 2]) -> u16| {
         let units = bytes.as_chunks().0.iter().copied().map(unit);

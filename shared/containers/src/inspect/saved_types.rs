@@ -40,8 +40,8 @@ pub(super) fn normalize(object: &mut Value) -> Result<(), Mismatch> {
     Ok(())
 }
 
-/// `podman inspect` before version 5 joins the entrypoint with spaces. `Path` and `Args` show
-/// where its elements end.
+/// Splits an entrypoint that `podman inspect` before version 5 joined with spaces. `Path` and `Args`
+/// show where its elements end.
 fn split_entrypoint(object: &Value) -> Option<Value> {
     let joined = at(at(object, "Config"), "Entrypoint").as_str()?;
     if joined.is_empty() {
@@ -62,7 +62,7 @@ fn split_entrypoint(object: &Value) -> Option<Value> {
 }
 
 fn check(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch> {
-    // Larger numbers may have been rounded.
+    // Convert whole floats such as 1.0 to integers. Larger numbers may have been rounded.
     if let Some(number) = value.as_f64()
         && number.abs() < 1e15
         && number as i64 as f64 == number

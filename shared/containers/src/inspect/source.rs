@@ -18,9 +18,7 @@ pub struct EngineFacts {
     pub private_cgroups: Option<bool>,
     /// `OSType` and `Architecture`, as images name them: `linux/amd64`.
     pub platform: Option<String>,
-    /// `Name`: the host's name.
     pub host_name: Option<String>,
-    /// Whether the engine is Podman.
     pub podman: bool,
 }
 

@@ -46,7 +46,6 @@ pub struct Connect {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunSpec {
     pub name: String,
-    /// Whether to print `--detach`.
     pub detach: bool,
     /// Options in their documented order, `--name` first.
     pub options: Vec<Opt>,

@@ -65,6 +65,7 @@ fn differing_settings(sent: &Map<String, Value>, actual: &Map<String, Value>) ->
     keys.into_iter().filter(differs).cloned().collect()
 }
 
+/// Compares a requested value with the engine's, both without defaults (`got`) and as `stored`.
 fn is_equivalent(key: &str, asked: &Value, got: &Value, stored: &Value) -> bool {
     let reset = |value: &Value| texts(value) == [""];
     if asked == got || asked == stored || (is_empty(asked) && is_empty(got)) {

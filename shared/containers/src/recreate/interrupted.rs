@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks for a run that follows an interrupted one.
+//! The checks that a run makes when an earlier run was interrupted.
 
 use base::error::ShownError;
 use docker_client::{Engine, EngineError};

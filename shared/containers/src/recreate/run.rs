@@ -23,7 +23,6 @@ pub struct Recreated {
     pub id: String,
     /// The name of the old container, or `None` if it was removed.
     pub old: Option<String>,
-    /// The engine's warnings.
     pub warnings: Vec<String>,
 }
 

@@ -37,7 +37,7 @@ pub(super) fn id_of(container: &Value) -> &str {
     id.unwrap_or_default()
 }
 
-/// An empty policy counts as `no`.
+/// Whether a container has this restart policy. An empty policy counts as `no`.
 pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool {
     restart_policy(container) == (policy, retries)
 }

@@ -8,7 +8,7 @@ use tokio::net::windows::named_pipe::ClientOptions;
 use super::stream::Stream;
 use crate::EngineError;
 
-/// `ERROR_PIPE_BUSY` in winerror.h: all instances of the pipe are temporarily in use.
+/// From winerror.h: all instances of the pipe are temporarily in use.
 const ERROR_PIPE_BUSY: i32 = 231;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -23,7 +23,7 @@ impl NamedPipe {
         }
     }
 
-    /// Retries while the pipe is busy. The caller must apply a timeout.
+    /// Opens the pipe, and retries while it is busy. The caller must apply a timeout.
     pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
         loop {
             match ClientOptions::new().open(&self.path) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Runs a credential plugin when nobody can answer it.
+//! Runs a credential plugin without a terminal, for a check of many contexts.
 //!
 //! kube runs the plugin three times for each client, on the user's terminal, and cannot stop it. That
 //! does not work for hundreds of contexts. A check is short, so its credentials need no renewal.

@@ -147,7 +147,8 @@ pub(super) fn exit_reason(output: &std::process::Output) -> String {
     format!("failed with {}{}", output.status, last.unwrap_or_default())
 }
 
-/// kube's own text repeats the plugin's command, variables and output, all of which can be secret.
+/// Describes a login failure. kube's own text has the plugin's command, variables and output, all of
+/// which can be secret.
 fn describe_auth_error(error: &AuthError) -> String {
     match error {
         AuthError::AuthExecStart(why) => format!("{PLUGIN} cannot be started: {why}"),

@@ -89,7 +89,6 @@ pub(crate) fn is_non_interactive(options: &KubeOptions) -> bool {
 
 /// A kubeconfig context with its cluster and user.
 pub(super) struct ResolvedContext {
-    /// The context's name.
     pub name: String,
     cluster: Cluster,
     pub user: AuthInfo,
@@ -98,7 +97,7 @@ pub(super) struct ResolvedContext {
 }
 
 impl ResolvedContext {
-    /// Returns `None` if there is no kubeconfig.
+    /// Reads the selected context. Returns `None` if there is no kubeconfig.
     pub fn read(options: &KubeOptions) -> Result<Option<Self>, KubeError> {
         let kubeconfig = match &options.fleet {
             Some(Fleet(parsed)) => Some(Arc::clone(parsed)),

@@ -16,12 +16,10 @@ use crate::{Fleet, KubeError};
 /// The kubectl flags that select a cluster and a user.
 #[derive(Clone, Debug, Default)]
 pub struct KubeOptions {
-    /// `--kubeconfig`.
     pub kubeconfig: Option<PathBuf>,
     /// Set when this context is one of many in the same run. A login then never uses the terminal, and
     /// a managed control plane is reported as [`KubeError::Managed`].
     pub fleet: Option<Fleet>,
-    /// `--context`.
     pub context: Option<String>,
     /// `--kube-cluster`.
     pub cluster: Option<String>,

@@ -3,7 +3,7 @@
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
-/// Chooses the proxy for an API server as kubectl does (Go's net/http ProxyFromEnvironment). `configured` is
+/// Chooses the proxy for a server as kubectl does (Go's net/http ProxyFromEnvironment). `configured` is
 /// the kubeconfig's `proxy-url`. Otherwise the environment applies, except for loopback and `NO_PROXY`.
 ///
 /// An error names the invalid setting but not its value, which may contain a password.

@@ -45,7 +45,7 @@ pub enum HelperPodError {
          running, or cannot reach the API server"
     )]
     NotPickedUp { node: String, seconds: u64 },
-    /// The API server cannot reach the kubelet.
+    /// The connection from the API server to the kubelet failed.
     #[error("the kubelet of node {node} is unreachable: {message}")]
     KubeletUnreachable { node: String, message: String },
     /// A request timed out, or the connection was lost before the response was complete.

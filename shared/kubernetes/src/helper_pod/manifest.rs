@@ -12,10 +12,8 @@ pub const PROGRAM: &str = "/kubectl-etcd/helper";
 const MOUNT_PATH: &str = "/kubectl-etcd";
 /// The label on every object that this tool creates.
 pub(super) const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-etcd");
-/// The label that holds the run id.
 pub(super) const RUN_LABEL: &str = "kubectl-etcd/run";
 
-/// The settings of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HelperPodSpec {
     pub namespace: String,

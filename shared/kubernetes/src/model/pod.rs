@@ -16,7 +16,6 @@ use crate::pods::ContainerRef;
 
 /// The annotation that the kubelet puts on the mirror of a static pod.
 const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
-/// The annotation in which kubeadm keeps the member's client URLs.
 const CLIENT_URLS_ANNOTATION: &str = "kubeadm.kubernetes.io/etcd.advertise-client-urls";
 
 /// A pod that runs etcd.

@@ -21,7 +21,7 @@ pub struct Inspection {
     pub has_kept_sandbox: bool,
     /// The driver in effect, which a configuration file may not show. Only containerd reports it here.
     pub cgroup_driver: Option<CgroupDriver>,
-    /// Whether it tells the kubelet its driver, as containerd 2 does.
+    /// Whether the runtime tells the kubelet its driver, as containerd 2 does.
     pub reports_driver: bool,
 }
 
@@ -69,12 +69,12 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
     })
 }
 
-/// The configuration can hold registry passwords, so nothing else is kept.
+/// Extracts only the cgroup driver, because containerd's configuration can hold registry passwords.
 fn parse_driver(config: &str) -> Option<CgroupDriver> {
     let config: Value = serde_json::from_str(config).ok()?;
     let containerd = &config["containerd"];
     let runtime = containerd["runtimes"].get(containerd["defaultRuntimeName"].as_str()?)?;
-    // The second setting is that of the runtime which containerd 2 has removed.
+    // `systemdCgroup` belongs to the old runtime, which containerd 2 has removed.
     Some(
         match runtime["options"]["SystemdCgroup"] == true || config["systemdCgroup"] == true {
             true => CgroupDriver::Systemd,

@@ -38,7 +38,8 @@ impl Destination {
     }
 }
 
-/// ssh would read a leading dash as an option, and passes names to a shell in `ProxyCommand`.
+/// Whether a user or host name is safe to pass to ssh. ssh would read a leading dash as an option, and
+/// passes names to a shell in `ProxyCommand`.
 fn is_safe_name(text: &str, also_allowed: &str) -> bool {
     let is_allowed =
         |c: char| c.is_alphanumeric() || "-_.+".contains(c) || also_allowed.contains(c);

@@ -137,7 +137,7 @@ struct LentTerminal {
 }
 
 impl LentTerminal {
-    /// `None` unless this program is in the foreground.
+    /// Opens the terminal, if this program is in the foreground.
     fn open() -> Option<Self> {
         let file = File::open("/dev/tty").ok()?;
         let modes = tcgetattr(&file).ok()?;

@@ -43,8 +43,8 @@ const BECOME_ROOT: &str = "m=kubectl-etcd; exec 2>&1; echo $m:login; export LC_A
     m=$m h=$0 o=$1 SHELL=/bin/sh script -qc \"$2\" /dev/null 3<&0 4>&1 </dev/null >/dev/null;; \
     *) [ $1 = -S ] || echo \"$v\";; esac";
 
-/// The terminal is only sudo's controlling terminal. The helper's stream stays on ssh's pipes, where
-/// no line discipline can change it.
+/// Runs sudo under `script`, which only provides its controlling terminal. The helper's stream stays on
+/// ssh's pipes, where no line discipline can change it.
 const SUDO_WITH_TERMINAL: &str = "exec <&3 >&4 2>&4 3<&- 4>&-; echo $m:terminal; \
     sudo $o -p $m:password: sh -c \"$h\" || [ $o = -S ] || sudo -n -v";
 
@@ -91,7 +91,7 @@ pub async fn log_in(
     }
 }
 
-/// Names the node after a second. Without a terminal nothing is printed, so that cron sends no mail.
+/// Prints a waiting message after a second, but only on a terminal, so that cron sends no mail.
 pub async fn announce_wait(destination: &Destination, printer: Option<Printer>) {
     if let Some(printer) = printer.filter(|_| Term::stderr().is_term()) {
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -209,7 +209,7 @@ fn collect_stderr(mut stderr: ChildStderr) -> watch::Receiver<String> {
     receiver
 }
 
-/// Nothing is sent before the node asks for it, so the password can only reach sudo.
+/// The login shell's streams. Nothing is sent unasked, so the password can only reach sudo.
 struct RemoteShell {
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
@@ -258,7 +258,7 @@ impl RemoteShell {
         Ok(())
     }
 
-    /// If this fails, the next read reports why.
+    /// Sends bytes to the shell. If this fails, the next read reports why.
     async fn write(&mut self, bytes: &[u8]) {
         let _ = timeout(self.timeout, self.stdin.write_all(bytes)).await;
     }
@@ -287,7 +287,7 @@ impl RemoteShell {
     }
 }
 
-/// Asks once per process. The password is kept in memory only.
+/// Returns the sudo password. It is requested once per process, and kept only in memory.
 async fn sudo_password(destination: &Destination) -> Result<String, LoginError> {
     let mut password = TERMINAL.lock().await;
     if password.is_none() {

@@ -74,8 +74,9 @@ async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, 
     Ok(pairs)
 }
 
-/// `systemctl show` resolves specifiers such as `%H`, but joins the arguments without quoting them.
-/// The unit's files give the boundaries, and comparing the two confirms that they were read correctly.
+/// Returns the words of `ExecStart=`. `systemctl show` resolves specifiers such as `%H`, but joins the
+/// arguments without quoting them. The unit's files give the boundaries, and comparing the two confirms
+/// that they were read correctly.
 fn exec_start(unit: &Unit, files: &[String]) -> Result<Vec<String>, UnitError> {
     let [line] = &exec_start_lines(files)[..] else {
         return Err(exec_start_error("must occur exactly once"));

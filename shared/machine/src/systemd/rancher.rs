@@ -250,7 +250,7 @@ impl RancherServer {
         None
     }
 
-    /// What identifies the member if no generated configuration is left: the node's name and its
+    /// Derives the member's identity if no generated configuration is left: the node's name and its
     /// address, which by default is that of the default route.
     pub async fn etcd_config_without_data(&self, machine: &dyn Machine) -> EtcdConfig {
         let host = machine
@@ -285,7 +285,8 @@ impl RancherServer {
     }
 }
 
-/// k3s accepts a key twice and uses the last value (pkg/configfilearg/parser.go).
+/// Parses a configuration file. As in k3s, a repeated key has its last value
+/// (pkg/configfilearg/parser.go).
 fn parse_settings(path: &str, text: &str) -> Result<Map<String, Value>, UnitError> {
     // The parser's own message would quote the file, and with it the token.
     let line = match base::yaml::parse_with_duplicates(text.trim_start_matches('\u{feff}')) {

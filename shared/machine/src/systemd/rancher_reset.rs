@@ -13,8 +13,8 @@ pub struct ResetCommand {
 }
 
 impl RancherServer {
-    /// The reset runs outside the unit, so it needs the unit's flags and variables. They can set the
-    /// data directory and the node's address.
+    /// Builds the `--cluster-reset` command. It runs outside the unit, so it repeats the unit's flags
+    /// and variables, which can set the data directory and the node's address.
     pub fn reset_command(&self) -> ResetCommand {
         let mut omitted = Vec::new();
         let mut printable = |name: &str, value: &str| {

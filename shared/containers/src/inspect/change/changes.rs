@@ -7,18 +7,13 @@ use super::{arguments, environment};
 use crate::inspect::json::at;
 use crate::inspect::{InspectError, Request, Source};
 
-/// The changes that the user requested.
+/// The changes from `--set-arg` and the related flags. Each pair is a name and a value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// `--set-arg NAME=VALUE`.
     pub set_args: Vec<(String, String)>,
-    /// `--unset-arg NAME`.
     pub unset_args: Vec<String>,
-    /// `--set-env NAME=VALUE`.
     pub set_env: Vec<(String, String)>,
-    /// `--unset-env NAME`.
     pub unset_env: Vec<String>,
-    /// `--set-label NAME=VALUE`.
     pub set_labels: Vec<(String, String)>,
     pub image: Option<String>,
     pub name: Option<String>,

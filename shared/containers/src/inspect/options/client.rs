@@ -58,7 +58,7 @@ pub(super) fn accepts_address(address: &str) -> bool {
     address.trim().parse::<IpAddr>().is_ok()
 }
 
-/// docker/cli `cli/command/container/opts.go`: `c 42:* rmw`.
+/// Checks for the form `c 42:* rmw` (docker/cli `cli/command/container/opts.go`).
 pub(super) fn accepts_device_rule(rule: &str) -> bool {
     let number =
         |text: &str| text == "*" || (!text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()));

@@ -24,8 +24,7 @@ const FAMILIES: &[Family] = &[
     health::FAMILY,
 ];
 
-/// Fields that have no option and no effect, because they describe the image or the client's
-/// terminal.
+/// Fields without an option or an effect: they describe the image or the client's terminal.
 const IGNORED_FIELDS: &[&str] = &["Config.OnBuild", "HostConfig.ConsoleSize"];
 
 /// Every field that some option prints.

@@ -68,8 +68,7 @@ fn mode_option(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     spec.option("--network", mode, "HostConfig.NetworkMode");
 }
 
-/// Converts the stored form `/source:/container/alias` to `source:alias`. Other forms are
-/// unchanged.
+/// Converts the stored `/source:/container/alias` to `source:alias`. Other forms are unchanged.
 fn link_value(stored: &str) -> String {
     match stored.split_once(':') {
         Some((source, target)) if source.starts_with('/') => {

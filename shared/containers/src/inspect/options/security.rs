@@ -107,7 +107,7 @@ fn security_option(value: &str, spec: &mut RunSpec) {
     }
 }
 
-/// The CLI implements `systempaths=unconfined` by sending two empty lists instead of nulls.
+/// Adds `systempaths=unconfined`, which the CLI sends as two empty lists instead of nulls.
 fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
     let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {

@@ -39,7 +39,7 @@ pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (St
     )
 }
 
-/// Compose allows fewer characters in a service's name than the engine in a container's.
+/// Derives a unique service name. Compose allows fewer characters than a container's name can have.
 fn service_name(name: &str, taken: &Map<String, Value>) -> String {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
     let mut base: String = name.chars().filter(|c| is_valid(*c)).collect();

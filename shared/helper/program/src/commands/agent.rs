@@ -220,8 +220,8 @@ impl Agent {
     }
 }
 
-/// Returns in a new process that neither the agent nor a closed socket can end, because it writes to
-/// memory. The calling process waits for it and passes on its output and exit code.
+/// Forks, and returns in the child. Neither the agent nor a closed socket can end the child, which
+/// writes to memory. The parent waits for it and passes on its output and exit code.
 fn outlive_connection() -> Result<()> {
     let output = rustix::fs::memfd_create(c"output", MemfdFlags::CLOEXEC)?;
     let Some(child) = system::fork()? else {

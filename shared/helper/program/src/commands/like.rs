@@ -33,8 +33,7 @@ fn like(from: &'static CStr, to: &'static CStr, is_private: bool) -> Result<(), 
     files::sync(&target).map_err(|error| (to, "fsync", error))
 }
 
-/// Copies the owner, attributes, mode and times. The owner is first, because chown clears set-id
-/// bits.
+/// Copies the owner (first, because chown clears set-id bits), attributes, mode and times.
 fn copy_metadata(
     source: &OwnedFd,
     target: &OwnedFd,

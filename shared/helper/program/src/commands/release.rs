@@ -9,8 +9,7 @@ use crate::line::Line;
 /// The name prefix of the files that the plugins create.
 const OWNED_PREFIX: &[u8] = b".kubectl-etcd-";
 
-/// `release FILE`: unlinks a file if it exists. Refuses unless its name starts with
-/// `.kubectl-etcd-`.
+/// `release FILE`: unlinks a file if it exists. Its name must start with `.kubectl-etcd-`.
 pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"release");

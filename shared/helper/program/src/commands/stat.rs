@@ -9,8 +9,7 @@ use rustix::io::Errno;
 use crate::arguments::Command;
 use crate::line::Line;
 
-/// `stat PATH`: prints a path's metadata. A missing path gives `"kind":"absent"` instead of a
-/// failure.
+/// `stat PATH`: prints a path's metadata. A missing path succeeds with `"kind":"absent"`.
 pub fn run(words: Command) -> i32 {
     let Some(path) = words.get(1) else {
         return super::usage(b"stat");

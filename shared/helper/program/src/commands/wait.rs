@@ -2,8 +2,7 @@
 
 use crate::line::Line;
 
-/// `wait`: prints a line and sleeps until it is killed. It keeps a helper pod alive for other
-/// commands.
+/// `wait`: prints a line and sleeps until killed, which keeps a helper pod alive for other commands.
 pub fn run() -> i32 {
     Line::new("wait").flag("ok", true).print();
     loop {
