@@ -20,14 +20,14 @@ pub fn quote(word: &str) -> String {
     let mut hidden = false;
     for c in word.chars() {
         if is_hidden(c) != hidden && !run.is_empty() {
-            flush(&mut out, &run, hidden);
+            push_quoted_run(&mut out, &run, hidden);
             run.clear();
         }
         hidden = is_hidden(c);
         run.push(c);
     }
     if !run.is_empty() || out.is_empty() {
-        flush(&mut out, &run, hidden);
+        push_quoted_run(&mut out, &run, hidden);
     }
     out
 }
@@ -37,7 +37,7 @@ pub fn join<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
     words.into_iter().map(quote).collect::<Vec<_>>().join(" ")
 }
 
-fn flush(out: &mut String, run: &str, hidden: bool) {
+fn push_quoted_run(out: &mut String, run: &str, hidden: bool) {
     if hidden {
         out.push_str("\"$(printf '");
         for byte in run.bytes() {

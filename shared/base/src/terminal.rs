@@ -38,7 +38,7 @@ pub fn printable_json(json: &str) -> String {
 pub fn visible(text: &str) -> String {
     text.chars()
         .flat_map(|c| {
-            let plain = !c.is_control() && !is_direction(c);
+            let plain = !c.is_control() && !changes_text_direction(c);
             if plain {
                 vec![c]
             } else {
@@ -58,14 +58,14 @@ pub fn visible_json(value: &Value, pretty: bool) -> String {
     text.chars()
         .map(|c| match c {
             '\u{7f}'..='\u{9f}' => format!("\\u{:04x}", u32::from(c)),
-            c if is_direction(c) => format!("\\u{:04x}", u32::from(c)),
+            c if changes_text_direction(c) => format!("\\u{:04x}", u32::from(c)),
             c => c.to_string(),
         })
         .collect()
 }
 
 /// Characters that change the direction in which text is shown.
-fn is_direction(c: char) -> bool {
+fn changes_text_direction(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

@@ -3,7 +3,7 @@
 //! Fits text to the width of a terminal.
 
 /// A terminal that reports fewer columns is treated as having an unknown width.
-const LEAST: usize = 40;
+const MIN_COLUMNS: usize = 40;
 
 /// The width available for text. It is unlimited if the output is not a terminal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub struct Room(Option<usize>);
 impl Room {
     /// `None` means an unlimited width.
     pub fn of(columns: Option<usize>) -> Self {
-        Self(columns.filter(|columns| *columns >= LEAST))
+        Self(columns.filter(|columns| *columns >= MIN_COLUMNS))
     }
 
     /// Whether a line of this width fits.
@@ -26,7 +26,9 @@ impl Room {
         let Some(room) = self.0.map(|room| room.saturating_sub(indentation)) else {
             return text.lines().map(str::to_owned).collect();
         };
-        text.lines().flat_map(|line| broken(line, room)).collect()
+        text.lines()
+            .flat_map(|line| wrap_line(line, room))
+            .collect()
     }
 }
 
@@ -35,19 +37,22 @@ pub fn one_line(text: &str) -> String {
     text.trim_end().replace(char::is_control, " ")
 }
 
-fn broken(line: &str, room: usize) -> Vec<String> {
+fn wrap_line(line: &str, room: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut current = String::new();
-    let hanging = if line.starts_with("- ") { "  " } else { "" };
+    let hanging_indent = if line.starts_with("- ") { "  " } else { "" };
     for word in line.split(' ') {
-        let wide = current.chars().count() + 1 + word.chars().count();
+        let width_with_word = current.chars().count() + 1 + word.chars().count();
         if current.is_empty() {
             current.push_str(word);
-        } else if wide <= room {
+        } else if width_with_word <= room {
             current.push(' ');
             current.push_str(word);
         } else {
-            lines.push(std::mem::replace(&mut current, format!("{hanging}{word}")));
+            lines.push(std::mem::replace(
+                &mut current,
+                format!("{hanging_indent}{word}"),
+            ));
         }
     }
     lines.push(current);

@@ -35,7 +35,7 @@ pub const PLUGINS: [Names; 2] = [
 ];
 
 /// Whether this process was run without kubectl. Unset counts as false.
-static DIRECT: OnceLock<bool> = OnceLock::new();
+static RUNS_WITHOUT_KUBECTL: OnceLock<bool> = OnceLock::new();
 
 impl Names {
     /// Returns the name that this process was invoked by, and records it for all later output.
@@ -43,7 +43,7 @@ impl Names {
         let found = which::which(self.file).ok();
         let direct = !is_plugin_call(argv0.unwrap_or_default(), found);
         // Only tests call this twice. The first result is kept.
-        if *DIRECT.get_or_init(|| direct) {
+        if *RUNS_WITHOUT_KUBECTL.get_or_init(|| direct) {
             self.file
         } else {
             self.plugin
@@ -54,11 +54,11 @@ impl Names {
 /// Returns whether `argv0` is the absolute path found on PATH, which is what kubectl passes.
 fn is_plugin_call(argv0: &OsStr, found: Option<PathBuf>) -> bool {
     let called = Path::new(argv0);
-    called.is_absolute() && found.is_some_and(|found| is_same(&found, called))
+    called.is_absolute() && found.is_some_and(|found| is_same_path(&found, called))
 }
 
 /// Ignores case on Windows, where `which` appends `.EXE` and kubectl appends `.exe`.
-fn is_same(found: &Path, called: &Path) -> bool {
+fn is_same_path(found: &Path, called: &Path) -> bool {
     if cfg!(windows) {
         found.as_os_str().eq_ignore_ascii_case(called)
     } else {
@@ -69,7 +69,7 @@ fn is_same(found: &Path, called: &Path) -> bool {
 /// Replaces the plugins' commands with their binary names if this process was run directly, because
 /// the machine may have no kubectl.
 pub fn with_invoked_names(text: &str) -> Cow<'_, str> {
-    if DIRECT.get() == Some(&true) {
+    if RUNS_WITHOUT_KUBECTL.get() == Some(&true) {
         with_binary_names(text)
     } else {
         Cow::Borrowed(text)

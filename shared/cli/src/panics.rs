@@ -29,7 +29,7 @@ pub fn report_panics() {
 fn internal_error(location: Option<&Location<'_>>) -> ShownError {
     let place = location.map_or_else(
         || "unknown location".to_owned(),
-        |at| format!("{}:{}", source(at.file()), at.line()),
+        |at| format!("{}:{}", strip_registry_directory(at.file()), at.line()),
     );
     ShownError::failed(format!(
         "internal error (version {}, {place})",
@@ -39,7 +39,7 @@ fn internal_error(location: Option<&Location<'_>>) -> ShownError {
 }
 
 /// Strips the build machine's registry directory from a dependency's source path.
-fn source(file: &str) -> &str {
+fn strip_registry_directory(file: &str) -> &str {
     let Some((_, registry)) = file.split_once("/registry/src/") else {
         return file;
     };
@@ -89,7 +89,7 @@ mod tests {
                 "url-2.5.8/src/lib.rs",
             ),
         ] {
-            assert_eq!(source(file), want);
+            assert_eq!(strip_registry_directory(file), want);
         }
     }
 }

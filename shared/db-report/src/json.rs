@@ -11,7 +11,7 @@ const SCHEMA: &str = "kubectl-etcd-health/db/v1";
 
 /// What `kubectl etcd-health db PATH -o json` prints.
 #[derive(Serialize)]
-struct Printed<'a> {
+struct JsonReport<'a> {
     schema: &'static str,
     #[serde(flatten)]
     report: &'a FilesReport,
@@ -21,10 +21,10 @@ struct Printed<'a> {
 
 /// The report as JSON, fields in a fixed order.
 pub fn render_json(report: &FilesReport) -> String {
-    let printed = Printed {
+    let document = JsonReport {
         schema: SCHEMA,
         report,
         next_steps: next_steps(report),
     };
-    printable_json(&serde_json::to_string_pretty(&printed).unwrap_or_default())
+    printable_json(&serde_json::to_string_pretty(&document).unwrap_or_default())
 }

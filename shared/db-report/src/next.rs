@@ -9,10 +9,10 @@ use etcd_files::{
 };
 
 /// A plain restore of a snapshot or database loses the writes that are only in the WAL.
-const RECOVER: &str = "if the cluster has no quorum, keep these files and recover it from the data of \
+const RECOVER_ADVICE: &str = "if the cluster has no quorum, keep these files and recover it from the data of \
                        all members: `kubectl etcd-replace recover`";
 
-const SALVAGE: &str = "if no member has a sound database, rebuild one from the damaged files: \
+const SALVAGE_ADVICE: &str = "if no member has a sound database, rebuild one from the damaged files: \
                        `kubectl etcd-replace recover --dry-run --salvage`";
 
 /// Returns the next steps for the findings, one sentence each.
@@ -28,9 +28,9 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
     let mut steps = Vec::new();
     let damaged = database.filter(|database| database.verdict == Verdict::Damaged);
     if let Some(database) = damaged {
-        of_damage(report, database, &mut steps);
+        add_damage_steps(report, database, &mut steps);
     }
-    let log = Log::of(report);
+    let log = LogState::of(report);
     if report
         .faults
         .iter()
@@ -43,14 +43,14 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
         );
     }
     if damaged.is_none() {
-        steps.extend(of_log(&log, report));
+        steps.extend(log_step(&log, report));
     }
-    steps.extend(of_restore(report, matches!(log, Log::Sound)));
+    steps.extend(restore_steps(report, matches!(log, LogState::Sound)));
     steps
 }
 
 /// How the log and the raft snapshots affect the member's next start.
-enum Log<'a> {
+enum LogState<'a> {
     Sound,
     /// Only segments before this one are damaged.
     DamagedBefore(&'a str),
@@ -59,12 +59,12 @@ enum Log<'a> {
     Damaged,
 }
 
-impl<'a> Log<'a> {
+impl<'a> LogState<'a> {
     fn of(report: &'a FilesReport) -> Self {
         let is_damage = |severity| severity == Severity::Damage;
         let wal = report.wal.as_ref();
-        let between = report.faults.iter().any(|fault| is_damage(fault.severity));
-        if between || wal.is_some_and(WalReport::is_damaged_from_start) {
+        let files_disagree = report.faults.iter().any(|fault| is_damage(fault.severity));
+        if files_disagree || wal.is_some_and(WalReport::is_damaged_from_start) {
             return Self::Damaged;
         }
         let newest = report.raft_snapshots.last();
@@ -81,7 +81,7 @@ impl<'a> Log<'a> {
     }
 }
 
-fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>) {
+fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>) {
     let mut step = |text: &str| steps.push(text.to_owned());
     if report.files == FilesKind::Snapshot {
         step(
@@ -112,8 +112,8 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
         "if the other members have quorum, replace this member, which keeps a copy of these files: \
              `kubectl etcd-replace node NAME`",
     );
-    step(RECOVER);
-    step(SALVAGE);
+    step(RECOVER_ADVICE);
+    step(SALVAGE_ADVICE);
     let path = match report.files {
         FilesKind::DataDir => quote(&report.path).to_string(),
         // The log holds the latest writes, so the whole directory is better than the database alone.
@@ -134,22 +134,22 @@ fn of_damage(report: &FilesReport, database: &DbReport, steps: &mut Vec<String>)
     }
 }
 
-fn of_log(log: &Log<'_>, report: &FilesReport) -> Option<String> {
+fn log_step(log: &LogState<'_>, report: &FilesReport) -> Option<String> {
     let replace = "replace it while the others have quorum: `kubectl etcd-replace node NAME`";
     match log {
-        Log::Damaged => Some(format!(
+        LogState::Damaged => Some(format!(
             "do not start this member, because acknowledged entries may be missing; {replace}"
         )),
-        Log::WithoutSnapshot => Some(format!(
+        LogState::WithoutSnapshot => Some(format!(
             "this member starts only if its WAL reaches back to an older raft snapshot; {replace}"
         )),
-        Log::DamagedBefore(segment) => Some(format!(
+        LogState::DamagedBefore(segment) => Some(format!(
             "only old segments are damaged, but they prevent this member from starting; if quorum is \
              lost, move all segments before \"{segment}\" out of the WAL directory and keep them; \
              otherwise {replace}"
         )),
         // A log that was cut at the end of a record looks like one that ended there.
-        Log::Sound => {
+        LogState::Sound => {
             let last = report.wal.as_ref()?.last_entry?;
             Some(format!(
                 "the WAL ends at entry {}; before you start this member, compare that with the raft \
@@ -161,7 +161,7 @@ fn of_log(log: &Log<'_>, report: &FilesReport) -> Option<String> {
 }
 
 /// Explains how to restore a member from a sound database.
-fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
+fn restore_steps(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     let database = report.database.as_ref();
     let Some(database) = database.filter(|database| database.can_be_restored_from) else {
         return Vec::new();
@@ -169,14 +169,14 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     let step = match report.files {
         FilesKind::Snapshot => format!(
             "to use this snapshot, restore it {}",
-            restore(database, "FILE")
+            restore_instructions(database, "FILE")
         ),
-        FilesKind::Database => without_sum(database, "FILE"),
-        _ if !is_log_sound => without_sum(database, "member/snap/db"),
+        FilesKind::Database => restore_without_checksum(database, "FILE"),
+        _ if !is_log_sound => restore_without_checksum(database, "member/snap/db"),
         _ => return Vec::new(),
     };
     let is_member = report.files != FilesKind::Snapshot;
-    let mut steps = Vec::from_iter(is_member.then(|| RECOVER.to_owned()));
+    let mut steps = Vec::from_iter(is_member.then(|| RECOVER_ADVICE.to_owned()));
     steps.push(step);
     let identity = database.state.as_ref().map(|state| &state.identity);
     let mut alarms = identity.into_iter().flat_map(|identity| &identity.alarms);
@@ -200,15 +200,15 @@ fn of_restore(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     steps
 }
 
-fn without_sum(database: &DbReport, file: &str) -> String {
+fn restore_without_checksum(database: &DbReport, file: &str) -> String {
     format!(
         "if only this database is left, restore it {}",
-        restore(database, &format!("{file} --skip-hash-check"))
+        restore_instructions(database, &format!("{file} --skip-hash-check"))
     )
 }
 
 /// The command of the cluster's own release: up to 3.4 only etcdctl has it, from 3.6 on only etcdutl.
-fn restore(database: &DbReport, file: &str) -> String {
+fn restore_instructions(database: &DbReport, file: &str) -> String {
     let state = database.state.as_ref();
     let version = state.and_then(|state| state.identity.cluster_version.as_deref());
     let (tool, or) = match version {

@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 pub fn follow(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
     move |progress| match progress {
         Progress::Begins { part, bytes } => {
-            bar.set_message(words(part));
+            bar.set_message(phase_label(part));
             bar.set_length(bytes);
             bar.set_position(0);
         }
@@ -15,7 +15,7 @@ pub fn follow(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
     }
 }
 
-fn words(part: Part) -> &'static str {
+fn phase_label(part: Part) -> &'static str {
     match part {
         Part::Pages => "reading the pages",
         Part::PagesAgain => "reading the pages again, in etcd's order",

@@ -91,7 +91,7 @@ fn render_database(out: &mut String, database: &DbReport) {
         );
     }
     for meta in &database.meta_pages {
-        line(out, 1, &show_meta(meta));
+        line(out, 1, &describe_meta_page(meta));
     }
     if let Some(state) = &database.state {
         render_state(out, state);
@@ -113,12 +113,12 @@ fn render_database(out: &mut String, database: &DbReport) {
         for fault in database.faults.iter().take(SHOWN_FAULTS) {
             render_fault(out, fault);
         }
-        let told = database.faults.len();
-        if told > SHOWN_FAULTS {
+        let listed_faults = database.faults.len();
+        if listed_faults > SHOWN_FAULTS {
             line(
                 out,
                 1,
-                &format!("{} more with `-o json`", told - SHOWN_FAULTS),
+                &format!("{} more with `-o json`", listed_faults - SHOWN_FAULTS),
             );
         }
     }
@@ -127,7 +127,7 @@ fn render_database(out: &mut String, database: &DbReport) {
     }
 }
 
-fn show_meta(meta: &MetaPage) -> String {
+fn describe_meta_page(meta: &MetaPage) -> String {
     match (meta.txid, meta.fault) {
         (Some(txid), _) => format!("meta page {}: sound, transaction {txid}", meta.page),
         (None, Some(fault)) => format!("meta page {}: not valid ({fault})", meta.page),
@@ -297,7 +297,7 @@ fn render_fault(out: &mut String, fault: &Fault) {
     };
     spans(out, 1, &[severity(fault.severity), (None, &place)]);
     line(out, 2, &fault.words);
-    if let Some(place) = show_place(fault) {
+    if let Some(place) = describe_place(fault) {
         line(out, 2, &place);
     }
     for EtcdMessage {
@@ -315,7 +315,7 @@ fn render_fault(out: &mut String, fault: &Fault) {
     }
 }
 
-fn show_place(fault: &Fault) -> Option<String> {
+fn describe_place(fault: &Fault) -> Option<String> {
     let place = &fault.place;
     let mut parts = Vec::new();
     if let Some(bucket) = &place.bucket {

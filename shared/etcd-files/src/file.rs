@@ -18,22 +18,22 @@ pub fn check_file(
     options: CheckOptions,
     progress: &(dyn Fn(Progress) + Sync),
 ) -> Result<DbReport, DbError> {
-    check_with(path, options, None, progress)
+    check_file_and_trailer(path, options, None, progress)
 }
 
 /// Checks a snapshot whose checksum was computed while it was written.
 pub fn check_streamed(path: &Path, trailer: Trailer) -> Result<DbReport, DbError> {
-    check_with(path, CheckOptions::default(), Some(trailer), &|_| {})
+    check_file_and_trailer(path, CheckOptions::default(), Some(trailer), &|_| {})
 }
 
-fn check_with(
+fn check_file_and_trailer(
     path: &Path,
     options: CheckOptions,
-    known: Option<Trailer>,
+    known_trailer: Option<Trailer>,
     progress: &(dyn Fn(Progress) + Sync),
 ) -> Result<DbReport, DbError> {
     let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
-    let before = read_metas(&file);
+    let metas_before = read_metas(&file);
     let is_snapshot = has_trailer(file.len());
     let bytes = if is_snapshot {
         file.len().saturating_sub(32)
@@ -46,8 +46,8 @@ fn check_with(
     };
     let (mut report, trailer) = std::thread::scope(|scope| {
         let hash = || hash_of(&file);
-        let thread =
-            (is_snapshot && known.is_none()).then(|| Builder::new().spawn_scoped(scope, hash));
+        let thread = (is_snapshot && known_trailer.is_none())
+            .then(|| Builder::new().spawn_scoped(scope, hash));
         let report = check_source(&database, options, progress);
         let trailer = thread.and_then(|thread| match thread.map(ScopedJoinHandle::join) {
             Ok(Ok(trailer)) => trailer.ok(),
@@ -55,7 +55,7 @@ fn check_with(
             // No thread could be spawned.
             Err(_) => hash().ok(),
         });
-        (report, known.or(trailer))
+        (report, known_trailer.or(trailer))
     });
     report.file_bytes = file.len();
     if let Some(trailer) = &trailer
@@ -71,7 +71,7 @@ fn check_with(
     let changed = file
         .has_changed()
         .map_err(|error| DbError::io(path, error))?;
-    report.changed_while_read = changed || read_metas(&file) != before;
+    report.changed_while_read = changed || read_metas(&file) != metas_before;
     report.update_verdict();
     if is_snapshot && report.trailer.is_none() && report.verdict != Verdict::Damaged {
         // A snapshot is not sound unless its checksum was verified.

@@ -73,8 +73,8 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
         "crc mismatch",
         "failed to read a snap file",
     ];
-    match read(source) {
-        Ok(Read::Sound(metadata)) => {
+    match read_metadata(source) {
+        Ok(ReadOutcome::Sound(metadata)) => {
             let conf = metadata.conf_state.unwrap_or_default();
             let ids = |ids: Vec<u64>| ids.into_iter().map(|id| format!("{id:x}")).collect();
             snapshot.index = Some(metadata.index);
@@ -89,11 +89,11 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
                 snapshot.fault = Some(FileFault::new(kind).of(name));
             }
         }
-        Ok(Read::Crc { stored, computed }) => {
+        Ok(ReadOutcome::Crc { stored, computed }) => {
             let kind = FileFaultKind::SnapshotCrc { stored, computed };
             snapshot.fault = Some(FileFault::new(kind).of(name).with_messages(&messages));
         }
-        Ok(Read::Broken(why)) => {
+        Ok(ReadOutcome::Broken(why)) => {
             let kind = FileFaultKind::SnapshotBroken {
                 why: why.to_owned(),
             };
@@ -114,19 +114,19 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
     snapshot
 }
 
-enum Read {
+enum ReadOutcome {
     Sound(Metadata),
     Crc { stored: u32, computed: u32 },
     Broken(&'static str),
 }
 
-fn read(source: &dyn Source) -> io::Result<Read> {
+fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     let mut window = Window::new(source);
     if source.is_empty() {
-        return Ok(Read::Broken("it is empty"));
+        return Ok(ReadOutcome::Broken("it is empty"));
     }
     let Some(outer) = fields(&mut window, 0, source.len())? else {
-        return Ok(Read::Broken("it is not a protobuf message"));
+        return Ok(ReadOutcome::Broken("it is not a protobuf message"));
     };
     let mut stored = None;
     let mut data = None;
@@ -138,7 +138,7 @@ fn read(source: &dyn Source) -> io::Result<Read> {
         }
     }
     let (Some(stored), Some((at, bytes))) = (stored, data) else {
-        return Ok(Read::Broken("checksum or data is missing"));
+        return Ok(ReadOutcome::Broken("checksum or data is missing"));
     };
     let mut computed = 0;
     let mut done = 0;
@@ -149,21 +149,23 @@ fn read(source: &dyn Source) -> io::Result<Read> {
         done += chunk;
     }
     if computed != stored {
-        return Ok(Read::Crc { stored, computed });
+        return Ok(ReadOutcome::Crc { stored, computed });
     }
     let Some(inner) = fields(&mut window, at, at + bytes)? else {
-        return Ok(Read::Broken("its content is not a protobuf message"));
+        return Ok(ReadOutcome::Broken("its content is not a protobuf message"));
     };
     for (number, field) in inner {
         if let (2, Field::Bytes { at, bytes }) = (number, field)
             && bytes <= MAX_METADATA_BYTES
         {
             let part = window.read(at, usize::try_from(bytes).unwrap_or(0))?;
-            return Ok(Metadata::decode(part)
-                .map_or(Read::Broken("its metadata cannot be decoded"), Read::Sound));
+            return Ok(Metadata::decode(part).map_or(
+                ReadOutcome::Broken("its metadata cannot be decoded"),
+                ReadOutcome::Sound,
+            ));
         }
     }
-    Ok(Read::Broken("its metadata is missing"))
+    Ok(ReadOutcome::Broken("its metadata is missing"))
 }
 
 /// The serialized v2 store inside a raft snapshot, unless it is missing or larger than `limit`.

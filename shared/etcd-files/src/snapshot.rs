@@ -67,13 +67,13 @@ impl SnapshotVerifier {
     pub fn push(&mut self, bytes: &[u8]) {
         self.bytes += bytes.len() as u64;
         let held = self.tail.len() + bytes.len();
-        let passes = held.saturating_sub(TRAILER_BYTES);
-        let from_tail = passes.min(self.tail.len());
+        let hashable_bytes = held.saturating_sub(TRAILER_BYTES);
+        let from_tail = hashable_bytes.min(self.tail.len());
         self.hash
             .update(self.tail.get(..from_tail).unwrap_or_default());
         self.tail.drain(..from_tail);
-        let (known, rest) = bytes.split_at(passes - from_tail);
-        self.hash.update(known);
+        let (hashable, rest) = bytes.split_at(hashable_bytes - from_tail);
+        self.hash.update(hashable);
         self.tail.extend_from_slice(rest);
     }
 

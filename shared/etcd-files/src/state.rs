@@ -45,10 +45,10 @@ pub(crate) fn walk_state<'a>(
     progress: &'a (dyn Fn(Progress) + Sync),
 ) -> Walk<'a> {
     let walk = walk_once(source, meta, hash, threads, progress);
-    let is_doubtful = ["multiple_references", "overflow_out_of_bounds"]
+    let has_shared_pages = ["multiple_references", "overflow_out_of_bounds"]
         .iter()
         .any(|name| walk.faults.has(name));
-    if threads > 1 && is_doubtful {
+    if threads > 1 && has_shared_pages {
         progress(Progress::Begins {
             part: Part::PagesAgain,
             bytes: source.len(),
@@ -86,7 +86,7 @@ fn walk_once<'a>(
         faults.push(Fault::new(kind, None, offset).with_messages(messages));
     }
     let mut tallies = vec![UnitTally::default(); buckets.len()];
-    let mut small: BTreeMap<&str, SmallBucket> = BTreeMap::new();
+    let mut metadata_buckets: BTreeMap<&str, SmallBucket> = BTreeMap::new();
     let mut nested: Vec<(u32, String, Vec<u8>)> = Vec::new();
     let mut walker = Walker::new(&context, Mode::Verify);
     for (bucket, tally) in buckets.iter().zip(&mut tallies) {
@@ -96,7 +96,7 @@ fn walk_once<'a>(
         *tally = if METADATA_BUCKETS.contains(&bucket.name.as_str()) {
             let mut sink = SmallSink::new(&bucket.name);
             let tally = bucket.walk(&mut walker, &mut sink);
-            small.insert(&bucket.name, sink.records);
+            metadata_buckets.insert(&bucket.name, sink.records);
             tally
         } else {
             bucket.walk(&mut walker, &mut DiscardSink)
@@ -109,7 +109,7 @@ fn walk_once<'a>(
         .zip(&tallies)
         .find(|(bucket, _)| bucket.name == "lease");
     let leases = leases.map_or(0, |(_, tally)| tally.records);
-    let (identity, compaction) = read_identity(|name| small.get(name), leases);
+    let (identity, compaction) = read_identity(|name| metadata_buckets.get(name), leases);
     let key = buckets.iter().position(|bucket| bucket.name == "key");
     let mut content = None;
     let mut hash_kv = HashOutcome::NotComputed;
@@ -141,9 +141,9 @@ fn walk_once<'a>(
         );
     }
     // If the root bucket is damaged, its faults already explain a missing bucket.
-    let is_listed = lost.iter().all(|lost| !lost.bucket.is_empty());
+    let has_all_bucket_names = lost.iter().all(|lost| !lost.bucket.is_empty());
     for name in ["key", "meta"] {
-        if is_listed && !buckets.iter().any(|bucket| bucket.name == name) {
+        if has_all_bucket_names && !buckets.iter().any(|bucket| bucket.name == name) {
             let kind = FaultKind::BucketMissing {
                 name: name.to_owned(),
             };

@@ -144,24 +144,29 @@ impl Node {
     }
 
     /// etcd's own check does not see hidden nodes, whose names start with an underscore.
-    fn visible(&self) -> impl Iterator<Item = (&String, &Self)> {
+    fn visible_children(&self) -> impl Iterator<Item = (&String, &Self)> {
         self.children
             .iter()
             .flatten()
             .filter(|(name, _)| !name.starts_with('_'))
     }
 
-    fn leaves(&self) -> u64 {
-        self.visible().map(|(_, child)| child.leaves().max(1)).sum()
+    fn count_leaves(&self) -> u64 {
+        self.visible_children()
+            .map(|(_, child)| child.count_leaves().max(1))
+            .sum()
     }
 
     /// `/0` is the membership. `/2` is authentication, whose empty directories cannot be deleted.
     fn user_keys(&self) -> u64 {
-        self.visible()
+        self.visible_children()
             .map(|(name, node)| match name.as_str() {
                 "0" => 0,
-                "2" => node.visible().map(|(_, child)| child.leaves()).sum(),
-                _ => node.leaves(),
+                "2" => node
+                    .visible_children()
+                    .map(|(_, child)| child.count_leaves())
+                    .sum(),
+                _ => node.count_leaves(),
             })
             .sum()
     }
@@ -170,7 +175,7 @@ impl Node {
         let members = self.child("0").and_then(|cluster| cluster.child("members"));
         members
             .into_iter()
-            .flat_map(Self::visible)
+            .flat_map(Self::visible_children)
             .filter_map(|(id, member)| {
                 Some((
                     id.clone(),

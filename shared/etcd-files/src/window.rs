@@ -14,9 +14,9 @@ const NEAR_BYTES: u64 = 32 * 1024;
 /// A buffered reader with read-ahead, so that one system call reads several adjacent pages.
 pub struct Window<'s> {
     source: &'s dyn Source,
-    /// Only the first `held` bytes are valid.
+    /// Only the first `buffered_bytes` bytes are valid.
     buffer: Vec<u8>,
-    held: u64,
+    buffered_bytes: u64,
     start: u64,
     ahead: u64,
 }
@@ -26,7 +26,7 @@ impl<'s> Window<'s> {
         Self {
             source,
             buffer: Vec::new(),
-            held: 0,
+            buffered_bytes: 0,
             start: 0,
             ahead: 0,
         }
@@ -43,16 +43,16 @@ impl<'s> Window<'s> {
         let end = offset
             .checked_add(wanted)
             .ok_or(io::ErrorKind::UnexpectedEof)?;
-        let held_end = self.start + self.held;
-        if offset < self.start || end > held_end {
+        let buffer_end = self.start + self.buffered_bytes;
+        if offset < self.start || end > buffer_end {
             let left = self.source.len().saturating_sub(offset);
             if left < wanted {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             // A read that starts within the buffer also counts as sequential.
-            let is_forward = self.held > 0
+            let is_forward = self.buffered_bytes > 0
                 && offset > self.start
-                && offset.saturating_sub(held_end) <= NEAR_BYTES;
+                && offset.saturating_sub(buffer_end) <= NEAR_BYTES;
             self.ahead = match (is_forward, self.ahead) {
                 (false, _) => 0,
                 (true, 0) => FIRST_AHEAD_BYTES,
@@ -79,11 +79,11 @@ impl<'s> Window<'s> {
         if self.buffer.len() < length {
             self.buffer.resize(length, 0);
         }
-        self.held = 0;
+        self.buffered_bytes = 0;
         self.start = offset;
         let buffer = self.buffer.get_mut(..length).unwrap_or_default();
         self.source.read_exact_at(offset, buffer)?;
-        self.held = bytes;
+        self.buffered_bytes = bytes;
         Ok(())
     }
 }

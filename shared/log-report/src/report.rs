@@ -37,7 +37,7 @@ impl Report {
     ) -> Self {
         let cluster = conclude(&members, outputs);
         for log in &mut members {
-            correct(log, &cluster);
+            reconcile_with_cluster(log, &cluster);
         }
         let has_conclusion =
             is_bundle || members.len() != 1 || outputs.iter().any(EtcdctlOutput::reached_etcd);
@@ -97,7 +97,7 @@ impl Report {
 }
 
 /// Corrects a member's section where the rest of the input contradicts its log.
-fn correct(log: &mut MemberLog, cluster: &Conclusion) {
+fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
     if cluster.shows_leader {
         log.diagnosis.assume_leader();
     }

@@ -71,8 +71,8 @@ impl<'a> Timeline<'a> {
             effects,
             keys,
         };
-        let mut anchors = longest_chain(timeline.pairs(linked));
-        let mut others = timeline.pairs(unlinked);
+        let mut anchors = longest_chain(timeline.unique_anchors(linked));
+        let mut others = timeline.unique_anchors(unlinked);
         others.retain(|other| {
             let (before, after) =
                 anchors.split_at(anchors.partition_point(|a| a.revision < other.revision));
@@ -85,11 +85,12 @@ impl<'a> Timeline<'a> {
     }
 
     /// Pairs each record with the only entry that puts its value, unless another revision has it too.
-    fn pairs<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Vec<Anchor> {
+    fn unique_anchors<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Vec<Anchor> {
         let pairs = records
             .filter(|record| !record.revision.is_tombstone)
             .filter_map(|record| {
-                let mut entries = self.with(Effect::Put(record.key, record.content), 0..usize::MAX);
+                let mut entries =
+                    self.entries_with(Effect::Put(record.key, record.content), 0..usize::MAX);
                 let entry = entries.next().filter(|_| entries.next().is_none())?;
                 Some((entry, record.revision.main))
             });
@@ -106,7 +107,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// The positions in `window` of the entries with this effect.
-    fn with(&self, effect: Effect, window: Range<usize>) -> impl Iterator<Item = usize> {
+    fn entries_with(&self, effect: Effect, window: Range<usize>) -> impl Iterator<Item = usize> {
         let first = self
             .effects
             .partition_point(|known| *known < (effect, window.start));
@@ -135,12 +136,14 @@ impl<'a> Timeline<'a> {
     /// Whether an entry at the right place asks for this record. `lease` is that of the key before it.
     pub fn confirms(&self, record: &Record, lease: LeaseId) -> bool {
         let window = self.window(record.revision.main);
-        let has = |effect| !window.is_empty() && self.with(effect, window.clone()).next().is_some();
+        let has = |effect| {
+            !window.is_empty() && self.entries_with(effect, window.clone()).next().is_some()
+        };
         if !record.revision.is_tombstone {
             return has(Effect::Put(record.key, record.content));
         }
         let name = self.keys.name(record.key);
-        let ranges = self.with(Effect::DeleteRange, window.clone());
+        let ranges = self.entries_with(Effect::DeleteRange, window.clone());
         has(Effect::Delete(record.key))
             || (lease != LeaseId::NONE && has(Effect::Revoke(lease)))
             || ranges.flat_map(|entry| self.entries[entry].request.writes()).any(|write| {
@@ -156,7 +159,7 @@ impl<'a> Timeline<'a> {
         ];
         effects
             .into_iter()
-            .any(|effect| self.with(effect, 0..usize::MAX).next().is_some())
+            .any(|effect| self.entries_with(effect, 0..usize::MAX).next().is_some())
     }
 
     /// Whether the log shows that this put was written with another key or value.

@@ -60,7 +60,7 @@ fn candidates(database: &Database) -> impl Iterator<Item = Candidate<'_>> {
 
 /// Chooses among copies that must be equal, of which the most trusted comes first. A value can
 /// imitate any number of lists, so a majority decides only between those that a meta page names.
-fn agree(copies: &[&Candidate<'_>]) -> Option<SmallBuckets> {
+fn agreed_buckets(copies: &[&Candidate<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
     let trust = first.list.trust.min(Trust::Previous);
     let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
@@ -95,7 +95,7 @@ pub(crate) fn unchanged_around(entries: &[Entry], applied: usize) -> Range<usize
 
 /// Finds the small buckets for a base that contains any number of entries in `applied`. Returns them
 /// with the number for which their authentication data is right.
-pub(crate) fn at(
+pub(crate) fn buckets_at(
     inputs: &Inputs,
     log: &Log,
     anchors: &[Anchor],
@@ -108,7 +108,7 @@ pub(crate) fn at(
         .flat_map(candidates);
     let (earlier, all): (Vec<_>, Vec<_>) =
         all.partition(|candidate| candidate.list.consistent_index < log.offset);
-    let current = all.into_iter().filter_map(|candidate| {
+    let ranked = all.into_iter().filter_map(|candidate| {
         let BucketList {
             consistent_index,
             trust,
@@ -149,10 +149,10 @@ pub(crate) fn at(
             candidate,
         ))
     });
-    let mut current: Vec<_> = current.collect();
-    current.sort_by_key(|(rank, ..)| Reverse(*rank));
-    let (_, span, applied, best) = current.first()?;
-    let equal = current
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_by_key(|(rank, ..)| Reverse(*rank));
+    let (_, span, applied, best) = ranked.first()?;
+    let equal = ranked
         .iter()
         .filter(|(_, other_span, _, other)| match span {
             Some(_) => other_span == span,
@@ -166,7 +166,7 @@ pub(crate) fn at(
         .map(|(.., candidate)| candidate)
         .chain(earlier)
         .collect();
-    Some((*applied, agree(&copies)?))
+    Some((*applied, agreed_buckets(&copies)?))
 }
 
 /// Orders the versions of the authentication data. Only enabling does not raise its revision.
@@ -182,7 +182,7 @@ fn is_same_version(a: &Candidate<'_>, b: &Candidate<'_>) -> bool {
 }
 
 /// The newest small buckets of `database` with their index, for a base that no log continues.
-pub(crate) fn newest(inputs: &Inputs, database: &Database) -> Option<(u64, SmallBuckets)> {
+pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u64, SmallBuckets)> {
     let mut own: Vec<_> = candidates(database)
         .filter(|c| c.list.trust > Trust::Unlinked)
         .collect();
@@ -194,7 +194,9 @@ pub(crate) fn newest(inputs: &Inputs, database: &Database) -> Option<(u64, Small
         ))
     });
     let best = own.first()?;
-    let others = inputs.deciding().filter(|db| !std::ptr::eq(*db, database));
+    let others = inputs
+        .deciding_databases()
+        .filter(|db| !std::ptr::eq(*db, database));
     let others: Vec<_> = others
         .flat_map(candidates)
         .filter(|other| is_same_version(best, other))
@@ -212,13 +214,13 @@ pub(crate) fn newest(inputs: &Inputs, database: &Database) -> Option<(u64, Small
         .filter(|other| !is_confirmed || is_same_version(best, other));
     Some((
         best.list.consistent_index,
-        agree(&equal.chain(&others).collect::<Vec<_>>())?,
+        agreed_buckets(&equal.chain(&others).collect::<Vec<_>>())?,
     ))
 }
 
 /// What the files require of the authentication data at the end of a salvage.
 #[derive(Default)]
-pub(crate) struct Requirements {
+pub(crate) struct AuthRequirements {
     /// The data of a database that is ahead of the result, which replaces that of the result.
     pub later: Option<SmallBuckets>,
     /// Whether the data is lost, or a log shows a change that the result lacks.
@@ -236,7 +238,7 @@ pub(crate) struct Requirements {
     was_off: bool,
 }
 
-impl Requirements {
+impl AuthRequirements {
     /// `off_at` is an index at which authentication is known to have been off. `was_off` is the user's statement.
     pub fn of(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
         let index = |state| {
@@ -250,8 +252,9 @@ impl Requirements {
             .databases
             .iter()
             .filter(|db| db.shares_indexes && db.bolt.meta.is_some() && !inputs.logs.is_empty());
-        let stored = stored
-            .filter_map(|db| newest(inputs, db).filter(|_| db.lists[0].trust >= Trust::Previous));
+        let stored = stored.filter_map(|db| {
+            newest_buckets(inputs, db).filter(|_| db.lists[0].trust >= Trust::Previous)
+        });
         let later = stored
             .max_by_key(|(index, _)| *index)
             .filter(|later| matches!(state, AuthState::At(own) if later.0 > own));
@@ -292,7 +295,7 @@ impl Requirements {
             _ => None,
         });
         let lists = inputs
-            .deciding()
+            .deciding_databases()
             .flat_map(|db| db.lists.iter().map(move |list| (db, list)));
         let lists = lists
             .filter(|(_, list)| list.trust > Trust::Unlinked && list.consistent_index >= off_at);

@@ -83,7 +83,9 @@ impl BucketList {
     pub fn small_buckets(&self, bolt: &Bolt) -> SmallBuckets {
         let read = |name: &'static str| {
             let pairs = bolt.pairs(self.buckets.get(name.as_bytes())?).ok()?;
-            let fits = pairs.iter().all(|(key, value)| belongs(name, key, value));
+            let fits = pairs
+                .iter()
+                .all(|(key, value)| is_valid_record(name, key, value));
             fits.then_some((name, pairs))
         };
         let others = [
@@ -104,7 +106,7 @@ impl BucketList {
     }
 }
 
-fn belongs(bucket: &str, key: &[u8], value: &[u8]) -> bool {
+fn is_valid_record(bucket: &str, key: &[u8], value: &[u8]) -> bool {
     match bucket {
         "auth" => {
             matches!((key, value), (b"authEnabled", [0 | 1]))

@@ -12,7 +12,7 @@ use crate::database::Database;
 use crate::error::SalvageError;
 use crate::keys::{KeyId, LeaseId};
 use crate::overflow::Flaw;
-use crate::pages::{Record, after, is_before};
+use crate::pages::{Record, is_before, next_sub_revision};
 
 /// Up to this many revisions may name different keys in two files, because of flipped bits.
 const TOLERATED_CONFLICTS: usize = 8;
@@ -36,7 +36,7 @@ pub(crate) enum Source {
 
 /// What holds the neighbors of a record without the record, as after a compaction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Skipped {
+pub(crate) enum SkipEvidence {
     No,
     ByUnlinkedLeaf,
     ByTree,
@@ -54,7 +54,7 @@ pub(crate) enum Dispute {
 
 /// The best copy of a record.
 #[derive(Clone, Copy)]
-pub(crate) struct Found<'a> {
+pub(crate) struct FoundRecord<'a> {
     pub record: &'a Record,
     pub source: Source,
     /// Whether its content is taken to be wrong.
@@ -64,31 +64,31 @@ pub(crate) struct Found<'a> {
     pub dispute: Dispute,
     /// The best intact copy with another value, if this one is torn or disputed.
     pub alternative: Option<&'a Record>,
-    pub skipped: Skipped,
+    pub skipped: SkipEvidence,
     /// Whether it is known to be the last record of its transaction.
     pub ends_revision: bool,
 }
 
-impl Found<'_> {
+impl FoundRecord<'_> {
     pub fn is_confirmed(&self) -> bool {
         self.source >= Source::Logged
     }
 
     pub fn is_compacted(&self) -> bool {
-        self.skipped == Skipped::ByTree
-            || (self.skipped == Skipped::ByUnlinkedLeaf && self.source < Source::Linked)
+        self.skipped == SkipEvidence::ByTree
+            || (self.skipped == SkipEvidence::ByUnlinkedLeaf && self.source < Source::Linked)
     }
 
     /// The record that must follow this one if nothing is lost.
     pub fn next(&self) -> Revision {
         match self.ends_revision {
             true => Revision::first_of(self.record.revision.main + 1),
-            false => after(self.record.revision),
+            false => next_sub_revision(self.record.revision),
         }
     }
 }
 
-pub(crate) type Located<'a> = (&'a Record, Source);
+pub(crate) type SourcedRecord<'a> = (&'a Record, Source);
 
 /// The equal copies of one revision.
 struct Version<'a> {
@@ -106,9 +106,9 @@ struct Version<'a> {
 
 impl<'a> Version<'a> {
     /// `copies` are sorted by their flaws.
-    fn of(copies: &[Located<'a>], databases: &[Database], is_logged: bool) -> Self {
+    fn of(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
         let record = copies[0].0;
-        let database = |copy: &Located<'_>| &databases[usize::from(copy.0.database)];
+        let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
         let linking = copies
             .iter()
             .filter(|copy| copy.1 >= Source::Backup)
@@ -159,10 +159,10 @@ impl<'a> Version<'a> {
 
 /// The best copy of each revision, sorted. Fails if two databases record different histories.
 pub(crate) fn best_copies<'a>(
-    mut copies: Vec<Located<'a>>,
+    mut copies: Vec<SourcedRecord<'a>>,
     databases: &[Database],
     timeline: &Timeline<'_>,
-) -> Result<Vec<Found<'a>>, SalvageError> {
+) -> Result<Vec<FoundRecord<'a>>, SalvageError> {
     let version = |r: &Record| {
         (
             r.revision,
@@ -197,7 +197,7 @@ pub(crate) fn best_copies<'a>(
                     )
                 }),
         );
-        let Some(best) = choose(&versions) else {
+        let Some(best) = choose_version(&versions) else {
             continue;
         };
         let record = best.record;
@@ -223,13 +223,14 @@ pub(crate) fn best_copies<'a>(
 }
 
 /// The log decides first, and then a majority of the members. Unlinked copies never outvote a linked one.
-fn choose<'a>(versions: &[Version<'a>]) -> Option<Found<'a>> {
-    let placed = versions.iter().max_by_key(|version| version.source)?;
+fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
+    let best_sourced = versions.iter().max_by_key(|version| version.source)?;
     let eligible = versions.iter().filter(|version| {
         version.is_linked()
-            || version.source == placed.source
-            || (version.is_logged && (placed.source < Source::Linked || version.resembles(placed)))
-            || (version.source > Source::Fragment && version.name() == placed.name())
+            || version.source == best_sourced.source
+            || (version.is_logged
+                && (best_sourced.source < Source::Linked || version.resembles(best_sourced)))
+            || (version.source > Source::Fragment && version.name() == best_sourced.name())
     });
     let best = eligible.max_by_key(|v| {
         let evidence = (
@@ -280,18 +281,18 @@ fn choose<'a>(versions: &[Version<'a>]) -> Option<Found<'a>> {
     });
     let alternative =
         alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.is_repeated, v.source));
-    Some(Found {
+    Some(FoundRecord {
         record: best.record,
-        source: placed.source.max(if best.is_logged {
+        source: best_sourced.source.max(if best.is_logged {
             Source::Logged
         } else {
             Source::Fragment
         }),
         is_torn: !best.is_intact,
-        is_substitute: placed.is_linked() && !best.is_linked() && !best.is_logged,
+        is_substitute: best_sourced.is_linked() && !best.is_linked() && !best.is_logged,
         dispute,
         alternative: alternative.map(|version| version.record),
-        skipped: Skipped::No,
+        skipped: SkipEvidence::No,
         ends_revision: false,
     })
 }

@@ -16,13 +16,13 @@ use crate::log::Log;
 use crate::overflow::Flaw;
 use crate::pages::{Pages, Record};
 use crate::request::Request;
-use crate::roots::{Roots, Verified};
+use crate::roots::{RootVerifier, VerifiedTrees};
 
 /// The lists of buckets that are kept for one file. bbolt reuses their pages within a few commits.
 const MAX_LISTS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum DatabaseKind {
     /// A file in a data directory.
     Member,
     /// A snapshot that the leader sent to this member.
@@ -35,7 +35,7 @@ pub(crate) enum Kind {
 
 pub(crate) struct Database {
     pub path: PathBuf,
-    pub kind: Kind,
+    pub kind: DatabaseKind,
     /// Identifies its member. All files of one member share one vote.
     pub voter: u64,
     pub bolt: Bolt,
@@ -44,7 +44,7 @@ pub(crate) struct Database {
     pub is_sound: bool,
     /// The most trusted first, and then the newest.
     pub lists: Vec<BucketList>,
-    pub verified: Verified,
+    pub verified: VerifiedTrees,
     /// Whether its raft indexes are those of the logs. A restore starts them again.
     pub shares_indexes: bool,
 }
@@ -98,7 +98,7 @@ impl Database {
             .collect();
         self.forget_pages(&self.pages_inside((0..logged_at.len()).filter(|at| logged_at[*at] > 0)));
         self.read_lists(evidence.owners);
-        let roots = Roots {
+        let roots = RootVerifier {
             pages: &self.pages,
             lists: &self.lists,
             logged_at: &logged_at,
@@ -206,12 +206,12 @@ impl Database {
     }
 
     pub fn is_backup(&self) -> bool {
-        matches!(self.kind, Kind::Backup { .. })
+        matches!(self.kind, DatabaseKind::Backup { .. })
     }
 
     /// Whether its checksum proves that some byte has changed.
     pub fn is_altered(&self) -> bool {
-        self.kind == Kind::Backup { is_intact: false }
+        self.kind == DatabaseKind::Backup { is_intact: false }
     }
 }
 

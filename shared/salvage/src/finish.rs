@@ -28,7 +28,7 @@ const POSSIBLY_DENIED: &str = "holds a transaction of a user other than root tha
     `--etcd-binary FILE`. If this replay already used it, the transaction had its original outcome";
 
 /// The records that a replay wrote.
-type Written = BTreeMap<Revision, Option<KeyId>>;
+type ReplayedRecords = BTreeMap<Revision, Option<KeyId>>;
 
 impl Salvage {
     /// Writes the result as a snapshot. `replayed` is the database or a snapshot of the etcd that ran
@@ -63,7 +63,7 @@ impl Salvage {
         let requirements = self.auth_requirements();
         requirements.check(Some(&auth))?;
         let auth = requirements.later.unwrap_or(auth);
-        let (mut written, mut denied) = (Written::new(), BTreeSet::new());
+        let (mut written, mut denied) = (ReplayedRecords::new(), BTreeSet::new());
         write_snapshot(snapshot, |writer| {
             let mut bumped = None;
             writer.bucket(b"key", |records| {
@@ -96,7 +96,7 @@ impl Salvage {
         Ok(summary)
     }
 
-    fn last_revision(&self, written: &Written) -> i64 {
+    fn last_revision(&self, written: &ReplayedRecords) -> i64 {
         let last = written.last_key_value();
         last.map_or(self.plan.revision, |(revision, _)| revision.main)
     }
@@ -106,12 +106,12 @@ impl Salvage {
         bolt: &Bolt,
         copy: &mut BucketWriter<'_, '_>,
         watch: Watch<'_>,
-    ) -> io::Result<Written> {
+    ) -> io::Result<ReplayedRecords> {
         watch(Progress::Begins {
             part: Part::Writing,
             bytes: bolt.source.len(),
         });
-        let mut written = Written::new();
+        let mut written = ReplayedRecords::new();
         bolt.visit(&bucket_of(bolt, "key")?, &mut |key, value| {
             if let Some(revision) = Revision::parse(key).filter(|at| at.main > self.plan.revision) {
                 let record = KeyValue::parse(value, value.len() as u64);
@@ -187,7 +187,7 @@ impl Salvage {
     }
 
     /// A confirmed record of a replayed revision must name the same key as the replay.
-    fn verify(&mut self, written: &Written) -> Summary {
+    fn verify(&mut self, written: &ReplayedRecords) -> Summary {
         let revision = self.last_revision(written);
         let found = self
             .plan

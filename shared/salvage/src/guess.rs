@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 
 use crate::anchors::{Anchor, bounds};
-use crate::copies::Found;
+use crate::copies::FoundRecord;
 use crate::keys::{KeyId, Keys, LeaseId};
 use crate::log::Entry;
 use crate::request::{Action, Condition, Request};
@@ -41,7 +41,7 @@ pub(crate) struct Guess {
 }
 
 struct Guesser<'a> {
-    newest: &'a [Option<Found<'a>>],
+    newest: &'a [Option<FoundRecord<'a>>],
     guesses: HashMap<KeyId, Guess>,
     /// Each revoked lease, with a revision before its revocation.
     revoked: HashMap<LeaseId, i64>,
@@ -61,7 +61,7 @@ struct Step<'a> {
 pub(crate) fn guess(
     entries: &[Entry],
     (anchors, end): (&[Anchor], Anchor),
-    newest: &[Option<Found<'_>>],
+    newest: &[Option<FoundRecord<'_>>],
     keys: &Keys,
 ) -> HashMap<KeyId, Guess> {
     let mut guesser = Guesser {
@@ -101,7 +101,7 @@ pub(crate) fn guess(
         }
     }
     for key in keys.ids() {
-        let guess = guesser.current(key);
+        let guess = guesser.current_guess(key);
         if guess.outcome != Outcome::Unknown {
             guesser.guesses.insert(key, guess);
         }
@@ -111,7 +111,7 @@ pub(crate) fn guess(
 
 impl Guesser<'_> {
     /// The guess so far, after the revocation of the key's lease.
-    fn current(&self, key: KeyId) -> Guess {
+    fn current_guess(&self, key: KeyId) -> Guess {
         let guess = self.guesses.get(&key).copied().unwrap_or_default();
         let newest = self.newest[key.position()];
         let (lease, is_certain) = match guess.outcome {
@@ -135,11 +135,11 @@ impl Guesser<'_> {
     }
 
     fn apply(&mut self, key: KeyId, step: &Step<'_>) {
-        let guess = self.next(self.current(key), self.newest[key.position()], step);
+        let guess = self.guess_after(self.current_guess(key), self.newest[key.position()], step);
         self.guesses.insert(key, guess);
     }
 
-    fn next(&self, guess: Guess, newest: Option<Found<'_>>, step: &Step<'_>) -> Guess {
+    fn guess_after(&self, guess: Guess, newest: Option<FoundRecord<'_>>, step: &Step<'_>) -> Guess {
         let (lowest, highest) = step.bounds;
         let revision = newest.map_or(0, |found| found.record.revision.main);
         let put = newest.filter(|found| !found.record.revision.is_tombstone);

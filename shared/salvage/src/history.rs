@@ -7,13 +7,13 @@ use std::ops::RangeInclusive;
 use etcd_files::format::Revision;
 
 use crate::anchors::Timeline;
-use crate::copies::{Dispute, Found, Located, Skipped, Source, best_copies};
+use crate::copies::{Dispute, FoundRecord, SkipEvidence, Source, SourcedRecord, best_copies};
 use crate::database::Database;
 use crate::error::SalvageError;
 use crate::input::Inputs;
 use crate::log::Log;
 use crate::overflow::Flaw;
-use crate::pages::{Node, after, is_before};
+use crate::pages::{Node, is_before, next_sub_revision};
 use crate::request::{Action, Request};
 
 /// Unconfirmed records count as a sign of later writes if they continue the history in steps of at
@@ -24,7 +24,7 @@ const MAX_OTHER_LOGS: usize = 8;
 
 pub(crate) struct History<'a> {
     /// Sorted, with each revision once.
-    pub found: Vec<Found<'a>>,
+    pub found: Vec<FoundRecord<'a>>,
     pub timeline: Timeline<'a>,
     /// Records up to this revision may have been compacted.
     pub compact_revision: i64,
@@ -58,7 +58,7 @@ impl<'a> History<'a> {
             || last_compaction(inputs, &timeline),
             |db| db.verified.compact_revision,
         );
-        let best = inputs.deciding().max_by_key(|db| {
+        let best = inputs.deciding_databases().max_by_key(|db| {
             let tree = &db.verified.tree;
             (
                 !db.is_altered(),
@@ -69,7 +69,7 @@ impl<'a> History<'a> {
         let primary = primary.or(best).ok_or(SalvageError::NoRecords)?;
         let source = |database: &Database| {
             let is_deciding = inputs
-                .deciding()
+                .deciding_databases()
                 .chain([primary])
                 .any(|db| std::ptr::eq(db, database));
             let tree = &database.verified.tree;
@@ -93,7 +93,7 @@ impl<'a> History<'a> {
         };
         // A later compaction says nothing about the records that this history must have.
         let witnesses = inputs
-            .deciding()
+            .deciding_databases()
             .filter(|db| db.verified.compact_revision <= compact_revision);
         history.compare_with_trees(
             witnesses
@@ -138,7 +138,7 @@ impl<'a> History<'a> {
     fn compare_with_trees(&mut self, databases: impl Iterator<Item = &'a Database>) {
         for database in databases {
             let tree = &database.verified.tree;
-            self.skip(0, tree.oldest.map_or(0, |oldest| self.position(oldest)));
+            self.mark_skipped(0, tree.oldest.map_or(0, |oldest| self.position(oldest)));
             for piece in &tree.pieces {
                 let records = database.pages.records[piece.records.clone()].iter();
                 let mut at = self.position(piece.first);
@@ -151,17 +151,17 @@ impl<'a> History<'a> {
                     if let Some(found) = self.found.get_mut(at) {
                         found.ends_revision |= next.main > found.record.revision.main;
                     }
-                    self.skip(at + 1, next_at);
+                    self.mark_skipped(at + 1, next_at);
                     at = next_at;
                 }
             }
         }
     }
 
-    fn skip(&mut self, first: usize, end: usize) {
+    fn mark_skipped(&mut self, first: usize, end: usize) {
         for found in self.found.get_mut(first..end).unwrap_or_default() {
             if found.record.revision.main <= self.compact_revision {
-                found.skipped = Skipped::ByTree;
+                found.skipped = SkipEvidence::ByTree;
             }
         }
     }
@@ -228,21 +228,21 @@ impl<'a> History<'a> {
             if neighbors[at] > next_linked {
                 neighbors[at] = 0;
             }
-            if found.source >= Source::Linked && found.skipped == Skipped::No {
+            if found.source >= Source::Linked && found.skipped == SkipEvidence::No {
                 next_linked = at;
             }
         }
         let mut until = 0;
         for (at, found) in self.found.iter_mut().enumerate() {
             if at < until && found.record.revision.main <= self.compact_revision {
-                found.skipped = found.skipped.max(Skipped::ByUnlinkedLeaf);
+                found.skipped = found.skipped.max(SkipEvidence::ByUnlinkedLeaf);
             }
             until = until.max(neighbors[at]);
         }
     }
 
     /// The last record that is confirmed, or that continues the confirmed ones from `revision` on.
-    pub fn last_shown(&self, mut revision: i64) -> Option<&Found<'a>> {
+    pub fn last_shown(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
         let later = self.found[self.position(Revision::first_of(revision))..].iter();
         later.fold(None, |last, found| {
             let Revision {
@@ -272,7 +272,9 @@ impl<'a> History<'a> {
             .min(first_uncompacted);
         let start = self.position(expected);
         let previous = start.checked_sub(1).map(|at| &self.found[at]);
-        if previous.is_some_and(|p| p.ends_revision && after(p.record.revision) == expected) {
+        if previous
+            .is_some_and(|p| p.ends_revision && next_sub_revision(p.record.revision) == expected)
+        {
             expected = Revision::first_of(expected.main + 1);
         }
         for found in self.found[start..]
@@ -303,7 +305,7 @@ impl<'a> History<'a> {
     }
 
     /// The revisions of which records may be lost, sorted and without overlap.
-    pub fn lost(&self) -> Vec<RangeInclusive<i64>> {
+    pub fn lost_revisions(&self) -> Vec<RangeInclusive<i64>> {
         let mut lost = Vec::new();
         let mut until = self.primary.verified.tree.intact_until();
         for piece in &self.primary.verified.tree.pieces {
@@ -336,7 +338,7 @@ impl<'a> History<'a> {
 }
 
 /// The records of a database. Those that its verified trees link get the source `linked`.
-fn copies(database: &Database, linked: Source) -> impl Iterator<Item = Located<'_>> {
+fn copies(database: &Database, linked: Source) -> impl Iterator<Item = SourcedRecord<'_>> {
     let pages = &database.pages;
     let positions = pages.nodes.values().flat_map(|node| match node {
         Node::Leaf { records, .. } => records.clone(),
@@ -364,6 +366,8 @@ fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
         Request::Compact { revision } if revision <= highest => Some(revision),
         _ => None,
     });
-    let stated = inputs.deciding().map(|db| db.verified.compact_revision);
+    let stated = inputs
+        .deciding_databases()
+        .map(|db| db.verified.compact_revision);
     stated.chain(requested).fold(0, i64::max)
 }

@@ -15,14 +15,14 @@ use etcd_files::{
 
 use crate::Watch;
 use crate::bolt::Bolt;
-use crate::database::{Database, Kind, LogEvidence};
+use crate::database::{Database, DatabaseKind, LogEvidence};
 use crate::error::SalvageError;
 use crate::keys::Keys;
-use crate::lineage::contradict;
+use crate::lineage::logs_contradict;
 use crate::log::Log;
 use crate::memory::Memory;
 use crate::request::Request;
-use crate::roots::Verified;
+use crate::roots::VerifiedTrees;
 use crate::scan::scan;
 use crate::version::MinorVersion;
 
@@ -97,11 +97,11 @@ impl Inputs {
         }
         if let Some((path, report)) = files.database.as_ref().zip(report.database.as_ref()) {
             let kind = match &report.trailer {
-                Some(trailer) => Kind::Backup {
+                Some(trailer) => DatabaseKind::Backup {
                     is_intact: trailer.matches(),
                 },
-                None if files.snap_dir.is_some() => Kind::Member,
-                None => Kind::Single,
+                None if files.snap_dir.is_some() => DatabaseKind::Member,
+                None => DatabaseKind::Single,
             };
             self.add_database(path, report, (kind, voter), memory, watch)?;
         }
@@ -111,9 +111,9 @@ impl Inputs {
                 // A defragmentation writes `db.tmp.N`, and a snapshot from the leader arrives as `tmpN`.
                 let kind = match snapshot_database_index(&name) {
                     _ if !path.is_file() => continue,
-                    Some(_) => Kind::Received,
-                    None if name.starts_with("tmp") => Kind::Received,
-                    None if name.starts_with("db.tmp") => Kind::Member,
+                    Some(_) => DatabaseKind::Received,
+                    None if name.starts_with("tmp") => DatabaseKind::Received,
+                    None if name.starts_with("db.tmp") => DatabaseKind::Member,
                     None => continue,
                 };
                 let report = check_file(&path, CheckOptions::for_this_machine(), watch)?;
@@ -155,7 +155,7 @@ impl Inputs {
         &mut self,
         path: &Path,
         report: &DbReport,
-        (kind, voter): (Kind, u64),
+        (kind, voter): (DatabaseKind, u64),
         memory: &mut Memory,
         watch: Watch<'_>,
     ) -> Result<(), SalvageError> {
@@ -169,7 +169,7 @@ impl Inputs {
             bolt,
             is_sound: report.can_be_restored_from,
             lists: Vec::new(),
-            verified: Verified::default(),
+            verified: VerifiedTrees::default(),
             shares_indexes: false,
         });
         Ok(())
@@ -178,7 +178,7 @@ impl Inputs {
     /// A database records no cluster id, but it lists the members whose logs have one.
     fn check_cluster(&self, owners: &[(&Path, WalIdentity)]) -> Result<(), SalvageError> {
         for (position, a) in self.logs.iter().enumerate() {
-            if let Some(b) = self.logs[..position].iter().find(|b| contradict(a, b)) {
+            if let Some(b) = self.logs[..position].iter().find(|b| logs_contradict(a, b)) {
                 return Err(SalvageError::different(&a.directory, &b.directory));
             }
         }
@@ -203,7 +203,7 @@ impl Inputs {
 
     /// The databases that can decide the result. One whose place in the logs' history is unknown
     /// only fills gaps, unless no other has any record.
-    pub fn deciding(&self) -> impl Iterator<Item = &Database> + Clone {
+    pub fn deciding_databases(&self) -> impl Iterator<Item = &Database> + Clone {
         let has_own = self
             .databases
             .iter()
@@ -215,7 +215,7 @@ impl Inputs {
 
     /// The highest revision that a verified tree shows.
     pub fn confirmed_revision(&self) -> i64 {
-        self.deciding()
+        self.deciding_databases()
             .map(|db| db.verified.highest_revision)
             .fold(1, i64::max)
     }

@@ -4,7 +4,7 @@
 //! and can keep the cluster id and the member ids, so only the content of the files shows that.
 
 use crate::buckets::Trust;
-use crate::database::{Database, Kind};
+use crate::database::{Database, DatabaseKind};
 use crate::keys::LeaseId;
 use crate::log::Log;
 
@@ -32,10 +32,12 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
     let is_ahead = index > best.end().max(best.commit);
     let last_logged = logged_at.iter().copied().fold(0, u64::max);
     match database.kind {
-        Kind::Received => true,
+        DatabaseKind::Received => true,
         // Operators also copy an old database into a data directory.
-        Kind::Member if best.is_restored => last_logged > 0 || !(is_ahead || has_applied_puts),
-        Kind::Member => last_logged > 0 || !(is_ahead && has_applied_puts),
+        DatabaseKind::Member if best.is_restored => {
+            last_logged > 0 || !(is_ahead || has_applied_puts)
+        }
+        DatabaseKind::Member => last_logged > 0 || !(is_ahead && has_applied_puts),
         _ if index > best.end() => {
             let recent = puts.get(puts.len().saturating_sub(LAST_PUTS));
             recent.is_some_and(|recent| last_logged >= *recent) && !(best.is_restored && is_ahead)
@@ -51,7 +53,7 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
 }
 
 /// A leader writes only one entry for each index, and a committed entry is never replaced.
-pub(crate) fn contradict(a: &Log, b: &Log) -> bool {
+pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     let has_other_start = a.offset == 0 && b.offset == 0 && a.is_restored != b.is_restored;
     has_other_start
         || a.indexed().any(|(index, own)| {

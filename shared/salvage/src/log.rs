@@ -81,7 +81,7 @@ impl Log {
                 part: Part::Log,
                 bytes: file.len(),
             });
-            reader.segment(position, &file, memory)?;
+            reader.read_segment(position, &file, memory)?;
             watch(Progress::Bytes(file.len()));
         }
         let mut parts = reader.parts;
@@ -176,7 +176,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn segment(
+    fn read_segment(
         &mut self,
         segment: usize,
         file: &FileSource,
@@ -206,7 +206,7 @@ impl Reader<'_> {
                 Some(RecordKind::State) => (State::decode(data).ok())
                     .map(|state| self.commit = self.commit.max(state.commit)),
                 Some(RecordKind::Snapshot) => {
-                    (SnapshotRecord::decode(data).ok()).map(|snapshot| self.snapshot(&snapshot))
+                    (SnapshotRecord::decode(data).ok()).map(|snapshot| self.add_snapshot(&snapshot))
                 }
                 Some(RecordKind::Metadata) => Some(()),
                 None => None,
@@ -274,7 +274,7 @@ impl Reader<'_> {
     }
 
     /// A snapshot from a leader replaces the entries that were not committed.
-    fn snapshot(&mut self, snapshot: &SnapshotRecord) {
+    fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
         // Only `snapshot restore` records one before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
         let own = self

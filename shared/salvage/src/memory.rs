@@ -21,23 +21,26 @@ pub(crate) struct Memory {
 impl Memory {
     /// Only Linux reports its limits. On other systems, the memory counts as unlimited.
     pub fn available() -> Self {
-        let address_space = number("/proc/self/limits", "Max address space");
-        let mapped = number("/proc/self/status", "VmSize:").unwrap_or(0) << 10;
-        let swap = number("/proc/meminfo", "SwapFree:").unwrap_or(0);
+        let address_space = read_number("/proc/self/limits", "Max address space");
+        let mapped = read_number("/proc/self/status", "VmSize:").unwrap_or(0) << 10;
+        let swap = read_number("/proc/meminfo", "SwapFree:").unwrap_or(0);
         let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
         let group = groups.lines().find_map(|line| line.strip_prefix("0::/"));
         let group = Path::new("/sys/fs/cgroup").join(group.unwrap_or_default());
         let limits = [
             address_space.map(|limit| limit.saturating_sub(mapped)),
-            number("/proc/self/limits", "Max data size"),
-            number("/proc/meminfo", "MemAvailable:").map(|free| (free + swap) << 10),
-            number("/sys/fs/cgroup/memory/memory.limit_in_bytes", ""),
+            read_number("/proc/self/limits", "Max data size"),
+            read_number("/proc/meminfo", "MemAvailable:").map(|free| (free + swap) << 10),
+            read_number("/sys/fs/cgroup/memory/memory.limit_in_bytes", ""),
         ];
-        let of_groups = group
+        let cgroup_limits = group
             .ancestors()
-            .map(|group| number(group.join("memory.max"), ""));
+            .map(|group| read_number(group.join("memory.max"), ""));
         Self {
-            available_bytes: of_groups.chain(limits).flatten().fold(u64::MAX, u64::min),
+            available_bytes: cgroup_limits
+                .chain(limits)
+                .flatten()
+                .fold(u64::MAX, u64::min),
             used_bytes: 0,
         }
     }
@@ -56,7 +59,7 @@ impl Memory {
 }
 
 /// The first number on the line that begins with `label`.
-fn number(path: impl AsRef<Path>, label: &str) -> Option<u64> {
+fn read_number(path: impl AsRef<Path>, label: &str) -> Option<u64> {
     let text = read_to_string(path).ok()?;
     let rest = text.lines().find_map(|line| line.strip_prefix(label))?;
     rest.split_whitespace().next()?.parse().ok()

@@ -5,16 +5,16 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::copies::{Dispute, Found, Skipped, Source};
+use crate::copies::{Dispute, FoundRecord, SkipEvidence, Source};
 use crate::history::History;
 use crate::keys::{KeyId, Keys};
 use crate::overflow::Flaw;
 use crate::pages::Record;
 use crate::review::Doubt;
 
-pub(crate) struct Newest<'a> {
+pub(crate) struct NewestRecords<'a> {
     /// The newest usable record of each key, by its id.
-    pub records: Vec<Option<Found<'a>>>,
+    pub records: Vec<Option<FoundRecord<'a>>>,
     /// The revision of a damaged record that is newer than that.
     pub torn: HashMap<KeyId, i64>,
     /// Each of these makes the result incomplete.
@@ -23,7 +23,7 @@ pub(crate) struct Newest<'a> {
     pub withheld: BTreeMap<KeyId, &'a Record>,
 }
 
-impl<'a> Newest<'a> {
+impl<'a> NewestRecords<'a> {
     pub fn at(revision: i64, history: &History<'a>, keys: &Keys, is_complete: bool) -> Self {
         let mut newest = Self {
             records: vec![None; keys.count()],
@@ -31,7 +31,7 @@ impl<'a> Newest<'a> {
             doubts: BTreeMap::new(),
             withheld: BTreeMap::new(),
         };
-        let mut lasting: Vec<_> = history
+        let mut lasting_doubts: Vec<_> = history
             .primary
             .verified
             .ambiguous
@@ -52,11 +52,11 @@ impl<'a> Newest<'a> {
                     && !found.is_torn
                     && record.has_predecessor != newest.exists(record.key)
                 {
-                    lasting.push((record.key, Doubt::BrokenHistory));
+                    lasting_doubts.push((record.key, Doubt::BrokenHistory));
                 }
             }
             if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
-                lasting.push((record.key, Doubt::Disputed));
+                lasting_doubts.push((record.key, Doubt::Disputed));
             }
             newest.add(*found);
         }
@@ -66,27 +66,27 @@ impl<'a> Newest<'a> {
                 && found.is_compacted()
                 && !found.record.revision.is_tombstone
             {
-                found.skipped = Skipped::No;
-                lasting.push((found.record.key, Doubt::Disputed));
+                found.skipped = SkipEvidence::No;
+                lasting_doubts.push((found.record.key, Doubt::Disputed));
             }
         }
-        newest.doubts.extend(lasting);
+        newest.doubts.extend(lasting_doubts);
         newest
     }
 
-    fn live(&self, key: KeyId) -> Option<Found<'a>> {
+    fn live_record(&self, key: KeyId) -> Option<FoundRecord<'a>> {
         self.records[key.position()]
             .filter(|found| !found.record.revision.is_tombstone && !found.is_compacted())
     }
 
     fn exists(&self, key: KeyId) -> bool {
-        self.live(key).is_some() || self.torn.contains_key(&key)
+        self.live_record(key).is_some() || self.torn.contains_key(&key)
     }
 
-    fn add(&mut self, found: Found<'a>) {
+    fn add(&mut self, found: FoundRecord<'a>) {
         let (record, key) = (found.record, found.record.key);
-        let held = self.live(key).map(|held| held.source);
-        let may_be_current = !record.revision.is_tombstone && found.skipped != Skipped::ByTree;
+        let held = self.live_record(key).map(|held| held.source);
+        let may_be_current = !record.revision.is_tombstone && found.skipped != SkipEvidence::ByTree;
         let doubt = if found.is_torn {
             if found.is_compacted() || found.source == Source::Fragment {
                 return;

@@ -145,7 +145,7 @@ impl Salvage {
                 .iter()
                 .flat_map(|entry| entry.request.puts())
                 .collect();
-            let newer = self.inputs.deciding().filter(|db| {
+            let newer = self.inputs.deciding_databases().filter(|db| {
                 db.lists
                     .first()
                     .is_some_and(|list| list.consistent_index >= own.offset)

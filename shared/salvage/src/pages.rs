@@ -102,7 +102,7 @@ pub(crate) fn is_before(a: Revision, b: Revision) -> bool {
 }
 
 /// The revision that would follow in the same transaction.
-pub(crate) fn after(revision: Revision) -> Revision {
+pub(crate) fn next_sub_revision(revision: Revision) -> Revision {
     Revision {
         sub: revision.sub + 1,
         is_tombstone: false,

@@ -22,7 +22,7 @@ use crate::pages::Record;
 use crate::request::Request;
 use crate::review::Doubt;
 use crate::salvage::Replay;
-use crate::settle::{Basis, Settled, settle};
+use crate::settle::{BaseKeys, Basis, settle};
 
 /// Records beyond the end of a log cannot be verified, and are dropped. If there are more than
 /// this, the log is dropped instead.
@@ -40,7 +40,7 @@ pub(crate) struct Plan {
     pub applied_index: u64,
     /// The position in [`Inputs::logs`] of the log that continues the base.
     pub log: Option<usize>,
-    pub keys: Settled,
+    pub keys: BaseKeys,
     pub leases: BTreeMap<LeaseId, i64>,
     pub buckets: SmallBuckets,
     pub auth: AuthState,
@@ -60,7 +60,7 @@ pub(crate) struct Planner<'a> {
     pub replay: Replay,
 }
 
-fn writes(entries: &[Entry]) -> i64 {
+fn count_writes(entries: &[Entry]) -> i64 {
     entries
         .iter()
         .filter(|entry| entry.request.changes_keys())
@@ -75,11 +75,11 @@ impl Planner<'_> {
             .newest_first()
             .filter(|db| db.is_sound || db.verified.tree.is_whole())
         {
-            if let Some(plan) = self.on_last_commit(database)?.filter(is_final) {
+            if let Some(plan) = self.plan_from_last_commit(database)?.filter(is_final) {
                 return Ok(plan);
             }
         }
-        let plan = match self.on_pages(false) {
+        let plan = match self.plan_from_pages(false) {
             Ok(plan)
                 if is_final(&plan) && self.best_logs().any(|(log, _)| plan.log == Some(log)) =>
             {
@@ -91,12 +91,12 @@ impl Planner<'_> {
         let is_placed = plan
             .as_ref()
             .is_ok_and(|plan| plan.log.is_some() && plan.auth != AuthState::Lost);
-        self.on_whole_log(is_placed)?.map_or(plan, Ok)
+        self.plan_from_whole_log(is_placed)?.map_or(plan, Ok)
     }
 
     /// Revisions order the databases, because a restore keeps them.
     fn newest_first(&self) -> impl Iterator<Item = &Database> {
-        let mut databases: Vec<_> = self.inputs.deciding().collect();
+        let mut databases: Vec<_> = self.inputs.deciding_databases().collect();
         databases.sort_by_key(|db| {
             let index = db.lists.first().map(|list| list.consistent_index);
             Reverse((db.verified.highest_revision, !db.is_backup(), index))
@@ -112,24 +112,24 @@ impl Planner<'_> {
     }
 
     /// Whether `entries` can lead from `revision` close enough to the highest one.
-    fn reaches(&self, revision: i64, entries: &[Entry]) -> bool {
-        revision + writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
+    fn reaches_highest_revision(&self, revision: i64, entries: &[Entry]) -> bool {
+        revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
     }
 
     /// Takes the last commit of one database as the base.
-    fn on_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
+    fn plan_from_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
         if !database.shares_indexes || database.last_lists().next().is_none() {
             return Ok(None);
         }
         let history = History::of(self.inputs, Some(database), self.inputs.logs.first())?;
         let start = database
             .last_lists()
-            .find_map(|list| self.start_at(&history, list));
-        Ok(start.map(|start| self.plan(&history, start)))
+            .find_map(|list| self.base_at_commit(&history, list));
+        Ok(start.map(|start| self.complete_plan(&history, start)))
     }
 
     /// The index in `list` has no checksum and can be from another commit, so the log must confirm it.
-    fn start_at(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
+    fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
         let is_newest = revision >= self.inputs.confirmed_revision();
@@ -139,12 +139,14 @@ impl Planner<'_> {
             is_complete: history.complete_until() >= Some(revision),
             ..Plan::default()
         };
-        let mut stored = auth::newest(self.inputs, database);
+        let mut stored = auth::newest_buckets(self.inputs, database);
         if let Some(log) = self.inputs.logs.first() {
             let applied = log.count_until(index.min(log.end()))?;
             let can_replay = self.replay == Replay::Possible;
             if !(is_newest
-                || (can_replay && index <= log.end() && self.reaches(revision, log.after(index))))
+                || (can_replay
+                    && index <= log.end()
+                    && self.reaches_highest_revision(revision, log.after(index))))
             {
                 return None;
             }
@@ -156,7 +158,7 @@ impl Planner<'_> {
             }
             if let Some(anchor) = before.last() {
                 let (logged, stored) = (
-                    writes(log.entries.get(anchor.entry + 1..applied)?),
+                    count_writes(log.entries.get(anchor.entry + 1..applied)?),
                     revision - anchor.revision,
                 );
                 let [first, end] = [anchor.revision, revision]
@@ -171,7 +173,7 @@ impl Planner<'_> {
                     (index > log.end()).then_some(())?;
                 } else if logged > stored {
                     // Some of these requests failed, or their records are lost. A replay shows which.
-                    let earlier = self.start_on(history, 0, *anchor);
+                    let earlier = self.base_at_anchor(history, 0, *anchor);
                     if can_replay
                         && !log.entries[anchor.entry + 1..applied]
                             .iter()
@@ -190,7 +192,7 @@ impl Planner<'_> {
             }
             if index <= log.end() {
                 start.log = Some(0);
-                stored = auth::at(self.inputs, log, anchors, applied..=applied)
+                stored = auth::buckets_at(self.inputs, log, anchors, applied..=applied)
                     .map(|(_, buckets)| (index, buckets));
             }
         } else if !is_newest {
@@ -221,7 +223,7 @@ impl Planner<'_> {
 
     /// A log that reaches back to the first write needs no database. After a restore, it needs the
     /// restored backup, which is assumed only if the pages are not `is_placed` in the log.
-    fn on_whole_log(&self, is_placed: bool) -> Result<Option<Plan>, SalvageError> {
+    fn plan_from_whole_log(&self, is_placed: bool) -> Result<Option<Plan>, SalvageError> {
         let whole = self
             .best_logs()
             .find(|(_, log)| log.offset == 0 && self.replay == Replay::Possible);
@@ -256,15 +258,15 @@ impl Planner<'_> {
                 self.add_evidence(&history, &mut start);
             }
             return Ok(self
-                .reaches(1, &log.entries)
-                .then(|| self.with_overwritten(start)));
+                .reaches_highest_revision(1, &log.entries)
+                .then(|| self.flag_overwritten_writes(start)));
         }
         let backups = self.inputs.databases.iter().enumerate();
         let backups = backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !is_placed);
         let Some((backup, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
             return Ok(None);
         };
-        let Some((_, buckets)) = auth::newest(self.inputs, database) else {
+        let Some((_, buckets)) = auth::newest_buckets(self.inputs, database) else {
             return Ok(None);
         };
         let start = Plan {
@@ -273,7 +275,7 @@ impl Planner<'_> {
             assumed_backup: Some(backup),
             ..start
         };
-        let plan = self.plan(&History::of(self.inputs, Some(database), Some(log))?, start);
+        let plan = self.complete_plan(&History::of(self.inputs, Some(database), Some(log))?, start);
         Ok(Some(Plan {
             is_complete: false,
             ..plan
@@ -282,7 +284,7 @@ impl Planner<'_> {
 
     /// `is_retry` chooses the newest base instead of the newest complete one. A shorter replay has
     /// fewer comparisons that a lost key can fail.
-    pub fn on_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
+    pub fn plan_from_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
         for (position, log) in self.inputs.logs.iter().enumerate() {
             let history = History::of(self.inputs, None, Some(log))?;
             let usable = history.timeline.anchors.iter().rev().filter(|anchor| {
@@ -295,15 +297,15 @@ impl Planner<'_> {
             let anchors = exact.chain(usable).filter(|anchor| {
                 !tried.contains(&anchor.entry) && {
                     tried = auth::unchanged_around(&log.entries, anchor.entry);
-                    self.reaches(anchor.revision, &log.entries[anchor.entry + 1..])
+                    self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
                 }
             });
             let starts = anchors
                 .take(MAX_BASES)
-                .map(|anchor| self.start_on(&history, position, *anchor));
+                .map(|anchor| self.base_at_anchor(&history, position, *anchor));
             if let Some(start) = starts.min_by_key(|start| start.auth == AuthState::Lost) {
                 let is_complete = Some(start.revision) <= end;
-                return Ok(self.plan(
+                return Ok(self.complete_plan(
                     &history,
                     Plan {
                         is_complete,
@@ -313,12 +315,12 @@ impl Planner<'_> {
             }
         }
         let newest = self.newest_first().next().ok_or(SalvageError::NoRecords)?;
-        self.on_last_commit(newest)?
-            .map_or_else(|| self.without_log(), Ok)
+        self.plan_from_last_commit(newest)?
+            .map_or_else(|| self.plan_without_log(), Ok)
     }
 
     /// Takes the state after the entry of `anchor` as the base.
-    fn start_on(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
+    fn base_at_anchor(&self, history: &History<'_>, position: usize, anchor: Anchor) -> Plan {
         let (log, first) = (&self.inputs.logs[position], anchor.entry + 1);
         let keeps_revision = |entry: &&Entry| {
             !entry.request.changes_keys() && !matches!(entry.request, Request::Alarm { .. })
@@ -328,7 +330,7 @@ impl Planner<'_> {
                 .iter()
                 .take_while(keeps_revision)
                 .count();
-        let stored = auth::at(self.inputs, log, &history.timeline.anchors, first..=last);
+        let stored = auth::buckets_at(self.inputs, log, &history.timeline.anchors, first..=last);
         let applied_index = log.offset + stored.as_ref().map_or(first, |stored| stored.0) as u64;
         let auth = stored
             .as_ref()
@@ -347,7 +349,7 @@ impl Planner<'_> {
     }
 
     /// Nothing shows where these records end, or which entry follows them.
-    fn without_log(&self) -> Result<Plan, SalvageError> {
+    fn plan_without_log(&self) -> Result<Plan, SalvageError> {
         let log = self.inputs.logs.first();
         let history = History::of(self.inputs, None, log)?;
         let mut in_leaves = history
@@ -361,7 +363,7 @@ impl Planner<'_> {
         // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
         let known = match self
             .inputs
-            .deciding()
+            .deciding_databases()
             .any(|db| db.lists.is_empty() && !db.pages.nodes.is_empty())
         {
             true => confirmed.max(last.record.revision.main),
@@ -369,7 +371,7 @@ impl Planner<'_> {
         };
         let stored = self
             .newest_first()
-            .find_map(|db| Some((db, auth::newest(self.inputs, db)?)));
+            .find_map(|db| Some((db, auth::newest_buckets(self.inputs, db)?)));
         let anchor = log.zip(history.timeline.anchors.last());
         let start = Plan {
             revision: history
@@ -390,11 +392,11 @@ impl Planner<'_> {
             buckets: stored.map(|(_, (_, buckets))| buckets).unwrap_or_default(),
             ..Plan::default()
         };
-        Ok(self.plan(&history, start))
+        Ok(self.complete_plan(&history, start))
     }
 
     /// Adds the keys and the leases to a plan that has its base.
-    fn plan(&self, history: &History<'_>, mut plan: Plan) -> Plan {
+    fn complete_plan(&self, history: &History<'_>, mut plan: Plan) -> Plan {
         let log = plan.log.map(|log| &self.inputs.logs[log]);
         let mut basis = Basis {
             history,
@@ -426,11 +428,11 @@ impl Planner<'_> {
         plan.compact_revision = history.compact_revision;
         plan.leases = leases(&basis, &plan.keys.records);
         self.add_evidence(history, &mut plan);
-        self.with_overwritten(plan)
+        self.flag_overwritten_writes(plan)
     }
 
     /// Only a database shows whether a request took effect before `--force-new-cluster` overwrote it.
-    fn with_overwritten(&self, mut plan: Plan) -> Plan {
+    fn flag_overwritten_writes(&self, mut plan: Plan) -> Plan {
         let entries = plan.log.map_or(&[][..], |log| {
             self.inputs.logs[log].after(plan.applied_index)
         });

@@ -237,7 +237,7 @@ fn changes(request: RaftRequest) -> Vec<(Change, Condition)> {
         transaction: request.transaction,
     };
     let mut changes = Vec::new();
-    list(operation, Condition::None, &mut changes);
+    collect_changes(operation, Condition::None, &mut changes);
     // One put that etcd rejects, for example for its lease, fails the whole transaction.
     let may_fail = |(change, _): &(Change, Condition)| matches!(change, Change::Put(put) if put.lease != 0 || put.keeps_value || put.keeps_lease);
     if changes.len() > 1 && changes.iter().any(may_fail) {
@@ -249,7 +249,11 @@ fn changes(request: RaftRequest) -> Vec<(Change, Condition)> {
 }
 
 /// The recursion is bounded, because prost limits the depth of a message.
-fn list(operation: Operation, condition: Condition, changes: &mut Vec<(Change, Condition)>) {
+fn collect_changes(
+    operation: Operation,
+    condition: Condition,
+    changes: &mut Vec<(Change, Condition)>,
+) {
     changes.extend(operation.put.map(|put| (Change::Put(put), condition)));
     changes.extend((operation.delete).map(|delete| (Change::Delete(delete), condition)));
     let Some(transaction) = operation.transaction else {
@@ -261,10 +265,10 @@ fn list(operation: Operation, condition: Condition, changes: &mut Vec<(Change, C
             (Condition::None, [compare]) => condition_of(compare, &operation),
             _ => Condition::Other,
         };
-        list(operation, inner, changes);
+        collect_changes(operation, inner, changes);
     }
     for operation in transaction.failure {
-        list(operation, Condition::Other, changes);
+        collect_changes(operation, Condition::Other, changes);
     }
 }
 

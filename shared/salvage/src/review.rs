@@ -12,7 +12,7 @@ use etcd_files::format::{KeyValue, resource_of};
 
 use crate::error::SalvageError;
 use crate::salvage::Salvage;
-use crate::snapshot::create;
+use crate::snapshot::create_private;
 use crate::summary::unconfirmed_file;
 
 /// A wrong object of these resources can grant access.
@@ -103,7 +103,7 @@ impl Salvage {
                 *key,
             )
         });
-        let mut out = BufWriter::new(create(path)?);
+        let mut out = BufWriter::new(create_private(path)?);
         for (key, doubt) in doubts {
             writeln!(out, "{}\t{}", key.escape_ascii(), doubt.reason())?;
         }
@@ -111,7 +111,7 @@ impl Salvage {
     }
 
     fn write_withheld(&self, path: &Path) -> io::Result<()> {
-        let mut out = BufWriter::new(create(path)?);
+        let mut out = BufWriter::new(create_private(path)?);
         for record in &self.plan.keys.withheld {
             let mut bytes = vec![0; record.bytes as usize];
             let source = &self.inputs.databases[usize::from(record.database)]

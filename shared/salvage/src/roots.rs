@@ -23,7 +23,7 @@ const MIN_SIBLING_LEAVES: usize = 16;
 
 /// What the verified trees of one file show.
 #[derive(Default)]
-pub(crate) struct Verified {
+pub(crate) struct VerifiedTrees {
     /// The version that has lost the least.
     pub tree: Tree,
     /// Whether a verified tree links the record at each position of [`Pages::records`].
@@ -63,7 +63,7 @@ impl Weight {
     }
 }
 
-pub(crate) struct Roots<'a> {
+pub(crate) struct RootVerifier<'a> {
     pub pages: &'a Pages,
     /// The list of the newest meta page comes first.
     pub lists: &'a [BucketList],
@@ -77,14 +77,14 @@ pub(crate) struct Roots<'a> {
     pub has_meta: bool,
 }
 
-impl Roots<'_> {
-    pub fn verify(&self) -> Verified {
+impl RootVerifier<'_> {
+    pub fn verify(&self) -> VerifiedTrees {
         let mut weights = HashMap::new();
         let roots = self.candidates(&mut weights);
         let all = roots
             .iter()
             .fold(Weight::default(), |all, root| all.add(root.1));
-        let stated = self.stated_compaction(&roots);
+        let stored_compaction = self.stated_compaction(&roots);
         let logged = self
             .pages
             .records
@@ -100,7 +100,7 @@ impl Roots<'_> {
             .iter()
             .copied()
             .filter(|at| *at <= reached && !self.is_sound);
-        let compaction = requested.fold(stated.max(all.compacted), i64::max);
+        let compaction = requested.fold(stored_compaction.max(all.compacted), i64::max);
         let (in_use, children) = (self.oldest_in_use(), self.later_children());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
@@ -113,27 +113,30 @@ impl Roots<'_> {
         let trees = roots.iter().map(|&(page, weight)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
             if !children.contains(&page) {
-                tree.oldest = self.start_of(&tree, weight, &in_use);
+                tree.oldest = self.first_revision_if_root(&tree, weight, &in_use);
             }
             // A commit holds whole transactions, and a compaction can remove the last of them.
             let end = self
-                .naming(page)
+                .lists_with_root(page)
                 .map(|list| list.compact_revision)
                 .max()
                 .filter(|_| tree.has_end);
             if let Some((last, end)) = tree.pieces.last_mut().zip(end) {
                 let end = if self.is_sound || !self.has_meta {
-                    end.min(stated)
+                    end.min(stored_compaction)
                 } else {
                     0
                 };
                 last.until = Revision::first_of(last.until.main.max(end) + 1);
             }
-            (tree.mend(self.pages, compaction, is_confirmed), weight)
+            (
+                tree.repair_from_other_versions(self.pages, compaction, is_confirmed),
+                weight,
+            )
         });
         let best = trees.clone().max_by_key(|(tree, weight)| {
             let named = self
-                .naming(tree.root)
+                .lists_with_root(tree.root)
                 .map(|list| (list.trust, list.consistent_index))
                 .max();
             let is_current =
@@ -147,12 +150,12 @@ impl Roots<'_> {
                 named,
             )
         });
-        let mut verified = Verified {
+        let mut verified = VerifiedTrees {
             tree: best.map(|(tree, _)| tree).unwrap_or_default(),
             is_linked: vec![false; self.pages.records.len()],
             roots: roots.iter().map(|root| root.0).collect(),
-            compact_revision: stated.max(all.compacted),
-            highest_revision: all.highest_put.max(stated).max(1),
+            compact_revision: stored_compaction.max(all.compacted),
+            highest_revision: all.highest_put.max(stored_compaction).max(1),
             ambiguous: BTreeSet::new(),
         };
         for (tree, _) in trees {
@@ -161,7 +164,7 @@ impl Roots<'_> {
         verified
     }
 
-    fn add_version(&self, verified: &mut Verified, tree: &Tree, compaction: i64) {
+    fn add_version(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let (is_best, intact) = (tree.root == best.root, best.intact_until());
         for at in tree.records() {
@@ -195,7 +198,7 @@ impl Roots<'_> {
             .extend(differing.filter_map(|(a, b)| Some(a.or(b)?.key)));
     }
 
-    fn naming(&self, page: u64) -> impl Iterator<Item = &BucketList> {
+    fn lists_with_root(&self, page: u64) -> impl Iterator<Item = &BucketList> {
         self.lists
             .iter()
             .filter(move |list| list.key_root == Some(page))
@@ -283,26 +286,31 @@ impl Roots<'_> {
 
     /// Unless a meta page names the list, the tree that it names must reach its compact revision.
     fn stated_compaction(&self, roots: &[(u64, Weight)]) -> i64 {
-        let of_meta = self
+        let meta_lists = self
             .lists
             .iter()
             .filter(|list| list.trust >= Trust::Previous);
-        let of_trees = roots.iter().flat_map(|(page, weight)| {
-            self.naming(*page).filter(|list| {
+        let tree_lists = roots.iter().flat_map(|(page, weight)| {
+            self.lists_with_root(*page).filter(|list| {
                 !self.is_sound
                     && (list.compact_revision <= weight.highest
                         || self.compactions.contains(&list.compact_revision))
             })
         });
-        of_meta
-            .chain(of_trees)
+        meta_lists
+            .chain(tree_lists)
             .map(|list| list.compact_revision)
             .fold(0, i64::max)
     }
 
     /// The first revision of `tree`, if its top page is a root. An inner branch looks the same, and
     /// an outdated list can name one, but it lacks the records before it.
-    fn start_of(&self, tree: &Tree, weight: Weight, in_use: &[Revision]) -> Option<Revision> {
+    fn first_revision_if_root(
+        &self,
+        tree: &Tree,
+        weight: Weight,
+        in_use: &[Revision],
+    ) -> Option<Revision> {
         let node = self.pages.nodes.get(&tree.root)?;
         let (first, _) = self.pages.bounds(node)?;
         let earlier_leaves = in_use.partition_point(|revision| *revision < first);
@@ -314,7 +322,7 @@ impl Roots<'_> {
                     && weight.last_index <= list.consistent_index
                     && !self.logged_at.iter().any(|index| later.contains(index)))
         };
-        let is_named = self.naming(tree.root).take(MAX_ROOTS).any(|list| {
+        let is_named = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
             (is_branch && earlier_leaves < MIN_SIBLING_LEAVES)
                 || (!tree.has_gap && is_same_commit(list))
         });

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::Watch;
-use crate::auth::{AuthState, Requirements};
+use crate::auth::{AuthRequirements, AuthState};
 use crate::error::SalvageError;
 use crate::input::Inputs;
 use crate::log::{Entry, Log};
@@ -93,7 +93,7 @@ impl Salvage {
     /// After a replay that failed its verification, moves the base to the newest record that matches
     /// a log entry. Returns whether that is a different base.
     pub fn retry(&mut self) -> bool {
-        let plan = self.planner().on_pages(true).ok();
+        let plan = self.planner().plan_from_pages(true).ok();
         let Some(plan) =
             plan.filter(|plan| plan.revision > self.plan.revision || self.plan.is_complete)
         else {
@@ -114,14 +114,14 @@ impl Salvage {
         is_safe
     }
 
-    pub(crate) fn auth_requirements(&self) -> Requirements {
+    pub(crate) fn auth_requirements(&self) -> AuthRequirements {
         let state = match self.plan.auth {
             AuthState::At(index) if self.plan.log.is_some() => {
                 AuthState::At(index.max(self.last_index()))
             }
             state => state,
         };
-        Requirements::of(
+        AuthRequirements::of(
             &self.inputs,
             state,
             self.plan.auth_off_at,

@@ -74,7 +74,7 @@ pub(crate) fn scan(
         let header = own_header(bytes, page);
         let is_unused = run.len() >= claimed && is_blank(bytes);
         if header.is_some() || bytes.is_empty() || is_unused || run.len() >= MAX_NODE_BYTES {
-            scan.run(start, &run, claimed)?;
+            scan.read_page_run(start, &run, claimed)?;
             run.clear();
             let pages = header.map_or(0, |header| u64::from(header.overflow) + 1);
             claimed = (pages * bolt.page_bytes).min(MAX_NODE_BYTES as u64) as usize;
@@ -86,7 +86,7 @@ pub(crate) fn scan(
             run.extend_from_slice(bytes);
         }
     }
-    scan.run(start, &run, claimed)?;
+    scan.read_page_run(start, &run, claimed)?;
     scan.pages.records.shrink_to_fit();
     repair_pointers(&mut scan.pages);
     Ok(scan.pages)
@@ -94,14 +94,19 @@ pub(crate) fn scan(
 
 impl Scan<'_> {
     /// Reads the node in the first `claimed` bytes, and searches the pages after its intact records.
-    fn run(&mut self, page: u64, bytes: &[u8], claimed: usize) -> Result<(), SalvageError> {
+    fn read_page_run(
+        &mut self,
+        page: u64,
+        bytes: &[u8],
+        claimed: usize,
+    ) -> Result<(), SalvageError> {
         let (first, origin) = (self.pages.records.len(), page * self.page_bytes as u64);
         let mut window = self.overlapping.take();
         let whole = bytes.get(..claimed).or_else(|| {
             self.overlap_bytes_left = self.overlap_bytes_left.checked_sub(claimed as u64)?;
             window.as_mut()?.read(origin, claimed).ok()
         });
-        self.node(page, whole.unwrap_or(bytes));
+        self.read_node(page, whole.unwrap_or(bytes));
         self.overlapping = window;
         let records = &self.pages.records[first..];
         self.memory
@@ -111,7 +116,7 @@ impl Scan<'_> {
         let mut start = (end as usize).next_multiple_of(self.page_bytes);
         while let Some(found) = Fragment::find_whole(bytes, start, self.page_bytes) {
             start = found.record.end;
-            let record = self.record(bytes, origin, found.revision, found.record);
+            let record = self.read_record(bytes, origin, found.revision, found.record);
             self.pages
                 .fragments
                 .extend(record.filter(|record| record.flaw < Flaw::Certain));
@@ -120,20 +125,20 @@ impl Scan<'_> {
         Ok(())
     }
 
-    fn node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
+    fn read_node(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let header = PageHeader::parse(bytes)?;
         let first = LeafElement::parse(bytes, 0)?;
         match header.kind() {
-            PageKind::Branch => self.branch(page, bytes),
+            PageKind::Branch => self.read_branch(page, bytes),
             PageKind::Leaf if first.is_bucket && first.key(bytes).and_then(revision).is_none() => {
-                self.bucket_list(page, header.count, bytes)
+                self.read_bucket_list(page, header.count, bytes)
             }
-            PageKind::Leaf => self.leaf(page, 0, bytes),
+            PageKind::Leaf => self.read_leaf(page, 0, bytes),
             _ => None,
         }
     }
 
-    fn branch(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
+    fn read_branch(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let first = BranchElement::parse(bytes, 0)?;
         // The first of etcd's buckets.
         if first.key(bytes)? == b"alarm" {
@@ -153,7 +158,7 @@ impl Scan<'_> {
         Some(())
     }
 
-    fn bucket_list(&mut self, page: u64, count: u16, bytes: &[u8]) -> Option<()> {
+    fn read_bucket_list(&mut self, page: u64, count: u16, bytes: &[u8]) -> Option<()> {
         self.pages.bucket_lists.push(page);
         let mut elements = (0..count).map_while(|index| LeafElement::parse(bytes, index));
         let element = elements.find(|element| element.key(bytes) == Some(b"key"))?;
@@ -164,12 +169,12 @@ impl Scan<'_> {
         }
         // A small bucket lies inside the list, and goes by the number of that page here.
         let at = element.value_at() + BucketHeader::BYTES as u64;
-        self.leaf(page, at, value.get(BucketHeader::BYTES..)?)
+        self.read_leaf(page, at, value.get(BucketHeader::BYTES..)?)
     }
 
     /// `bytes` begin `at` bytes into `page`. The element table locates each record, so the records
     /// after a lost overflow page still belong to the leaf.
-    fn leaf(&mut self, page: u64, at: u64, bytes: &[u8]) -> Option<()> {
+    fn read_leaf(&mut self, page: u64, at: u64, bytes: &[u8]) -> Option<()> {
         let stated = PageHeader::parse(bytes)?.count;
         let count = verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(stated);
         let origin = page * self.page_bytes as u64 + at;
@@ -187,7 +192,7 @@ impl Scan<'_> {
             let record = revision.and_then(|revision| {
                 end = element.end();
                 let range = usize::try_from(element.value_at()).ok()?..usize::try_from(end).ok()?;
-                self.record(bytes, origin, revision, range)
+                self.read_record(bytes, origin, revision, range)
             });
             let follows_gap = std::mem::replace(&mut has_gap, record.is_none());
             if let Some(mut record) = record {
@@ -223,7 +228,7 @@ impl Scan<'_> {
     }
 
     /// `bytes` lie at `origin` in the file.
-    fn record(
+    fn read_record(
         &mut self,
         bytes: &[u8],
         origin: u64,

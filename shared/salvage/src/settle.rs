@@ -9,19 +9,19 @@ use etcd_files::format::Revision;
 
 use crate::anchors::{Anchor, bounds};
 use crate::buckets::SmallBuckets;
-use crate::copies::{Dispute, Found, Source};
+use crate::copies::{Dispute, FoundRecord, Source};
 use crate::guess::{Guess, Outcome, guess};
 use crate::history::History;
 use crate::keys::{KeyId, Keys, LeaseId};
 use crate::log::Entry;
-use crate::newest::Newest;
+use crate::newest::NewestRecords;
 use crate::pages::{Record, SUB_LIMIT};
 use crate::request::{Condition, Request};
 use crate::review::Doubt;
 
 /// A record of the base.
 #[derive(Clone, Copy)]
-pub(crate) struct Kept {
+pub(crate) struct BaseRecord {
     pub revision: Revision,
     pub key: KeyId,
     pub lease: LeaseId,
@@ -41,15 +41,15 @@ pub(crate) enum Origin {
 
 /// The keys at the base revision.
 #[derive(Default)]
-pub(crate) struct Settled {
+pub(crate) struct BaseKeys {
     /// Sorted by revision.
-    pub records: Vec<Kept>,
+    pub records: Vec<BaseRecord>,
     pub doubts: BTreeMap<KeyId, Doubt>,
     /// The records that lack the evidence to go into the database.
     pub withheld: Vec<Record>,
 }
 
-impl Settled {
+impl BaseKeys {
     /// Whether every key has its evidence.
     pub fn is_confirmed(&self) -> bool {
         self.doubts.values().all(|doubt| *doubt == Doubt::OtherCopy)
@@ -81,15 +81,15 @@ enum Correction {
     },
 }
 
-pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
-    let Newest {
+pub(crate) fn settle(basis: &Basis<'_>) -> BaseKeys {
+    let NewestRecords {
         records: newest,
         torn,
         doubts,
         withheld,
-    } = Newest::at(basis.revision, basis.history, basis.keys, basis.is_complete);
-    let judge = Judge::of(basis);
-    let positions = (basis.history.timeline.anchors.as_slice(), judge.end);
+    } = NewestRecords::at(basis.revision, basis.history, basis.keys, basis.is_complete);
+    let corrector = Corrector::of(basis);
+    let positions = (basis.history.timeline.anchors.as_slice(), corrector.end);
     let guesses = guess(
         &basis.entries[..basis.applied],
         positions,
@@ -97,9 +97,9 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
         basis.keys,
     );
     let expected = expected_revisions(basis);
-    let mut settled = Settled {
+    let mut settled = BaseKeys {
         withheld: withheld.into_values().copied().collect(),
-        ..Settled::default()
+        ..BaseKeys::default()
     };
     // The record of a revision bump has no key.
     for key in basis.keys.ids().filter(|k| !basis.keys.name(*k).is_empty()) {
@@ -107,11 +107,11 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
         let put = newest.filter(|found| !found.record.revision.is_tombstone);
         let guess = guesses.get(&key).copied().unwrap_or_default();
         let (mut kept, mut doubt) = match put.filter(|found| !found.is_compacted()) {
-            Some(found) => (Some(Kept::of(found)), doubt_about(found, basis)),
+            Some(found) => (Some(BaseRecord::of(found)), doubt_about(found, basis)),
             None => (None, None),
         };
         doubt = doubts.get(&key).copied().or(doubt);
-        let invented = |main: i64, entry, write, lease| Kept {
+        let record_from_log = |main: i64, entry, write, lease| BaseRecord {
             revision: Revision {
                 // No real record has this place in its revision.
                 sub: SUB_LIMIT + key.position() as i64,
@@ -121,11 +121,14 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
             lease,
             origin: Origin::Log { entry, write },
         };
-        if let Some(correction) = judge.correction(guess, put) {
+        if let Some(correction) = corrector.correction(guess, put) {
             (kept, doubt) = match correction {
-                Correction::Restore => (put.map(Kept::of), Some(Doubt::Unlinked)),
+                Correction::Restore => (put.map(BaseRecord::of), Some(Doubt::Unlinked)),
                 // The log also holds the requests that etcd denied.
-                Correction::Remove => (kept.filter(|_| judge.has_auth), Some(Doubt::DeletedInLog)),
+                Correction::Remove => (
+                    kept.filter(|_| corrector.has_auth),
+                    Some(Doubt::DeletedInLog),
+                ),
                 Correction::Put {
                     entry,
                     write,
@@ -134,7 +137,7 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
                     let lowest = bounds(positions.0, positions.1, entry).0 + 1;
                     let main = torn.get(&key).copied().unwrap_or(lowest.max(guess.floor));
                     (
-                        Some(invented(main, entry, write, lease)),
+                        Some(record_from_log(main, entry, write, lease)),
                         Some(Doubt::FromLog),
                     )
                 }
@@ -144,10 +147,10 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
         // the replay expects. The write that expects it then replaces the value.
         if let Some(&(main, entry, write)) = expected.get(&key) {
             let known = newest.map_or(0, |found| found.record.revision.main);
-            let is_invented = kept.is_some_and(|kept| matches!(kept.origin, Origin::Log { .. }));
+            let is_from_log = kept.is_some_and(|kept| matches!(kept.origin, Origin::Log { .. }));
             let is_newer = main > known && main >= guess.floor && !basis.is_complete;
-            if is_newer || (is_invented && main >= guess.floor) {
-                kept = Some(invented(main, entry, write, LeaseId::NONE));
+            if is_newer || (is_from_log && main >= guess.floor) {
+                kept = Some(record_from_log(main, entry, write, LeaseId::NONE));
             }
         }
         settled.records.extend(kept);
@@ -155,13 +158,13 @@ pub(crate) fn settle(basis: &Basis<'_>) -> Settled {
     }
     settled
         .doubts
-        .extend(misspelt(basis, &newest).map(|key| (key, Doubt::BrokenHistory)));
+        .extend(keys_with_flipped_bit(basis, &newest).map(|key| (key, Doubt::BrokenHistory)));
     settled.records.sort_unstable_by_key(|kept| kept.revision);
     settled
 }
 
-impl Kept {
-    fn of(Found { record, .. }: Found<'_>) -> Self {
+impl BaseRecord {
+    fn of(FoundRecord { record, .. }: FoundRecord<'_>) -> Self {
         Self {
             revision: record.revision,
             key: record.key,
@@ -176,7 +179,7 @@ impl Kept {
 }
 
 /// Why a record is kept without enough evidence.
-fn doubt_about(found: Found<'_>, basis: &Basis<'_>) -> Option<Doubt> {
+fn doubt_about(found: FoundRecord<'_>, basis: &Basis<'_>) -> Option<Doubt> {
     let may_be_deleted =
         found.record.revision.main <= basis.history.compact_revision && !basis.is_complete;
     match found.dispute {
@@ -190,7 +193,10 @@ fn doubt_about(found: Found<'_>, basis: &Basis<'_>) -> Option<Doubt> {
 
 /// The keys whose revision a later write expects of an unknown key, if the two names differ in one
 /// bit. A client learns that revision from the record itself.
-fn misspelt(basis: &Basis<'_>, newest: &[Option<Found<'_>>]) -> impl Iterator<Item = KeyId> {
+fn keys_with_flipped_bit(
+    basis: &Basis<'_>,
+    newest: &[Option<FoundRecord<'_>>],
+) -> impl Iterator<Item = KeyId> {
     let writes = basis.entries[basis.applied..]
         .iter()
         .flat_map(|entry| entry.request.writes());
@@ -217,7 +223,7 @@ fn misspelt(basis: &Basis<'_>, newest: &[Option<Found<'_>>]) -> impl Iterator<It
 }
 
 /// Decides when a guess from the log overrules the pages.
-struct Judge<'a> {
+struct Corrector<'a> {
     basis: &'a Basis<'a>,
     end: Anchor,
     lost: Vec<RangeInclusive<i64>>,
@@ -225,7 +231,7 @@ struct Judge<'a> {
     has_alarms: bool,
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Corrector<'a> {
     fn of(basis: &'a Basis<'a>) -> Self {
         let mut requests = basis.entries.iter().map(|entry| &entry.request);
         Self {
@@ -234,7 +240,7 @@ impl<'a> Judge<'a> {
                 revision: basis.revision + 1,
                 entry: basis.applied,
             },
-            lost: basis.history.lost(),
+            lost: basis.history.lost_revisions(),
             has_auth: basis.buckets.is_auth_enabled()
                 || requests.clone().any(Request::changes_auth),
             has_alarms: !basis.buckets.get("alarm").is_empty()
@@ -243,7 +249,7 @@ impl<'a> Judge<'a> {
     }
 
     /// `put` is the newest record of the key, unless that is a deletion.
-    fn correction(&self, guess: Guess, put: Option<Found<'_>>) -> Option<Correction> {
+    fn correction(&self, guess: Guess, put: Option<FoundRecord<'_>>) -> Option<Correction> {
         let is_incomplete = !self.basis.is_complete;
         match guess.outcome {
             Outcome::Unknown => None,

@@ -81,7 +81,7 @@ pub(crate) fn write_snapshot(
     fill: impl FnOnce(&mut BoltWriter<'_>) -> io::Result<()>,
 ) -> Result<(), SalvageError> {
     let write = || {
-        let mut file = create(path)?;
+        let mut file = create_private(path)?;
         let mut writer = BoltWriter::new(&file)?;
         fill(&mut writer)?;
         writer.finish()?;
@@ -96,7 +96,7 @@ pub(crate) fn write_snapshot(
 }
 
 /// The file holds every Secret, so only its owner can read it.
-pub(crate) fn create(path: &Path) -> io::Result<File> {
+pub(crate) fn create_private(path: &Path) -> io::Result<File> {
     let mut options = private_file();
     (options.read(true).write(true).create(true).truncate(true)).open(path)
 }

@@ -24,8 +24,8 @@ use crate::error::SalvageError;
 use crate::past_reads::failing_reads;
 use crate::request::{Request, value_of};
 use crate::salvage::Salvage;
-use crate::settle::{Kept, Origin};
-use crate::snapshot::create;
+use crate::settle::{BaseRecord, Origin};
+use crate::snapshot::create_private;
 
 /// The files that [`Salvage::stage`] writes, below its directory.
 pub const STAGED_DATABASE: &str = "member/snap/db";
@@ -128,7 +128,7 @@ impl Salvage {
 
     /// The base has no members, no versions and no consistent index, like that of a new member.
     fn write_base(&self, path: &Path, watch: Watch<'_>) -> io::Result<()> {
-        let file = create(path)?;
+        let file = create_private(path)?;
         let mut writer = BoltWriter::new(&file)?;
         // A read of an earlier revision must not fail only because the base is marked as compacted. An
         // empty record then gives etcd its revision instead.
@@ -213,7 +213,12 @@ impl Salvage {
         Ok(())
     }
 
-    fn record_from_log(&self, kept: &Kept, entry: usize, write: usize) -> io::Result<Vec<u8>> {
+    fn record_from_log(
+        &self,
+        kept: &BaseRecord,
+        entry: usize,
+        write: usize,
+    ) -> io::Result<Vec<u8>> {
         let log = self.plan.log.map(|log| &self.inputs.logs[log]);
         let entry = log.map(|log| log.load(&log.entries[entry])).transpose()?;
         let record = NewRecord {
@@ -258,7 +263,7 @@ impl Salvage {
     }
 
     fn write_log(&self, path: &Path) -> io::Result<u64> {
-        let (mut out, mut crc) = (BufWriter::new(create(path)?), 0);
+        let (mut out, mut crc) = (BufWriter::new(create_private(path)?), 0);
         let mut append = |kind, data| {
             let (bytes, next) = encode_frame(kind, data, crc);
             crc = next;

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use etcd_files::format::Revision;
 
-use crate::pages::{Node, Pages, after, is_before};
+use crate::pages::{Node, Pages, is_before, next_sub_revision};
 
 /// No real tree is this deep, but a damaged one can contain a cycle.
 pub(crate) const MAX_DEPTH: usize = 16;
@@ -63,7 +63,7 @@ impl Tree {
                     let is_last = end == records.end && !is_cut;
                     let until = next
                         .filter(|_| is_last)
-                        .unwrap_or(after(run[run.len() - 1].revision));
+                        .unwrap_or(next_sub_revision(run[run.len() - 1].revision));
                     self.pieces.push(Piece {
                         records: start..end,
                         first: run[0].revision,
@@ -131,7 +131,7 @@ impl Tree {
     /// The pages on the way to the newest records are rewritten by every commit, so they are the
     /// ones that a power cut hits. Another version of such a page does as well, if it is intact up
     /// to the compact revision and the log confirms it.
-    pub fn mend(
+    pub fn repair_from_other_versions(
         mut self,
         pages: &Pages,
         compact_revision: i64,

@@ -28,8 +28,8 @@ pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError
 pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     let name = plugin.file_name().unwrap_or_default();
     let text = name.to_string_lossy();
-    let own = text.strip_prefix("kubectl-").unwrap_or(&text);
-    let helper = plugin.with_file_name(format!("kubectl_complete-{own}"));
+    let plugin_name = text.strip_prefix("kubectl-").unwrap_or(&text);
+    let helper = plugin.with_file_name(format!("kubectl_complete-{plugin_name}"));
     if !is_replaceable(&helper, name) {
         return Err(ShownError::usage(format!(
             "{:?} already exists and is not this plugin's completion helper",
@@ -53,18 +53,19 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
 /// Returns whether `helper` is absent, a link to the plugin, a dangling link, a release's script
 /// or, on Windows, an earlier copy.
 fn is_replaceable(helper: &Path, plugin: &OsStr) -> bool {
-    let Ok(there) = fs::symlink_metadata(helper) else {
+    let Ok(metadata) = fs::symlink_metadata(helper) else {
         return true;
     };
-    if there.is_symlink() {
+    if metadata.is_symlink() {
         let leads_to = fs::read_link(helper).unwrap_or_default();
         return leads_to.file_name() == Some(plugin) || !helper.exists();
     }
     let script = include_str!("scripts/helper");
     // The scripts of all releases are identical up to this word.
-    let begin = script.split("pressed").next().unwrap_or(script);
-    there.is_file()
-        && (cfg!(windows) || fs::read_to_string(helper).is_ok_and(|text| text.starts_with(begin)))
+    let script_start = script.split("pressed").next().unwrap_or(script);
+    metadata.is_file()
+        && (cfg!(windows)
+            || fs::read_to_string(helper).is_ok_and(|text| text.starts_with(script_start)))
 }
 
 #[cfg(all(test, unix))]

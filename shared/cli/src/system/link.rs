@@ -8,21 +8,21 @@ use std::path::Path;
 /// copy, because links need privileges. A relative `target` is relative to the link's directory.
 pub fn link_program(target: &Path, link: &Path) -> io::Result<()> {
     let name = link.file_name().unwrap_or_default().to_string_lossy();
-    let beside = link.with_file_name(format!(".{name}.{}", std::process::id()));
-    let made = make(target, &beside).and_then(|()| fs::rename(&beside, link));
-    if made.is_err() {
-        let _ = fs::remove_file(&beside);
+    let temporary = link.with_file_name(format!(".{name}.{}", std::process::id()));
+    let result = link_or_copy(target, &temporary).and_then(|()| fs::rename(&temporary, link));
+    if result.is_err() {
+        let _ = fs::remove_file(&temporary);
     }
-    made
+    result
 }
 
 #[cfg(unix)]
-fn make(target: &Path, link: &Path) -> io::Result<()> {
+fn link_or_copy(target: &Path, link: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(target, link)
 }
 
 #[cfg(not(unix))]
-fn make(target: &Path, link: &Path) -> io::Result<()> {
+fn link_or_copy(target: &Path, link: &Path) -> io::Result<()> {
     let directory = link.parent().unwrap_or(Path::new(""));
     fs::copy(directory.join(target), link).map(drop)
 }

@@ -13,7 +13,7 @@ pub struct Lock {
 impl Lock {
     /// Takes the lock, or returns `None` if another process holds it.
     pub fn take(path: &Path, file: &File) -> io::Result<Option<Self>> {
-        let held = lockable(path, file)?;
+        let held = open_lock_file(path, file)?;
         match held.try_lock() {
             Ok(()) => Ok(Some(Self { _held: held })),
             Err(TryLockError::WouldBlock) => Ok(None),
@@ -23,13 +23,13 @@ impl Lock {
 }
 
 #[cfg(unix)]
-fn lockable(_: &Path, file: &File) -> io::Result<File> {
+fn open_lock_file(_: &Path, file: &File) -> io::Result<File> {
     file.try_clone()
 }
 
 /// Opens a separate lock file, because a Windows lock also blocks readers.
 #[cfg(not(unix))]
-fn lockable(path: &Path, _: &File) -> io::Result<File> {
+fn open_lock_file(path: &Path, _: &File) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(".lock");
     super::private_file().write(true).create(true).open(name)

@@ -6,7 +6,7 @@
 pub async fn shutdown_signal() {
     use std::io::IsTerminal as _;
     use tokio::signal::unix::{SignalKind, signal};
-    let next = |kind| async move {
+    let wait_for = |kind| async move {
         match signal(kind) {
             Ok(mut signal) => {
                 signal.recv().await;
@@ -15,11 +15,11 @@ pub async fn shutdown_signal() {
         }
     };
     // Ignore SIGHUP under `nohup`, which redirects stderr away from the terminal.
-    let goes_with_terminal = std::io::stderr().is_terminal();
+    let has_terminal = std::io::stderr().is_terminal();
     tokio::select! {
-        () = next(SignalKind::interrupt()) => {}
-        () = next(SignalKind::terminate()) => {}
-        () = next(SignalKind::hangup()), if goes_with_terminal => {}
+        () = wait_for(SignalKind::interrupt()) => {}
+        () = wait_for(SignalKind::terminate()) => {}
+        () = wait_for(SignalKind::hangup()), if has_terminal => {}
     }
 }
 

@@ -60,7 +60,7 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
         from: None,
         to: None,
         path: Box::new([]),
-        above: 0,
+        root_steps: 0,
     };
     walker.walk("", 0, &root, &mut OnlyBuckets);
     let mut root_bucket = RootBucket {
@@ -112,7 +112,7 @@ impl BucketTree {
             from: None,
             to: None,
             path: self.path.as_slice().into(),
-            above: self.path.len(),
+            root_steps: self.path.len(),
         }
     }
 

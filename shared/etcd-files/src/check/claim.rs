@@ -6,7 +6,7 @@ use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind};
 use crate::window::Window;
 
 /// Limits the search for a page that an oversized overflow overlaps to 1 GB.
-const MAX_SCANNED: u64 = 262_144;
+const MAX_SCANNED_PAGES: u64 = 262_144;
 
 /// A page whose header is valid, and that is in bounds and referenced only once.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,7 @@ pub(crate) fn claim(
         let messages = if beyond {
             EtcdMessage::far_page(id, context.page_bytes)
         } else {
-            header(window, offset)
+            read_header(window, offset)
                 .map(|h| {
                     let claimed = context.visited.get(h.id);
                     panic_messages::of_header(id, h, context.high_water, claimed, &stack())
@@ -125,9 +125,9 @@ pub(crate) fn claim(
     if end > context.high_water || end > context.file_pages {
         // bbolt marks overflow pages without a bounds check. It fails at the first one that is in
         // use, either now or when its walk reaches that page.
-        let looked_through = end.min(id + MAX_SCANNED);
-        let taken = context.visited.first_set(id + 1, looked_through);
-        let messages = taken.map_or_else(
+        let scan_end = end.min(id + MAX_SCANNED_PAGES);
+        let used_page = context.visited.first_set(id + 1, scan_end);
+        let messages = used_page.map_or_else(
             || EtcdMessage::both("multiple references"),
             |page| panic_messages::multiple_references(page, &stack()),
         );
@@ -139,8 +139,9 @@ pub(crate) fn claim(
     }
     // Like bbolt, stop at the first page that is already in use. Continuing would read the same
     // pages again for every page that claims them.
-    let taken = (id + 1..end).find(|&page| context.is_reserved(page) || !context.visited.set(page));
-    if let Some(page) = taken {
+    let used_page =
+        (id + 1..end).find(|&page| context.is_reserved(page) || !context.visited.set(page));
+    if let Some(page) = used_page {
         faults.push(PageFault {
             kind: FaultKind::MultipleReferences { cycle: false },
             page,
@@ -150,7 +151,7 @@ pub(crate) fn claim(
     Some(OpenPage {
         header: head,
         offset,
-        bytes: (taken.unwrap_or(end) - id) * context.page_bytes,
+        bytes: (used_page.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 
@@ -172,14 +173,14 @@ pub(crate) fn reopen(
     if !fits {
         return None;
     }
-    let taken = (id + 1..end).find(|&page| !context.revisited.set(page));
+    let used_page = (id + 1..end).find(|&page| !context.revisited.set(page));
     Some(OpenPage {
         header: head,
         offset,
-        bytes: (taken.unwrap_or(end) - id) * context.page_bytes,
+        bytes: (used_page.unwrap_or(end) - id) * context.page_bytes,
     })
 }
 
-fn header(window: &mut Window<'_>, offset: u64) -> Option<PageHeader> {
+fn read_header(window: &mut Window<'_>, offset: u64) -> Option<PageHeader> {
     PageHeader::parse(window.read(offset, PAGE_HEADER_BYTES).ok()?)
 }

@@ -25,7 +25,7 @@ pub(crate) struct WalkContext<'a> {
 /// to have more.
 const MAX_PAGES: u64 = 1 << 36;
 /// The maximum number of characters shown of a key.
-const MAX_SHOWN: usize = 256;
+const MAX_SHOWN_CHARS: usize = 256;
 
 /// An unreachable range of a bucket's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ pub(crate) fn format_key(bucket: &str, key: &[u8]) -> String {
     }
     match std::str::from_utf8(key) {
         Ok(text) if !text.is_empty() && text.chars().all(|c| !c.is_control()) => {
-            match text.char_indices().nth(MAX_SHOWN) {
+            match text.char_indices().nth(MAX_SHOWN_CHARS) {
                 Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
                 None => text.to_owned(),
             }

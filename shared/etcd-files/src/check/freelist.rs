@@ -9,21 +9,21 @@ use crate::window::Window;
 /// This header count means that the first entry holds the real count.
 const COUNT_FOLLOWS: u16 = 0xFFFF;
 /// The number of entries to read at once.
-const BATCH: u64 = 8192;
+const BATCH_ENTRIES: u64 = 8192;
 
 /// Checks a stored free list against the pages in use, and returns its length. etcd does not store
 /// one on Linux.
 pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -> Option<u64> {
     let page = context.freelist?;
     let offset = context.offset(page);
-    let mut broken = |why: String, messages| {
+    let mut report_broken = |why: String, messages| {
         let fault = Fault::new(FaultKind::FreelistBroken { why }, Some(page), offset);
         faults.push(fault.with_messages(messages));
         None
     };
     let mut window = Window::new(context.source);
     if page < 2 || page >= context.high_water.min(context.file_pages) {
-        return broken(
+        return report_broken(
             "its page lies outside the file".to_owned(),
             EtcdMessage::beyond_file(),
         );
@@ -34,12 +34,12 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     {
         Ok(Some(header)) => header,
         Ok(None) => return None,
-        Err(error) => return broken(error.to_string(), EtcdMessage::beyond_file()),
+        Err(error) => return report_broken(error.to_string(), EtcdMessage::beyond_file()),
     };
     if header.kind() != PageKind::Freelist {
         let kind = type_text(header.flags);
         let text = format!("invalid freelist page: {}, page type is {kind}", header.id);
-        return broken(
+        return report_broken(
             format!("its page is of type {kind}"),
             EtcdMessage::both(&text),
         );
@@ -49,10 +49,10 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         .saturating_mul(context.page_bytes)
         .saturating_sub(PAGE_HEADER_BYTES as u64);
     let (first, count) = if header.count == COUNT_FOLLOWS {
-        let counted = window.read(offset + PAGE_HEADER_BYTES as u64, 8).ok();
+        let stored_count = window.read(offset + PAGE_HEADER_BYTES as u64, 8).ok();
         (
             1,
-            counted
+            stored_count
                 .and_then(|bytes| u64_at(bytes, 0))
                 .unwrap_or(u64::MAX),
         )
@@ -61,18 +61,18 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     };
     let in_file = page + pages <= context.file_pages.min(context.high_water);
     if !in_file || count.saturating_add(first) > room / 8 {
-        return broken(
+        return report_broken(
             format!("it claims {count} pages, more than it can hold"),
             Vec::new(),
         );
     }
-    for own in page..page + pages {
-        if !context.visited.set(own) {
+    for list_page in page..page + pages {
+        if !context.visited.set(list_page) {
             let kind = FaultKind::MultipleReferences { cycle: false };
             if faults.is_full() {
                 faults.count(&kind);
             } else {
-                faults.push(Fault::new(kind, Some(own), context.offset(own)));
+                faults.push(Fault::new(kind, Some(list_page), context.offset(list_page)));
             }
         }
     }
@@ -80,7 +80,7 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
     let mut at = offset + PAGE_HEADER_BYTES as u64 + first * 8;
     let mut left = count;
     while left > 0 {
-        let batch = left.min(BATCH);
+        let batch = left.min(BATCH_ENTRIES);
         let Ok(bytes) = window.read(at, usize::try_from(batch * 8).unwrap_or(0)) else {
             break;
         };

@@ -10,7 +10,7 @@ use super::walker::{Mode, Walker};
 use crate::fault::FaultLog;
 
 /// Each thread takes about this many batches of units, so that all finish at a similar time.
-const RUNS_PER_THREAD: usize = 16;
+const BATCHES_PER_THREAD: usize = 16;
 
 /// The combined results of all threads.
 pub(crate) struct WalkResults<K> {
@@ -23,7 +23,7 @@ pub(crate) struct WalkResults<K> {
     pub(crate) sinks: Vec<K>,
 }
 
-/// Walks the `wanted` units in parallel. Each thread gets its own sink from `make`.
+/// Walks the `wanted` units in parallel. Each thread gets its own sink from `make_sink`.
 pub(crate) fn run_units<K: Sink>(
     context: &WalkContext<'_>,
     mode: Mode,
@@ -31,24 +31,24 @@ pub(crate) fn run_units<K: Sink>(
     units: &[Unit],
     threads: usize,
     wanted: impl Fn(usize) -> bool + Sync,
-    make: impl Fn() -> K + Sync,
+    make_sink: impl Fn() -> K + Sync,
 ) -> WalkResults<K> {
     if mode == Mode::Reread {
         context.revisited.clear();
     }
     // Batch adjacent units, so that one thread's read-ahead is not read again by another.
-    let run = (units.len() / (threads.max(1) * RUNS_PER_THREAD)).max(1);
+    let batch_size = (units.len() / (threads.max(1) * BATCHES_PER_THREAD)).max(1);
     let next = AtomicUsize::new(0);
     let work = || {
         let mut walker = Walker::new(context, mode);
-        let mut sink = make();
+        let mut sink = make_sink();
         let mut tallies = Vec::new();
         loop {
-            let first = next.fetch_add(run, Ordering::Relaxed);
+            let first = next.fetch_add(batch_size, Ordering::Relaxed);
             if first >= units.len() {
                 break;
             }
-            for (index, unit) in units.iter().enumerate().skip(first).take(run) {
+            for (index, unit) in units.iter().enumerate().skip(first).take(batch_size) {
                 if wanted(index) {
                     sink.unit(index);
                     tallies.push((index, walker.walk(name, order, unit, &mut sink)));

@@ -20,7 +20,7 @@ pub(crate) fn truncated_page_messages(
     (from, to): (Option<&[u8]>, Option<&[u8]>),
     stack: &[u64],
 ) -> Vec<EtcdMessage> {
-    let Some(page) = padded(context, id) else {
+    let Some(page) = read_padded_page(context, id) else {
         return EtcdMessage::beyond_file();
     };
     let Some(header) = PageHeader::parse(&page) else {
@@ -85,12 +85,12 @@ const ZEROED_RECORD_MESSAGES: &[&str] = &[
 ];
 
 /// Returns the page padded with zeros, as a memory map shows it.
-fn padded(context: &WalkContext<'_>, id: u64) -> Option<Vec<u8>> {
+fn read_padded_page(context: &WalkContext<'_>, id: u64) -> Option<Vec<u8>> {
     let page_bytes = Some(context.page_bytes).filter(|bytes| *bytes <= MAX_PAGE_BYTES)?;
     let offset = context.offset(id);
-    let held = context.source.len().checked_sub(offset)?.min(page_bytes);
+    let present_bytes = context.source.len().checked_sub(offset)?.min(page_bytes);
     let mut page = vec![0; usize::try_from(page_bytes).ok()?];
-    let part = page.get_mut(..usize::try_from(held).ok()?)?;
+    let part = page.get_mut(..usize::try_from(present_bytes).ok()?)?;
     context.source.read_exact_at(offset, part).ok()?;
     Some(page)
 }

@@ -11,7 +11,7 @@ pub(crate) struct Unit {
     pub(crate) to: Option<Box<[u8]>>,
     pub(crate) path: Box<[Step]>,
     /// The number of leading steps of `path` that are in the root bucket.
-    pub(crate) above: usize,
+    pub(crate) root_steps: usize,
 }
 
 /// The totals of a subtree.

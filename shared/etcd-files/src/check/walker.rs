@@ -20,7 +20,7 @@ use crate::window::Window;
 /// A full tree of this depth would not fit on any disk.
 const MAX_DEPTH: usize = 48;
 /// Limits the recorded lost ranges. Their faults are still counted.
-const MAX_LOST: usize = 4096;
+const MAX_LOST_RANGES: usize = 4096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
@@ -41,7 +41,7 @@ pub(crate) struct Walker<'g, 'a> {
     pub(crate) nested: Vec<(Vec<u8>, Vec<u8>, Vec<Step>)>,
     bucket: String,
     bucket_order: u32,
-    above: usize,
+    root_steps: usize,
     tally: UnitTally,
     split: Option<Split>,
 }
@@ -70,7 +70,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             nested: Vec::new(),
             bucket: String::new(),
             bucket_order: 0,
-            above: 0,
+            root_steps: 0,
             tally: UnitTally::default(),
             split: None,
         }
@@ -110,20 +110,20 @@ impl<'g, 'a> Walker<'g, 'a> {
             name.clone_into(&mut self.bucket);
         }
         self.bucket_order = order;
-        self.above = unit.above;
+        self.root_steps = unit.root_steps;
         self.tally = UnitTally::default();
         let mut path = unit.path.to_vec();
         let range = Range {
             from: unit.from.as_deref(),
             to: unit.to.as_deref(),
         };
-        self.page(unit.page, range, &mut path, 0, sink);
+        self.walk_page(unit.page, range, &mut path, 0, sink);
         let bytes = self.tally.pages().saturating_mul(self.context.page_bytes);
         (self.context.progress)(Progress::Bytes(bytes));
         self.tally
     }
 
-    fn page(
+    fn walk_page(
         &mut self,
         id: u64,
         range: Range<'_>,
@@ -139,24 +139,24 @@ impl<'g, 'a> Walker<'g, 'a> {
                 from: range.from.map(Box::from),
                 to: range.to.map(Box::from),
                 path: path.as_slice().into(),
-                above: self.above,
+                root_steps: self.root_steps,
             });
             return;
         }
-        let Some(opened) = self.open(id, range, path) else {
+        let Some(open_page) = self.open(id, range, path) else {
             return;
         };
         self.tally.depth = self.tally.depth.max(depth as u64);
-        self.tally.overflow_pages += (opened.bytes / self.context.page_bytes).saturating_sub(1);
-        if opened.header.kind() == PageKind::Branch {
+        self.tally.overflow_pages += (open_page.bytes / self.context.page_bytes).saturating_sub(1);
+        if open_page.header.kind() == PageKind::Branch {
             self.tally.branch_pages += 1;
-            self.branch(id, opened, range, path, depth, sink);
+            self.walk_branch(id, open_page, range, path, depth, sink);
         } else {
             self.tally.leaf_pages += 1;
-            if opened.bytes <= MAX_BUFFERED_BYTES {
-                self.leaf(id, opened, range, path, sink);
+            if open_page.bytes <= MAX_BUFFERED_BYTES {
+                self.walk_leaf(id, open_page, range, path, sink);
             } else {
-                self.large_leaf(id, opened, range, path, sink);
+                self.walk_large_leaf(id, open_page, range, path, sink);
             }
         }
     }
@@ -167,12 +167,12 @@ impl<'g, 'a> Walker<'g, 'a> {
             return reopen(self.context, &mut self.window, id);
         }
         let mut found = Vec::new();
-        let above = self.above;
+        let root_steps = self.root_steps;
         let stack = || -> Vec<u64> {
-            let pages = path.iter().skip(above).map(|step| step.page);
+            let pages = path.iter().skip(root_steps).map(|step| step.page);
             pages.chain(std::iter::once(id)).collect()
         };
-        let opened = claim(self.context, &mut self.window, id, &stack, &mut found);
+        let open_page = claim(self.context, &mut self.window, id, &stack, &mut found);
         for PageFault {
             kind,
             page,
@@ -185,10 +185,10 @@ impl<'g, 'a> Walker<'g, 'a> {
             }
             self.report_fault(kind, page, messages, range, path, None);
         }
-        if opened.is_none() {
+        if open_page.is_none() {
             self.mark_lost(id, range);
         }
-        opened
+        open_page
     }
 
     /// Whether the file ends within this page.
@@ -197,10 +197,10 @@ impl<'g, 'a> Walker<'g, 'a> {
         id == context.file_pages && context.source.len() > context.offset(id)
     }
 
-    fn branch(
+    fn walk_branch(
         &mut self,
         id: u64,
-        opened: OpenPage,
+        open_page: OpenPage,
         range: Range<'_>,
         path: &mut Vec<Step>,
         depth: usize,
@@ -211,16 +211,16 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.mark_lost(id, range);
             return;
         }
-        let opened = OpenPage {
-            bytes: opened.bytes.min(MAX_BRANCH_BYTES),
-            ..opened
+        let open_page = OpenPage {
+            bytes: open_page.bytes.min(MAX_BRANCH_BYTES),
+            ..open_page
         };
-        let wanted = usize::try_from(opened.bytes).unwrap_or(0);
-        let page = match self.window.read(opened.offset, wanted) {
+        let wanted = usize::try_from(open_page.bytes).unwrap_or(0);
+        let page = match self.window.read(open_page.offset, wanted) {
             Ok(bytes) => bytes.to_vec(),
-            Err(error) => return self.unreadable(id, &error, range, path),
+            Err(error) => return self.report_unreadable(id, &error, range, path),
         };
-        let fits = self.elements_that_fit(id, opened, BranchElement::BYTES, range, path);
+        let fits = self.elements_that_fit(id, open_page, BranchElement::BYTES, range, path);
         if fits == 0 {
             // Newer bbolt versions treat this as an empty tree.
             let messages = vec![EtcdMessage::old("index out of range [0] with length 0")];
@@ -245,7 +245,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                     None => Some(FaultKind::ElementOutOfBounds {
                         index,
                         end: element.key_at + u64::from(element.key_bytes),
-                        page_bytes: opened.bytes,
+                        page_bytes: open_page.bytes,
                     }),
                     Some(key) => order_fault(index, key, previous, range.from, range.to),
                 };
@@ -270,7 +270,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 page: id,
                 element: u32::from(index),
             });
-            self.page(
+            self.walk_page(
                 element.child,
                 Range {
                     from: key,
@@ -284,19 +284,19 @@ impl<'g, 'a> Walker<'g, 'a> {
         }
     }
 
-    fn leaf(
+    fn walk_leaf(
         &mut self,
         id: u64,
-        opened: OpenPage,
+        open_page: OpenPage,
         range: Range<'_>,
         path: &[Step],
         sink: &mut dyn Sink,
     ) {
-        let fits = self.elements_that_fit(id, opened, LeafElement::BYTES, range, path);
-        let wanted = usize::try_from(opened.bytes).unwrap_or(0);
-        let page = match self.window.read(opened.offset, wanted) {
+        let fits = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
+        let wanted = usize::try_from(open_page.bytes).unwrap_or(0);
+        let page = match self.window.read(open_page.offset, wanted) {
             Ok(page) => page,
-            Err(error) => return self.unreadable(id, &error, range, path),
+            Err(error) => return self.report_unreadable(id, &error, range, path),
         };
         let verify = self.mode == Mode::Verify;
         let found = leaf_records(
@@ -335,8 +335,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             page: id,
             element: u32::from(index),
         };
-        let way = path.iter().copied().chain(std::iter::once(step)).collect();
-        self.nested.push((name, value, way));
+        let bucket_path = path.iter().copied().chain(std::iter::once(step)).collect();
+        self.nested.push((name, value, bucket_path));
         true
     }
 
@@ -345,15 +345,15 @@ impl<'g, 'a> Walker<'g, 'a> {
         &mut self,
         name: &str,
         order: u32,
-        way: &[Step],
+        bucket_path: &[Step],
         page: &[u8],
         sink: &mut dyn Sink,
     ) -> UnitTally {
         name.clone_into(&mut self.bucket);
         self.bucket_order = order;
-        self.above = way.len();
+        self.root_steps = bucket_path.len();
         self.tally = UnitTally::default();
-        let id = way.last().map_or(0, |step| step.page);
+        let id = bucket_path.last().map_or(0, |step| step.page);
         let open = Range {
             from: None,
             to: None,
@@ -362,7 +362,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             let kind = FaultKind::InlineBucketBroken {
                 why: why.to_owned(),
             };
-            self.report_fault(kind, id, Vec::new(), open, way, None);
+            self.report_fault(kind, id, Vec::new(), open, bucket_path, None);
             self.mark_lost(id, open);
         };
         let Some(header) = PageHeader::parse(page) else {
@@ -376,45 +376,45 @@ impl<'g, 'a> Walker<'g, 'a> {
             ));
             return self.tally;
         }
-        let opened = OpenPage {
+        let open_page = OpenPage {
             header,
             offset: self.context.offset(id),
             bytes: page.len() as u64,
         };
-        let fits = self.elements_that_fit(id, opened, LeafElement::BYTES, open, way);
+        let fits = self.elements_that_fit(id, open_page, LeafElement::BYTES, open, bucket_path);
         let found = leaf_records((id, page), fits, (None, None), true, &mut self.tally, sink);
         for (index, kind, messages) in found.faults {
-            self.element_fault(kind, messages, id, open, way, index);
+            self.element_fault(kind, messages, id, open, bucket_path, index);
         }
         self.tally
     }
 
     /// Walks a leaf in pieces, because it is too large to hold in memory.
-    fn large_leaf(
+    fn walk_large_leaf(
         &mut self,
         id: u64,
-        opened: OpenPage,
+        open_page: OpenPage,
         range: Range<'_>,
         path: &[Step],
         sink: &mut dyn Sink,
     ) {
-        let fits = self.elements_that_fit(id, opened, LeafElement::BYTES, range, path);
+        let fits = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
         let table_bytes = PAGE_HEADER_BYTES + usize::from(fits) * LeafElement::BYTES;
-        let table = match self.window.read(opened.offset, table_bytes) {
+        let table = match self.window.read(open_page.offset, table_bytes) {
             Ok(bytes) => bytes.to_vec(),
-            Err(error) => return self.unreadable(id, &error, range, path),
+            Err(error) => return self.report_unreadable(id, &error, range, path),
         };
-        let mut room = opened.bytes.saturating_sub(table_bytes as u64);
+        let mut room = open_page.bytes.saturating_sub(table_bytes as u64);
         let mut previous: Option<Vec<u8>> = None;
         for index in 0..fits {
             let Some(element) = LeafElement::parse(&table, index) else {
                 break;
             };
-            let outside = element.end() > opened.bytes
+            let outside = element.end() > open_page.bytes
                 || element.key_at < table_bytes as u64
                 || element.key_bytes > MAX_KEY_BYTES;
             if outside {
-                let kind = out_of_bounds(index, element, opened.bytes);
+                let kind = out_of_bounds(index, element, open_page.bytes);
                 self.element_fault(
                     kind.clone(),
                     element_messages(&kind),
@@ -426,15 +426,15 @@ impl<'g, 'a> Walker<'g, 'a> {
                 continue;
             }
             let Some(left) = room.checked_sub(element.bytes()) else {
-                let kind = out_of_bounds(index, element, opened.bytes);
+                let kind = out_of_bounds(index, element, open_page.bytes);
                 self.element_fault(kind, Vec::new(), id, range, path, index);
                 continue;
             };
             room = left;
-            let key_at = opened.offset + element.key_at;
+            let key_at = open_page.offset + element.key_at;
             let key = match self.window.read(key_at, element.key_bytes as usize) {
                 Ok(bytes) => bytes.to_vec(),
-                Err(error) => return self.unreadable(id, &error, range, path),
+                Err(error) => return self.report_unreadable(id, &error, range, path),
             };
             if self.mode == Mode::Verify {
                 let fault = order_fault(index, &key, previous.as_deref(), range.from, range.to);
@@ -448,13 +448,13 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.tally.records += 1;
             self.tally.key_bytes += u64::from(element.key_bytes);
             self.tally.value_bytes += u64::from(element.value_bytes);
-            let mut at = opened.offset + element.value_at();
+            let mut at = open_page.offset + element.value_at();
             let mut left = element.value_bytes as usize;
             let mut piece_bytes = HEAD_BYTES.min(left);
             if element.is_bucket {
                 let head = match self.window.read(at, piece_bytes) {
                     Ok(head) => head.to_vec(),
-                    Err(error) => return self.unreadable(id, &error, range, path),
+                    Err(error) => return self.report_unreadable(id, &error, range, path),
                 };
                 let found = (key.clone(), head);
                 if self.mode == Mode::Verify
@@ -469,7 +469,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             while is_head || left > 0 {
                 let piece = match self.window.read(at, piece_bytes) {
                     Ok(piece) => piece,
-                    Err(error) => return self.unreadable(id, &error, range, path),
+                    Err(error) => return self.report_unreadable(id, &error, range, path),
                 };
                 self.tally.crc = crc32c::crc32c_append(self.tally.crc, piece);
                 let mut fault = None;
@@ -494,8 +494,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             previous = Some(key);
         }
         let misplaced = packed_end(&table, fits).map_or_else(Some, |end| {
-            let bytes = opened.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
-            let padding = self.window.read(opened.offset + end, bytes).ok()?;
+            let bytes = open_page.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
+            let padding = self.window.read(open_page.offset + end, bytes).ok()?;
             (!is_blank(padding)).then_some(fits)
         });
         if let Some(index) = misplaced {
@@ -508,13 +508,13 @@ impl<'g, 'a> Walker<'g, 'a> {
     fn elements_that_fit(
         &mut self,
         id: u64,
-        opened: OpenPage,
+        open_page: OpenPage,
         element_bytes: usize,
         range: Range<'_>,
         path: &[Step],
     ) -> u16 {
-        let room = opened.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
-        let count = opened.header.count;
+        let room = open_page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
+        let count = open_page.header.count;
         let fits = u16::try_from(room).unwrap_or(u16::MAX).min(count);
         if fits < count {
             self.report_fault(
@@ -547,7 +547,13 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.report_fault(kind, id, messages, range, path, Some(index));
     }
 
-    fn unreadable(&mut self, id: u64, error: &std::io::Error, range: Range<'_>, path: &[Step]) {
+    fn report_unreadable(
+        &mut self,
+        id: u64,
+        error: &std::io::Error,
+        range: Range<'_>,
+        path: &[Step],
+    ) {
         let kind = FaultKind::Unreadable {
             error: error.to_string(),
         };
@@ -561,7 +567,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             let held = (lost.from.as_deref(), lost.to.as_deref());
             lost.page == page && lost.bucket == self.bucket && held == (range.from, range.to)
         });
-        if self.mode == Mode::Verify && !is_reported && self.lost.len() < MAX_LOST {
+        if self.mode == Mode::Verify && !is_reported && self.lost.len() < MAX_LOST_RANGES {
             self.lost.push(LostRange {
                 bucket: self.bucket.clone(),
                 page,
@@ -588,7 +594,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             return;
         }
         let mut order = vec![self.bucket_order];
-        order.extend(path.iter().skip(self.above).map(|step| step.element));
+        order.extend(path.iter().skip(self.root_steps).map(|step| step.element));
         order.extend(element.map(u32::from));
         let place = place(&self.bucket, path, range.from, range.to);
         let fault = Fault::new(kind, Some(page), self.context.offset(page));

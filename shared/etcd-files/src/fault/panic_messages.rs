@@ -38,9 +38,9 @@ pub struct EtcdMessage {
 }
 
 /// The Go runtime's message for a failed read of bbolt's memory map.
-const FAULT: &str = "unexpected fault address";
+const FAULT_ADDRESS: &str = "unexpected fault address";
 /// The panics of a walk that mistakes a page for a branch, and reads lengths as page ids.
-const READ_AS_BRANCH: [&str; 2] = ["index out of range", FAULT];
+const READ_AS_BRANCH: [&str; 2] = ["index out of range", FAULT_ADDRESS];
 const MAX_KEY_SHOWN: usize = 64;
 /// bbolt's `maxMapSize` on 64-bit machines.
 const MAX_MAP_BYTES: u64 = 0xFFFF_FFFF_FFFF;
@@ -75,7 +75,7 @@ impl EtcdMessage {
 
     /// Predicts the crash on reading the memory map beyond the end of the file.
     pub(crate) fn beyond_file() -> Vec<Self> {
-        Self::both(FAULT)
+        Self::both(FAULT_ADDRESS)
     }
 
     /// Predicts the crash for a page beyond the end of the file. bbolt indexes an array of the
@@ -105,17 +105,17 @@ pub(crate) fn of_header(
     let mut texts = Vec::new();
     // Old bbolt versions trust the id in the header.
     if header.id > high_water {
-        texts.push(EtcdMessage::old(reached(
+        texts.push(EtcdMessage::old(freepages_message(
             &format!("page {}: out of bounds: {high_water}", as_go_int(header.id)),
             None,
         )));
     } else if claimed {
-        texts.push(EtcdMessage::old(reached(
+        texts.push(EtcdMessage::old(freepages_message(
             &format!("page {}: multiple references", as_go_int(header.id)),
             None,
         )));
     } else if !header.has_tree_bit() {
-        texts.push(EtcdMessage::old(reached(
+        texts.push(EtcdMessage::old(freepages_message(
             &format!(
                 "page {}: invalid type: {}",
                 as_go_int(header.id),
@@ -139,12 +139,12 @@ pub(crate) fn of_header(
             header.flags
         )));
     } else if header.id > high_water {
-        texts.push(EtcdMessage::new(reached(
+        texts.push(EtcdMessage::new(freepages_message(
             &format!("page {id}: out of bounds: {high_water}"),
             Some(stack),
         )));
     } else if !header.has_tree_bit() {
-        texts.push(EtcdMessage::new(reached(
+        texts.push(EtcdMessage::new(freepages_message(
             &format!("page {id}: invalid type: {}", type_text(header.flags)),
             Some(stack),
         )));
@@ -156,8 +156,8 @@ pub(crate) fn of_header(
 pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
     let text = format!("page {}: multiple references", as_go_int(id));
     vec![
-        EtcdMessage::old(reached(&text, None)),
-        EtcdMessage::new(reached(&text, Some(stack))),
+        EtcdMessage::old(freepages_message(&text, None)),
+        EtcdMessage::new(freepages_message(&text, Some(stack))),
     ]
 }
 
@@ -178,7 +178,7 @@ fn crash_before_report() -> [EtcdMessage; 2] {
     })
 }
 
-fn reached(text: &str, stack: Option<&[u64]>) -> String {
+fn freepages_message(text: &str, stack: Option<&[u64]>) -> String {
     let stack = stack.map_or_else(String::new, |stack| {
         let pages: Vec<String> = stack.iter().map(u64::to_string).collect();
         format!(" (stack: [{}])", pages.join(" "))

@@ -59,9 +59,9 @@ pub(crate) fn disagreements(parts: &CheckedFiles<'_>) -> Vec<FileFault> {
         faults.push(FileFault::new(kind).with_messages(&messages));
     }
     if let Some(wal) = parts.wal {
-        faults.extend(database_and_wal(consistent_index, wal));
+        faults.extend(check_database_against_wal(consistent_index, wal));
         if let Some(snapshot) = newest.filter(|_| !wal.is_damaged_from_start()) {
-            faults.extend(unknown_to_log(snapshot, parts.snapshots, wal));
+            faults.extend(check_snapshot_is_in_wal(snapshot, parts.snapshots, wal));
         }
     }
     faults
@@ -72,7 +72,7 @@ pub(crate) fn newest_usable(snapshots: &[RaftSnapshot]) -> Option<&RaftSnapshot>
     snapshots.iter().rfind(|snapshot| snapshot.index.is_some())
 }
 
-fn database_and_wal(consistent_index: u64, wal: &WalReport) -> Option<FileFault> {
+fn check_database_against_wal(consistent_index: u64, wal: &WalReport) -> Option<FileFault> {
     if wal.is_damaged_from_start() || wal.segments.is_empty() {
         return None;
     }
@@ -88,7 +88,7 @@ fn database_and_wal(consistent_index: u64, wal: &WalReport) -> Option<FileFault>
 
 /// Reports a raft snapshot that the log does not record. A crash can cause this, because etcd
 /// writes the file before the record (`SaveSnap` in etcdserver/storage.go).
-fn unknown_to_log(
+fn check_snapshot_is_in_wal(
     newest: &RaftSnapshot,
     snapshots: &[RaftSnapshot],
     wal: &WalReport,

@@ -122,7 +122,9 @@ fn check_all_files(
     if let Some(dir) = &files.snap_dir {
         for name in names_in(dir)? {
             if name.ends_with(".snap") {
-                report.raft_snapshots.push(read_named(dir, &name));
+                report
+                    .raft_snapshots
+                    .push(read_raft_snapshot_file(dir, &name));
             } else if let Some(index) = snapshot_database_index(&name) {
                 snapshot_databases.push(index);
             } else if name.ends_with(".broken") || name.starts_with("db.tmp") {
@@ -151,7 +153,7 @@ fn check_all_files(
         let start = (files.kind != FilesKind::Wal).then_some(newest.unwrap_or(0));
         progress(Progress::Begins {
             part: Part::Log,
-            bytes: bytes_in(dir),
+            bytes: total_segment_bytes(dir),
         });
         let check =
             |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
@@ -179,7 +181,7 @@ fn check_all_files(
     if files.kind == FilesKind::DataDir {
         if let (Some(dir), Some(index)) = (&files.snap_dir, newest)
             && snapshot_databases.contains(&index)
-            && applied(report).is_none_or(|applied| applied < index)
+            && applied_index(report).is_none_or(|applied| applied < index)
         {
             let fault = check_snapshot_database(dir, index, options.check, progress);
             report.faults.extend(fault);
@@ -230,12 +232,12 @@ fn reads_snapshot_files(report: &FilesReport) -> bool {
 }
 
 /// The last entry applied to the database.
-fn applied(report: &FilesReport) -> Option<u64> {
+fn applied_index(report: &FilesReport) -> Option<u64> {
     let state = report.database.as_ref()?.state.as_ref()?;
     state.identity.consistent_index
 }
 
-fn bytes_in(dir: &Path) -> u64 {
+fn total_segment_bytes(dir: &Path) -> u64 {
     let names = names_in(dir).unwrap_or_default();
     let stats = names
         .iter()
@@ -244,7 +246,7 @@ fn bytes_in(dir: &Path) -> u64 {
     stats.map(|stat| stat.len()).sum()
 }
 
-fn read_named(dir: &Path, name: &str) -> RaftSnapshot {
+fn read_raft_snapshot_file(dir: &Path, name: &str) -> RaftSnapshot {
     match FileSource::open(&dir.join(name)) {
         Ok(file) => read_snapshot(name, &file),
         Err(error) => {

@@ -68,11 +68,11 @@ pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError>
         files.is_member = true;
         files.snap_dir = Some(snap.clone());
         files.wal_dir = files.wal_dir.or_else(|| wal.is_dir().then_some(wal));
-    } else if holds(path, |name| segment_name(name).is_some())? {
+    } else if has_entry(path, |name| segment_name(name).is_some())? {
         files.kind = FilesKind::Wal;
         files.wal_dir = Some(path.to_owned());
         return Ok(files);
-    } else if path.join("db").is_file() || holds(path, is_raft_snapshot)? {
+    } else if path.join("db").is_file() || has_entry(path, is_raft_snapshot)? {
         files.snap_dir = Some(path.to_owned());
     } else {
         return Err(DbError::NotADataDir {
@@ -103,24 +103,24 @@ pub fn names_in(dir: &Path) -> Result<Vec<String>, DbError> {
     Ok(names)
 }
 
-fn holds(dir: &Path, wanted: impl Fn(&str) -> bool) -> Result<bool, DbError> {
+fn has_entry(dir: &Path, wanted: impl Fn(&str) -> bool) -> Result<bool, DbError> {
     Ok(names_in(dir)?.iter().any(|name| wanted(name)))
 }
 
 /// Parses the index in `<16 hex digits>.snap.db`.
 pub fn snapshot_database_index(name: &str) -> Option<u64> {
-    hex(name.strip_suffix(".snap.db")?)
+    parse_hex(name.strip_suffix(".snap.db")?)
 }
 
 /// Matches `<term>-<index>.snap`. The extension is not enough, because backups often use it too.
 fn is_raft_snapshot(name: &str) -> bool {
     let numbers = name.strip_suffix(".snap");
     let numbers = numbers.and_then(|numbers| numbers.split_once('-'));
-    numbers.is_some_and(|(term, index)| hex(term).and(hex(index)).is_some())
+    numbers.is_some_and(|(term, index)| parse_hex(term).and(parse_hex(index)).is_some())
 }
 
 /// Parses exactly 16 hex digits.
-fn hex(digits: &str) -> Option<u64> {
+fn parse_hex(digits: &str) -> Option<u64> {
     let is_whole = digits.len() == 16;
     is_whole.then(|| u64::from_str_radix(digits, 16).ok())?
 }

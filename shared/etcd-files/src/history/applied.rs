@@ -37,14 +37,14 @@ pub fn compare_with_log<S: Source>(
         return;
     }
     let metas = read_metas(database);
-    let fault = find(database, state, wal, open, progress);
+    let fault = find_lost_write(database, state, wal, open, progress);
     // A member that runs on the file can have changed it in the meantime.
     if let Some(fault) = fault.filter(|_| read_metas(database) == metas) {
         report.add_fault(fault);
     }
 }
 
-fn find<S: Source>(
+fn find_lost_write<S: Source>(
     database: &dyn Source,
     state: &DbState,
     wal: &WalReport,
@@ -65,13 +65,12 @@ fn find<S: Source>(
         return None;
     }
     // Reading the tree also marks its pages, which the search of the others relies on.
-    let effective = first_effective(&context, bucket, &tail);
+    let effective = first_effective_entry(&context, bucket, &tail);
     let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
     let (entry, page) = match effective.filter(|_| is_unrestricted) {
         Some(entry) => (entry, None),
-        None => {
-            with_unlinked_record(&context, content, &tail).map(|(at, page)| (at, Some(page)))?
-        }
+        None => entry_with_unlinked_record(&context, content, &tail)
+            .map(|(at, page)| (at, Some(page)))?,
     };
     // The tree does not end at the consistent index. If a later entry wrote its last record, the
     // disk has lost the page with the index instead of the records.
@@ -125,7 +124,7 @@ fn last_write(
         return Some(LastWrite::Compacted);
     }
     let mut change = None;
-    let mut sink = Records(|revision: Revision, kv: KeyValue<'_>| {
+    let mut sink = CallbackSink(|revision: Revision, kv: KeyValue<'_>| {
         if Some(revision.main) == content.last_revision {
             change = Change::of(revision, &kv);
         }
@@ -148,13 +147,17 @@ fn last_write(
 
 /// The first entry that would change the keys as the tree has them. If it had been applied to that
 /// state, the tree would hold its record.
-fn first_effective(context: &WalkContext<'_>, bucket: &BucketTree, tail: &Tail) -> Option<u64> {
+fn first_effective_entry(
+    context: &WalkContext<'_>,
+    bucket: &BucketTree,
+    tail: &Tail,
+) -> Option<u64> {
     let entries = tail.applied().iter();
     let mut simple =
         entries.filter_map(|(entry, request)| Some((*entry, request.simple.as_ref()?)));
     let keys = simple.clone().map(|(_, write)| (write.key.as_slice(), 0));
     let mut revisions: BTreeMap<&[u8], i64> = keys.collect();
-    let mut sink = Records(|revision: Revision, kv: KeyValue<'_>| {
+    let mut sink = CallbackSink(|revision: Revision, kv: KeyValue<'_>| {
         if let Some(latest) = revisions.get_mut(kv.key) {
             *latest = if revision.is_tombstone {
                 0
@@ -177,7 +180,7 @@ fn first_effective(context: &WalkContext<'_>, bucket: &BucketTree, tail: &Tail) 
 ///
 /// Newer records alone are normal. An unfinished transaction leaves them, and a snapshot includes
 /// free pages that the member reused while it was sent. Their entries follow the consistent index.
-fn with_unlinked_record(
+fn entry_with_unlinked_record(
     context: &WalkContext<'_>,
     content: &KeyContent,
     tail: &Tail,
@@ -215,9 +218,9 @@ fn with_unlinked_record(
 }
 
 /// Passes each record to a function.
-struct Records<F>(F);
+struct CallbackSink<F>(F);
 
-impl<F: FnMut(Revision, KeyValue<'_>) + Send> Sink for Records<F> {
+impl<F: FnMut(Revision, KeyValue<'_>) + Send> Sink for CallbackSink<F> {
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         self.0(Revision::parse(key)?, KeyValue::parse(head, value_bytes)?);
         None

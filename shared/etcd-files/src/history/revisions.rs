@@ -10,11 +10,11 @@ use crate::state::Walk;
 
 /// Checks that a well-formed tree reaches the compact revision and has every revision after it.
 pub(crate) fn check_revisions(walk: &Walk<'_>) -> Option<Fault> {
-    let kind = find(&walk.context, walk.content()?)?;
+    let kind = find_revision_fault(&walk.context, walk.content()?)?;
     Some(Fault::new(kind, None, 0))
 }
 
-fn find(context: &WalkContext<'_>, content: &KeyContent) -> Option<FaultKind> {
+fn find_revision_fault(context: &WalkContext<'_>, content: &KeyContent) -> Option<FaultKind> {
     let compact_revision = content.compact_revision;
     if let Some(revisions) = &content.missing_revisions {
         return Some(FaultKind::RevisionsMissing {

@@ -58,7 +58,7 @@ impl Tail {
         self.last_index = index;
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
-        let may_be_last = writes.any(|write| self.last_write.may_be(write));
+        let may_be_last = writes.any(|write| self.last_write.may_result_from(write));
         // The database no longer shows the restriction that may have rejected earlier requests.
         if request.lifts_restriction || (is_applied && may_be_last) {
             self.applied.clear();
@@ -101,7 +101,7 @@ impl Tail {
 }
 
 impl LastWrite {
-    fn may_be(&self, write: &Write) -> bool {
+    fn may_result_from(&self, write: &Write) -> bool {
         match (self, write) {
             (Self::Compacted, Write::Delete { .. } | Write::RevokeLease) => true,
             (

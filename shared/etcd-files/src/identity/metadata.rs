@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
-use super::small::SmallBucket;
+use super::small_bucket::SmallBucket;
 use crate::layout::Revision;
 use crate::mvcc::Compaction;
 

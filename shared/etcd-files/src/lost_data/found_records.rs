@@ -57,12 +57,12 @@ impl FoundRecords {
         self.keys.get(key).copied()
     }
 
-    pub(super) fn has(&self, place: RevisionId) -> bool {
-        self.records.contains_key(&place)
+    pub(super) fn has(&self, revision_id: RevisionId) -> bool {
+        self.records.contains_key(&revision_id)
     }
 
-    pub(super) fn forget(&mut self, place: RevisionId) {
-        self.records.remove(&place);
+    pub(super) fn forget(&mut self, revision_id: RevisionId) {
+        self.records.remove(&revision_id);
     }
 
     pub(super) fn records(&self) -> &HashMap<RevisionId, Record> {

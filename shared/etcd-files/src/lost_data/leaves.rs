@@ -18,7 +18,7 @@ const HEAD_BYTES: u64 = 4096;
 const STEP_PAGES: u64 = 4096;
 
 /// The pages that can hold records. Reports progress while it is consumed.
-pub(super) fn pages<'g>(context: &'g WalkContext<'_>) -> impl Iterator<Item = u64> + 'g {
+pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterator<Item = u64> + 'g {
     let end = context
         .high_water
         .min(context.file_pages)
@@ -35,7 +35,7 @@ pub(super) struct LeafReader<'g, 'a> {
     window: Window<'a>,
     /// The bytes of overflow pages that may still be read. Pages do not overlap, so the size of the
     /// file is enough unless their headers are wrong.
-    left: u64,
+    overflow_bytes_left: u64,
 }
 
 impl<'g, 'a> LeafReader<'g, 'a> {
@@ -43,7 +43,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         Self {
             context,
             window: Window::new(context.source),
-            left: context.source.len(),
+            overflow_bytes_left: context.source.len(),
         }
     }
 
@@ -62,13 +62,13 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         let Some((bytes, count)) = self.leaf(page, &is_wanted) else {
             return;
         };
-        for element in revisions(bytes, count) {
+        for element in revision_elements(bytes, count) {
             let key = element.key(bytes).filter(|key| is_wanted(key));
             let Some(revision) = key.and_then(Revision::parse) else {
                 continue;
             };
             let end = element.end().min(bytes.len() as u64);
-            let head = bytes.get(length(element.value_at())..length(end));
+            let head = bytes.get(to_usize(element.value_at())..to_usize(end));
             let record = head.and_then(|head| KeyValue::parse(head, element.value_bytes.into()));
             if let Some(kv) = record.filter(|kv| !kv.key.is_empty()) {
                 visit(revision, kv);
@@ -80,7 +80,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
     fn leaf(&mut self, page: u64, is_wanted: impl Fn(&[u8]) -> bool) -> Option<(&[u8], u16)> {
         let first = self.read(page, 0)?;
         let header = PageHeader::parse(first)?;
-        let elements = revisions(first, header.count);
+        let elements = revision_elements(first, header.count);
         // A key that lies in an overflow page cannot be ruled out yet.
         let may_be_wanted = |element: LeafElement| element.key(first).is_none_or(&is_wanted);
         if !elements.clone().any(may_be_wanted) {
@@ -92,25 +92,29 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         let pages = (u64::from(header.overflow) + 1)
             .min(self.context.file_pages - page)
             .min(MAX_PAGES);
-        let more = reach.min(pages * page_bytes).saturating_sub(page_bytes);
-        let more = if more <= self.left { more } else { 0 };
-        self.left -= more;
-        Some((self.read(page, more)?, header.count))
+        let overflow_bytes = reach.min(pages * page_bytes).saturating_sub(page_bytes);
+        let overflow_bytes = if overflow_bytes <= self.overflow_bytes_left {
+            overflow_bytes
+        } else {
+            0
+        };
+        self.overflow_bytes_left -= overflow_bytes;
+        Some((self.read(page, overflow_bytes)?, header.count))
     }
 
     fn read(&mut self, page: u64, more_bytes: u64) -> Option<&[u8]> {
-        let bytes = length(self.context.page_bytes + more_bytes);
+        let bytes = to_usize(self.context.page_bytes + more_bytes);
         self.window.read(self.context.offset(page), bytes).ok()
     }
 }
 
 /// The elements whose keys have the length of a revision.
-fn revisions(page: &[u8], count: u16) -> impl Iterator<Item = LeafElement> + Clone {
+fn revision_elements(page: &[u8], count: u16) -> impl Iterator<Item = LeafElement> + Clone {
     (0..count)
         .map_while(|index| LeafElement::parse(page, index))
         .filter(|element| matches!(element.key_bytes, 17 | 18))
 }
 
-fn length(bytes: u64) -> usize {
+fn to_usize(bytes: u64) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
 }

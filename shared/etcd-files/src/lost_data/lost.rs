@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::found_records::{FoundRecords, Record};
-use super::readable::{Readable, read_again};
+use super::readable::{ReadableRecords, find_readable};
 use super::search::search;
 use crate::check::{LostRange, format_key};
 use crate::mvcc::{Resource, resource_of};
@@ -46,12 +46,12 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
         return data;
     }
     let mut found = search(&walk.context, &ranges);
-    let mut readable = Readable::default();
+    let mut readable = ReadableRecords::default();
     if let Some(bucket) = walk.key.as_ref().filter(|_| !found.records().is_empty()) {
-        readable = read_again(&walk.context, bucket, &found, threads);
+        readable = find_readable(&walk.context, bucket, &found, threads);
         // Records that are still readable from a damaged page are not lost.
-        for place in &readable.records {
-            found.forget(*place);
+        for revision_id in &readable.records {
+            found.forget(*revision_id);
         }
     }
     name_keys(&found, &readable, &mut data);
@@ -59,20 +59,20 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
 }
 
 /// Names the keys whose newest revision is gone, and counts those that lost only older ones.
-fn name_keys(found: &FoundRecords, readable: &Readable, data: &mut LostData) {
+fn name_keys(found: &FoundRecords, readable: &ReadableRecords, data: &mut LostData) {
     let mut newest = HashMap::new();
-    for (&place, &Record { key, is_deletion }) in found.records() {
-        let held = newest.entry(key).or_insert((place, is_deletion));
-        *held = (place, is_deletion).max(*held);
+    for (&revision_id, &Record { key, is_deletion }) in found.records() {
+        let held = newest.entry(key).or_insert((revision_id, is_deletion));
+        *held = (revision_id, is_deletion).max(*held);
     }
     data.found_revisions = found.records().len() as u64;
     data.found_keys = newest.len() as u64;
     let mut resources: BTreeMap<String, (u64, Vec<Resource>)> = BTreeMap::new();
     for (key, number) in found.keys() {
-        let Some(&(place, is_deletion)) = newest.get(&number) else {
+        let Some(&(revision_id, is_deletion)) = newest.get(&number) else {
             continue;
         };
-        let is_intact = readable.newest.get(&number) > Some(&place);
+        let is_intact = readable.newest.get(&number) > Some(&revision_id);
         if is_intact || is_deletion {
             data.history_only_keys += 1;
         } else if let Some(resource) = resource_of(key) {

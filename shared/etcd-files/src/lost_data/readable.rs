@@ -10,40 +10,40 @@ use crate::{Part, Progress};
 
 /// What the reachable tree holds of the records and keys that a search found.
 #[derive(Default)]
-pub(super) struct Readable {
+pub(super) struct ReadableRecords {
     /// The found records that are also reachable.
     pub(super) records: HashSet<RevisionId>,
     /// The newest reachable revision of each key, by the key's number.
     pub(super) newest: HashMap<usize, RevisionId>,
 }
 
-impl Readable {
-    fn note(&mut self, key: usize, place: RevisionId) {
-        let newest = self.newest.entry(key).or_insert(place);
-        *newest = place.max(*newest);
+impl ReadableRecords {
+    fn note(&mut self, key: usize, revision_id: RevisionId) {
+        let newest = self.newest.entry(key).or_insert(revision_id);
+        *newest = revision_id.max(*newest);
     }
 
     fn merge(&mut self, other: Self) {
         self.records.extend(other.records);
-        for (key, place) in other.newest {
-            self.note(key, place);
+        for (key, revision_id) in other.newest {
+            self.note(key, revision_id);
         }
     }
 }
 
 struct ReadableSink<'f> {
     found: &'f FoundRecords,
-    readable: Readable,
+    readable: ReadableRecords,
 }
 
 impl Sink for ReadableSink<'_> {
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let (revision, kv) = Revision::parse(key).zip(KeyValue::parse(head, value_bytes))?;
-        let place = (revision.main, revision.sub);
+        let revision_id = (revision.main, revision.sub);
         if let Some(key) = self.found.number_of(kv.key) {
-            self.readable.note(key, place);
-            if self.found.has(place) {
-                self.readable.records.insert(place);
+            self.readable.note(key, revision_id);
+            if self.found.has(revision_id) {
+                self.readable.records.insert(revision_id);
             }
         }
         None
@@ -51,15 +51,15 @@ impl Sink for ReadableSink<'_> {
 }
 
 /// Compares the found records with the reachable part of the bucket `key`.
-pub(super) fn read_again(
+pub(super) fn find_readable(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
     found: &FoundRecords,
     threads: usize,
-) -> Readable {
+) -> ReadableRecords {
     let make = || ReadableSink {
         found,
-        readable: Readable::default(),
+        readable: ReadableRecords::default(),
     };
     (context.progress)(Progress::Begins {
         part: Part::Readable,
@@ -81,7 +81,7 @@ pub(super) fn read_again(
         let (units, _) = walker.split(name.0, name.1, &bucket.root_unit(), depth);
         run_units(context, Mode::Reread, name, &units, threads, |_| true, make).sinks
     };
-    let mut readable = Readable::default();
+    let mut readable = ReadableRecords::default();
     for sink in sinks {
         readable.merge(sink.readable);
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::found_records::FoundRecords;
-use super::leaves::{LeafReader, pages};
+use super::leaves::{LeafReader, searchable_pages};
 use crate::check::{LostRange, WalkContext};
 use crate::layout::Revision;
 
@@ -13,7 +13,7 @@ pub(super) fn search(context: &WalkContext<'_>, ranges: &[&LostRange]) -> FoundR
     let mut reader = LeafReader::new(context);
     let mut found = FoundRecords::default();
     let broken: BTreeSet<u64> = ranges.iter().map(|lost| lost.page).collect();
-    for page in pages(context) {
+    for page in searchable_pages(context) {
         if found.is_full() {
             break;
         }

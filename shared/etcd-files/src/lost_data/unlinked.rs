@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use super::leaves::{LeafReader, pages};
+use super::leaves::{LeafReader, searchable_pages};
 use crate::check::WalkContext;
 use crate::layout::{KeyValue, PageKind, Revision};
 use crate::{Part, Progress};
@@ -18,7 +18,7 @@ pub(crate) fn unlinked_records(
     });
     let mut reader = LeafReader::new(context);
     let is_wanted = |key: &[u8]| Revision::parse(key).is_some_and(|at| at.main >= first);
-    for page in pages(context).filter(|page| !context.visited.get(*page)) {
+    for page in searchable_pages(context).filter(|page| !context.visited.get(*page)) {
         // An overflow page holds a client's value, which may look like anything.
         let header = reader.header(page);
         if header.is_some_and(|header| header.id == page && header.kind() == PageKind::Leaf) {

@@ -118,7 +118,7 @@ pub(crate) fn scan_keys(
         HashOutcome::Computed(scan.hash(hash_compacted, wanted))
     };
     // A revision bump writes an empty key, which no range request returns.
-    let nameless = u64::from(scan.is_bumped);
+    let bump_keys = u64::from(scan.is_bumped);
     let by_bytes = scan.prefixes.by_bytes();
     let mut by_revisions = by_bytes.clone();
     by_revisions.sort_by(|a, b| {
@@ -128,8 +128,8 @@ pub(crate) fn scan_keys(
     });
     let content = KeyContent {
         keys_revision: at.map_or(revision, |at| at.min(revision)),
-        live_keys: scan.count.live.saturating_sub(nameless),
-        distinct_keys: scan.count.distinct.saturating_sub(nameless),
+        live_keys: scan.count.live.saturating_sub(bump_keys),
+        distinct_keys: scan.count.distinct.saturating_sub(bump_keys),
         revisions: scan.tally.records,
         deletions: scan.deletions,
         current_revision: revision,
@@ -220,10 +220,10 @@ impl<'s, 'a> Scan<'s, 'a> {
             let mut sink = make();
             sink.unit(0);
             let page = &bucket.inline;
-            let way = &bucket.path;
+            let path = &bucket.path;
             walked
                 .tallies
-                .push(splitter.inline(&bucket.name, bucket.order, way, page, &mut sink));
+                .push(splitter.inline(&bucket.name, bucket.order, path, page, &mut sink));
             walked.sinks.push(sink);
         }
         let mut scan = Self {
@@ -297,14 +297,14 @@ impl<'s, 'a> Scan<'s, 'a> {
             let mut sink = make();
             sink.unit(0);
             let mut walker = Walker::new(self.context, Mode::Reread);
-            let (page, way) = (&self.bucket.inline, &self.bucket.path);
-            walker.inline(&self.bucket.name, self.bucket.order, way, page, &mut sink);
+            let (page, path) = (&self.bucket.inline, &self.bucket.path);
+            walker.inline(&self.bucket.name, self.bucket.order, path, page, &mut sink);
             vec![sink]
         } else {
             let name = (self.bucket.name.as_str(), self.bucket.order);
-            let dirty = |unit: usize| known.get(unit).is_some_and(Option::is_none);
+            let needs_reread = |unit: usize| known.get(unit).is_some_and(Option::is_none);
             let pages = self.tallies.iter().enumerate();
-            let pages = pages.filter(|(unit, _)| dirty(*unit));
+            let pages = pages.filter(|(unit, _)| needs_reread(*unit));
             let pages: u64 = pages.map(|(_, tally)| tally.pages()).sum();
             (self.context.progress)(Progress::Begins {
                 part: Part::Hash,
@@ -316,7 +316,7 @@ impl<'s, 'a> Scan<'s, 'a> {
                 name,
                 &self.units,
                 self.threads,
-                dirty,
+                needs_reread,
                 make,
             )
             .sinks

@@ -94,7 +94,7 @@ pub(crate) struct HashSink<'a> {
     pub(crate) hashes: Vec<(usize, u32, u64)>,
     bits: Vec<u64>,
     record: u32,
-    takes: bool,
+    includes_record: bool,
 }
 
 impl<'a> HashSink<'a> {
@@ -112,11 +112,11 @@ impl<'a> HashSink<'a> {
             hashes: Vec::new(),
             bits: Vec::new(),
             record: 0,
-            takes: false,
+            includes_record: false,
         }
     }
 
-    fn wants(&self, revision: Revision) -> bool {
+    fn is_hashed(&self, revision: Revision) -> bool {
         if revision.main > self.revision {
             return false;
         }
@@ -150,9 +150,10 @@ impl Sink for HashSink<'_> {
     }
 
     fn record(&mut self, key: &[u8], head: &[u8], _value_bytes: u64) -> Option<FaultKind> {
-        self.takes = Revision::parse(key).is_some_and(|revision| self.wants(revision));
+        self.includes_record =
+            Revision::parse(key).is_some_and(|revision| self.is_hashed(revision));
         self.record = self.record.saturating_add(1);
-        if self.takes {
+        if self.includes_record {
             self.write(key);
             self.write(head);
         }
@@ -160,7 +161,7 @@ impl Sink for HashSink<'_> {
     }
 
     fn rest(&mut self, piece: &[u8]) {
-        if self.takes {
+        if self.includes_record {
             self.write(piece);
         }
     }

@@ -7,7 +7,7 @@ use serde::Serialize;
 /// Further prefixes are counted together. A real cluster has a few hundred.
 const MAX_PREFIXES: usize = 2048;
 const MAX_PREFIX_BYTES: usize = 128;
-const REST: &[u8] = b"(others)";
+const OTHER_PREFIXES: &[u8] = b"(others)";
 
 /// The space used by the keys with one prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -60,7 +60,7 @@ impl PrefixTally {
         let name = if self.uses.len() < MAX_PREFIXES {
             prefix
         } else {
-            REST
+            OTHER_PREFIXES
         };
         let entry = self.uses.entry(name.into()).or_default();
         entry.0 += bytes;

@@ -51,7 +51,7 @@ impl WalChecker {
         let mut records = 0;
         if !is_last && source.is_empty() {
             let why = "the segment is empty".to_owned();
-            self.stop(
+            self.stop_with_fault(
                 FileFaultKind::RecordBroken { why },
                 name,
                 0,
@@ -61,40 +61,40 @@ impl WalChecker {
         while !self.is_broken {
             match frame_at(&mut window, offset) {
                 Frame::End => {
-                    self.end(name, &mut window, offset, is_last);
+                    self.check_segment_end(name, &mut window, offset, is_last);
                     break;
                 }
                 Frame::Record(record, next) => {
-                    if !self.take(&record, name, &mut window, (offset, next), is_last) {
+                    if !self.check_record(&record, name, &mut window, (offset, next), is_last) {
                         break;
                     }
                     records += 1;
                     offset = next;
                 }
                 Frame::Short | Frame::Garbage { is_torn: true } if is_last => {
-                    self.torn(name, &mut window, offset);
+                    self.report_torn_record(name, &mut window, offset);
                     break;
                 }
                 // The last write was incomplete, or the file was truncated.
                 Frame::TooLong { bytes, .. } if is_last && bytes <= USUAL_RECORD_BYTES => {
-                    self.torn(name, &mut window, offset);
+                    self.report_torn_record(name, &mut window, offset);
                     break;
                 }
                 Frame::TooLong { bytes, left } => {
                     let kind = FileFaultKind::RecordTooLong { bytes, left };
                     // etcd 3.4 fails. Later releases treat it as a torn record.
                     let messages = ["max entry size limit exceeded", "unexpected EOF"];
-                    self.stop(kind, name, offset, &messages);
+                    self.stop_with_fault(kind, name, offset, &messages);
                 }
                 Frame::Short => {
                     let why = "the segment ends within a record".to_owned();
                     let kind = FileFaultKind::RecordBroken { why };
-                    self.stop(kind, name, offset, &["unexpected EOF"]);
+                    self.stop_with_fault(kind, name, offset, &["unexpected EOF"]);
                 }
                 Frame::Garbage { .. } => {
                     let why = "the data is not a valid record".to_owned();
                     let kind = FileFaultKind::RecordBroken { why };
-                    self.stop(
+                    self.stop_with_fault(
                         kind,
                         name,
                         offset,
@@ -105,7 +105,7 @@ impl WalChecker {
                     let kind = FileFaultKind::Unreadable {
                         error: error.to_string(),
                     };
-                    self.stop(kind, name, offset, &["input/output error"]);
+                    self.stop_with_fault(kind, name, offset, &["input/output error"]);
                 }
             }
         }
@@ -157,7 +157,7 @@ impl WalChecker {
     }
 
     /// Checks one record. Returns false if reading must stop.
-    fn take(
+    fn check_record(
         &mut self,
         record: &Record,
         name: &str,
@@ -168,7 +168,7 @@ impl WalChecker {
         let Some(kind) = record.known_kind() else {
             let why = format!("type {} is unknown", record.kind);
             let text = format!("unexpected block type {}", record.kind);
-            self.stop(FileFaultKind::RecordBroken { why }, name, offset, &[&text]);
+            self.stop_with_fault(FileFaultKind::RecordBroken { why }, name, offset, &[&text]);
             return false;
         };
         if kind == RecordKind::Crc {
@@ -177,7 +177,7 @@ impl WalChecker {
                     stored: record.crc,
                     computed: self.crc,
                 };
-                self.stop(kind, name, offset, &["crc mismatch"]);
+                self.stop_with_fault(kind, name, offset, &["crc mismatch"]);
                 return false;
             }
             self.crc = record.crc;
@@ -186,20 +186,20 @@ impl WalChecker {
         let computed = crc32c::crc32c_append(self.crc, record.data());
         if computed != record.crc {
             if is_last && is_torn(window, offset, next) {
-                self.torn(name, window, offset);
+                self.report_torn_record(name, window, offset);
             } else {
                 let kind = FileFaultKind::RecordCrc {
                     stored: record.crc,
                     computed,
                 };
-                self.stop(kind, name, offset, &["crc mismatch"]);
+                self.stop_with_fault(kind, name, offset, &["crc mismatch"]);
             }
             return false;
         }
         self.crc = computed;
         let is_decoded = match kind {
-            RecordKind::Metadata => self.metadata(record.data(), name, offset),
-            RecordKind::Entry => self.entry(record.data(), name, offset),
+            RecordKind::Metadata => self.check_metadata(record.data(), name, offset),
+            RecordKind::Entry => self.check_entry(record.data(), name, offset),
             RecordKind::State => State::decode(record.data()).is_ok_and(|state| {
                 let State { term, vote, commit } = state;
                 self.state = Some(HardState { term, vote, commit });
@@ -218,7 +218,7 @@ impl WalChecker {
         };
         if !is_decoded {
             let why = "its content cannot be decoded".to_owned();
-            self.stop(
+            self.stop_with_fault(
                 FileFaultKind::RecordBroken { why },
                 name,
                 offset,
@@ -228,17 +228,17 @@ impl WalChecker {
         is_decoded
     }
 
-    fn metadata(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
+    fn check_metadata(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
         self.identity = self.identity.or_else(|| parse_metadata(data));
         let head = data.get(..4096).unwrap_or(data);
         if *self.metadata.get_or_insert_with(|| head.to_vec()) != head {
             let messages = ["wal: conflicting metadata found"];
-            self.stop(FileFaultKind::MetadataConflict, name, offset, &messages);
+            self.stop_with_fault(FileFaultKind::MetadataConflict, name, offset, &messages);
         }
         true
     }
 
-    fn entry(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
+    fn check_entry(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
         let Ok(Entry { term, index }) = Entry::decode(data) else {
             return false;
         };
@@ -254,7 +254,13 @@ impl WalChecker {
         true
     }
 
-    fn end(&mut self, name: &str, window: &mut Window<'_>, offset: u64, is_last: bool) {
+    fn check_segment_end(
+        &mut self,
+        name: &str,
+        window: &mut Window<'_>,
+        offset: u64,
+        is_last: bool,
+    ) {
         let bytes = window.source().len();
         if is_last && offset == bytes && bytes < SEGMENT_BYTES {
             let fault = FileFault::new(FileFaultKind::NoReservedSpace)
@@ -284,7 +290,7 @@ impl WalChecker {
 
     /// Reports an incomplete write, or a wrong length if the claimed bytes contain complete
     /// records. Complete records after those bytes may belong to the same write or to later ones.
-    fn torn(&mut self, name: &str, window: &mut Window<'_>, offset: u64) {
+    fn report_torn_record(&mut self, name: &str, window: &mut Window<'_>, offset: u64) {
         let length = window.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());
         let claimed = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
@@ -292,7 +298,7 @@ impl WalChecker {
         let end = body.saturating_add(claimed);
         if let Some(follows_at) = record_within(window, body, end) {
             let kind = FileFaultKind::BrokenLength { follows_at };
-            self.stop(kind, name, offset, &[]);
+            self.stop_with_fault(kind, name, offset, &[]);
             return;
         }
         let kind = match record_within(window, end, end.saturating_add(RECORDS_BEHIND_BYTES)) {
@@ -315,7 +321,7 @@ impl WalChecker {
         }
     }
 
-    fn stop(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
+    fn stop_with_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
         self.faults.push(
             FileFault::new(kind)
                 .of(name)

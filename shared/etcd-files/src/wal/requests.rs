@@ -100,9 +100,9 @@ impl From<RaftRequest> for Request {
             delete: request.delete,
             transaction: request.transaction,
         };
-        let simple = operation.simple();
+        let simple = operation.as_simple_write();
         let mut writes = Vec::new();
-        operation.list(&mut writes);
+        operation.collect_writes(&mut writes);
         writes.extend(request.revocation.map(|_| Write::RevokeLease));
         let disarms = request
             .alarm
@@ -117,7 +117,7 @@ impl From<RaftRequest> for Request {
 
 impl Operation {
     /// The recursion is bounded, because prost limits the depth of a message.
-    fn list(self, writes: &mut Vec<Write>) {
+    fn collect_writes(self, writes: &mut Vec<Write>) {
         writes.extend(self.put.map(|put| Write::Put {
             key: put.key,
             value: (!put.keeps_value).then_some(put.value),
@@ -128,15 +128,15 @@ impl Operation {
         }));
         if let Some(transaction) = self.transaction {
             for operation in transaction.success.into_iter().chain(transaction.failure) {
-                operation.list(writes);
+                operation.collect_writes(writes);
             }
         }
     }
 
-    fn simple(&self) -> Option<SimpleWrite> {
+    fn as_simple_write(&self) -> Option<SimpleWrite> {
         let Some(transaction) = &self.transaction else {
             return Some(SimpleWrite {
-                key: self.plain_put()?.to_vec(),
+                key: self.plain_put_key()?.to_vec(),
                 if_revision: None,
             });
         };
@@ -150,7 +150,7 @@ impl Operation {
         let delete = operation.delete.as_ref();
         let delete = delete.filter(|delete| delete.range_end.is_empty() && compare.revision > 0);
         let key = operation
-            .plain_put()
+            .plain_put_key()
             .or(delete.map(|delete| &delete.key[..]))?;
         (is_equality && key == compare.key).then(|| SimpleWrite {
             key: key.to_vec(),
@@ -159,7 +159,7 @@ impl Operation {
     }
 
     /// The key of a put that needs neither a lease nor an existing key.
-    fn plain_put(&self) -> Option<&[u8]> {
+    fn plain_put_key(&self) -> Option<&[u8]> {
         let put = self.put.as_ref()?;
         (put.lease == 0 && !put.keeps_value && !put.keeps_lease).then_some(&put.key)
     }

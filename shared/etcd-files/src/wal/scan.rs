@@ -86,8 +86,9 @@ impl WalScan {
     fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let mut change = None;
-        let (mut kind, started) = if entry.kind == ENTRY_CONF_CHANGE {
-            change = Some(ConfChange::decode(data)?.at(EntryPosition { index, term }));
+        let (mut kind, started_member) = if entry.kind == ENTRY_CONF_CHANGE {
+            change =
+                Some(ConfChange::decode(data)?.to_member_change(EntryPosition { index, term }));
             (EntryKind::Internal, None)
         } else {
             let request = Request::decode(data).ok();
@@ -100,7 +101,7 @@ impl WalScan {
         if data.is_empty() || term == BOOTSTRAP_TERM {
             kind = EntryKind::Generic;
         }
-        if let Some(member) = started {
+        if let Some(member) = started_member {
             self.history.add_start(member, term);
         }
         let checksum = crc32c::crc32c(data);
@@ -132,7 +133,7 @@ pub struct ConfChange {
 }
 
 impl ConfChange {
-    fn at(&self, position: EntryPosition) -> MemberChange {
+    fn to_member_change(&self, position: EntryPosition) -> MemberChange {
         let member: serde_json::Value = serde_json::from_slice(&self.context).unwrap_or_default();
         let urls = member["peerURLs"].as_array().into_iter().flatten();
         MemberChange {
@@ -156,10 +157,10 @@ impl ConfChange {
 /// What a request does, and the member whose start it announces.
 fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
     // Field 10 has a different type in the two formats, so no request decodes as the wrong one.
-    let (is_internal, started) = if let Some(request) = request {
-        let started = request.member_attributes.map(|member| member.member_id);
+    let (is_internal, started_member) = if let Some(request) = request {
+        let started_member = request.member_attributes.map(|member| member.member_id);
         let is_internal = request.alarm.or(request.cluster_version).is_some();
-        (is_internal || started.is_some(), started)
+        (is_internal || started_member.is_some(), started_member)
     } else if let Ok(request) = V2Request::decode(data) {
         let member = request.path.strip_prefix("/0/members/");
         let id = member.and_then(|member| member.strip_suffix("/attributes"));
@@ -173,7 +174,7 @@ fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
         (false, None)
     };
     match is_internal {
-        true => (EntryKind::Internal, started),
+        true => (EntryKind::Internal, started_member),
         false => (EntryKind::Write, None),
     }
 }
@@ -183,9 +184,9 @@ fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
 struct Request {
     /// Every health check lists the alarms through the log.
     #[prost(message, optional, tag = "10")]
-    alarm: Option<Unread>,
+    alarm: Option<IgnoredMessage>,
     #[prost(message, optional, tag = "1300")]
-    cluster_version: Option<Unread>,
+    cluster_version: Option<IgnoredMessage>,
     #[prost(message, optional, tag = "1301")]
     member_attributes: Option<MemberAttributes>,
     #[prost(oneof = "AuthChange", tags = "1100, 1103")]
@@ -193,7 +194,7 @@ struct Request {
 }
 
 #[derive(PartialEq, Message)]
-struct Unread {}
+struct IgnoredMessage {}
 
 /// `membershippb.ClusterMemberAttrSetRequest`.
 #[derive(PartialEq, Message)]

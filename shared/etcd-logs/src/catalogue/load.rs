@@ -104,8 +104,8 @@ impl Catalogue {
             .flat_map(|(_, group)| group.signatures.clone())
             .collect();
         for signature in &signatures {
-            let known = |id: &&String| !signatures.iter().any(|other| other.id == **id);
-            if let Some(unknown) = signature.explained_by.iter().find(known) {
+            let is_unknown = |id: &&String| !signatures.iter().any(|other| other.id == **id);
+            if let Some(unknown) = signature.explained_by.iter().find(is_unknown) {
                 return Err(invalid_file(
                     &signature.id,
                     format!("no signature is called \"{unknown}\""),

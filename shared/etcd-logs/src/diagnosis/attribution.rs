@@ -7,7 +7,7 @@ use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
 use crate::catalogue::{CATCHING_UP, Catalogue, NO_LEADER, NO_QUORUM, Origin, Severity, Signature};
 use crate::scan::{Hit, Scan};
 
-const EXPIRED: &str = "tls-expired";
+const TLS_EXPIRED: &str = "tls-expired";
 
 impl LogDiagnosis {
     /// Returns the problems that last until the end of the log, starting with the cause.
@@ -52,7 +52,7 @@ impl Catalogue {
             let Some((signature, hit)) = self.get(&finding.id).zip(hit) else {
                 continue;
             };
-            if finding.id == EXPIRED && finding.last.text.contains(" is before ") {
+            if finding.id == TLS_EXPIRED && finding.last.text.contains(" is before ") {
                 blame_clock(finding);
             } else if is_catching_up && finding.id == "timeout" {
                 finding.severity = Severity::Warning;
@@ -104,7 +104,10 @@ fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
             .clients
             .iter()
             .any(|host| host == "127.0.0.1" || host == "[::1]");
-    let may_be_own = match (hit.last.text.contains("remote error: "), hit.id == EXPIRED) {
+    let may_be_own = match (
+        hit.last.text.contains("remote error: "),
+        hit.id == TLS_EXPIRED,
+    ) {
         (true, true) => true,
         (true, false) | (false, true) => is_local || remotes > 1,
         (false, false) => signature.origin == Origin::Connection && hit.peers.len() > 1,

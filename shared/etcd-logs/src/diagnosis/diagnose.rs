@@ -4,14 +4,16 @@ use jiff::SignedDuration;
 
 use super::finding::{finding, has_mostly_waited, unlisted_fatal};
 use super::notes::notes;
-use super::rank::{CONSEQUENCES, HARMLESS, SLOWNESS, cause, is_symptom_of};
+use super::rank::{
+    CONSEQUENCE_RANKS, FIRST_HARMLESS_RANK, FIRST_SLOWNESS_RANK, is_symptom_of, root_cause,
+};
 use super::state;
 use super::types::{Finding, LogDiagnosis, Verdict, Window};
 use crate::catalogue::{Catalogue, Severity, Signature};
 use crate::scan::{Failure, Hit, Scan, Writer};
 
 /// Slowness that ended this long before the end of the log is a minor finding.
-const STALE: SignedDuration = SignedDuration::from_hours(24);
+const STALE_AFTER: SignedDuration = SignedDuration::from_hours(24);
 /// Repeated leader losses within this time are a problem even if each election succeeded.
 const FLAPPING_WINDOW: SignedDuration = SignedDuration::from_mins(15);
 
@@ -27,7 +29,7 @@ impl Catalogue {
     /// Chooses the cause and the verdict. The result depends only on the scan.
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
-        for (signature, hit) in self.pairs(&scan.hits) {
+        for (signature, hit) in self.with_signatures(&scan.hits) {
             if hit.over && !is_leader_flapping(signature, hit, scan)
                 || has_stopped_repeating(signature, hit, scan)
             {
@@ -41,15 +43,15 @@ impl Catalogue {
 
         if scan.stats.starts == 0 && scan.stats.recognized_lines < EXCERPT_LINES {
             // An excerpt is too short to show how often something happens.
-            let is_all_there_is = current.is_empty() && !state::shows_a_working_member(scan);
+            let has_no_other_evidence = current.is_empty() && !state::shows_a_working_member(scan);
             current.extend(noted.extract_if(.., |(signature, hit)| {
                 signature.severity > Severity::Info
                     && !is_stale(signature, hit, scan)
-                    && (is_all_there_is || took_seconds(hit))
+                    && (has_no_other_evidence || took_seconds(hit))
             }));
         }
 
-        let show = |found: &[SignatureHit<'_>]| -> Vec<Finding> {
+        let to_findings = |found: &[SignatureHit<'_>]| -> Vec<Finding> {
             let mut found = found.to_vec();
             found.sort_by_key(|(signature, _)| {
                 (signature.rank, std::cmp::Reverse(signature.severity))
@@ -90,15 +92,18 @@ impl Catalogue {
             .partition(|found| is_symptom(found));
 
         let verdict = state::verdict(scan).max(verdict(cause.as_ref(), &current));
-        let mut earlier = show(&earlier);
-        merge_earlier(&mut earlier, show(&self.pairs(&scan.earlier)));
+        let mut earlier = to_findings(&earlier);
+        merge_earlier(
+            &mut earlier,
+            to_findings(&self.with_signatures(&scan.earlier)),
+        );
         LogDiagnosis {
             verdict,
             state: state::state(&scan.run),
             cause,
-            echoes: show(&echoes),
-            others: show(&others),
-            noted: show(&noted),
+            echoes: to_findings(&echoes),
+            others: to_findings(&others),
+            noted: to_findings(&noted),
             earlier,
             notes: notes(scan, verdict, cause_signature),
             panics: scan.panics.clone(),
@@ -113,7 +118,7 @@ impl Catalogue {
         }
     }
 
-    fn pairs<'d>(&'d self, hits: &'d [Hit]) -> Vec<SignatureHit<'d>> {
+    fn with_signatures<'d>(&'d self, hits: &'d [Hit]) -> Vec<SignatureHit<'d>> {
         hits.iter()
             .filter_map(|hit| Some((self.get(&hit.id)?, hit)))
             .collect()
@@ -124,30 +129,30 @@ impl Catalogue {
 fn cause_of(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
     let all: Vec<&Signature> = current.iter().map(|(signature, _)| *signature).collect();
     let Some(failure) = &scan.run.failure else {
-        return cause(&all, &all);
+        return root_cause(&all, &all);
     };
-    let among = |keep: &dyn Fn(&Signature, &Hit) -> bool| {
+    let cause_among = |keep: &dyn Fn(&Signature, &Hit) -> bool| {
         let kept = current
             .iter()
             .filter(|(signature, hit)| keep(signature, hit));
-        cause(&Vec::from_iter(kept.map(|(signature, _)| *signature)), &all)
+        root_cause(&Vec::from_iter(kept.map(|(signature, _)| *signature)), &all)
     };
-    let is_last = |s: &Signature| failure.ids.contains(&s.id);
+    let is_in_exit_lines = |s: &Signature| failure.ids.contains(&s.id);
     let gives_no_reason = failure.writer == Writer::Supervisor || !failure.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
     let blames_etcd = failure.writer == Writer::Host && failure.evidence.text.contains("etcd");
-    among(&|s, _| is_last(s) && !s.echo)
+    cause_among(&|s, _| is_in_exit_lines(s) && !s.echo)
         // etcd often fails in an unrelated place after a write error.
-        .or_else(|| among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
+        .or_else(|| cause_among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
         .or_else(|| {
-            among(&|s, hit| {
-                (gives_no_reason || blames_etcd && s.rank < *CONSEQUENCES.start())
+            cause_among(&|s, hit| {
+                (gives_no_reason || blames_etcd && s.rank < *CONSEQUENCE_RANKS.start())
                     && !s.echo
-                    && s.rank < HARMLESS
+                    && s.rank < FIRST_HARMLESS_RANK
                     && is_shortly_before(hit, failure, scan)
             })
         })
-        .or_else(|| among(&|s, _| is_last(s)))
+        .or_else(|| cause_among(&|s, _| is_in_exit_lines(s)))
 }
 
 fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
@@ -212,12 +217,12 @@ fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
 }
 
 fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
-    signature.rank >= SLOWNESS
+    signature.rank >= FIRST_SLOWNESS_RANK
         && scan
             .stats
             .last_time
             .zip(hit.last.time)
-            .is_some_and(|(end, last)| end.duration_since(last) > STALE)
+            .is_some_and(|(end, last)| end.duration_since(last) > STALE_AFTER)
 }
 
 /// Whether the last slow operation took a second or more. Go writes less than that in smaller units.

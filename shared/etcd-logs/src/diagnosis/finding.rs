@@ -9,7 +9,7 @@ use crate::scan::{Failure, Hit, Identity, Scan, UNLISTED_ERROR, Writer};
 
 pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
     let identity = &scan.identity;
-    let mut known = hit.captured.clone();
+    let mut values = hit.captured.clone();
     for (name, value) in [
         ("member", &identity.member_id),
         ("local_cluster", &identity.cluster_id),
@@ -17,18 +17,18 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         ("version", &identity.version),
     ] {
         if let Some(value) = value {
-            known
+            values
                 .entry(name.to_owned())
                 .or_insert_with(|| value.clone());
         }
     }
     if hit.peers.len() > 1 {
-        known.insert("peer".to_owned(), hit.peers.join(", "));
+        values.insert("peer".to_owned(), hit.peers.join(", "));
     }
     let cause = signature
         .cause
         .as_deref()
-        .and_then(|cause| fill(cause, &known));
+        .and_then(|cause| fill_template(cause, &values));
     let mut cause = cause.unwrap_or_else(|| signature.title.clone());
     let (mut remedy, command) = remedy(signature, scan.stats.platform);
     let [waited, expensive] = ["request-waited", "expensive-read"].map(|id| traced(scan, id));
@@ -46,7 +46,7 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         severity: signature.severity,
         cause,
         remedy,
-        command: command.map(|command| for_member(command, identity, hit)),
+        command: command.map(|command| fill_command(command, identity, hit)),
         references: signature.references.clone(),
         count: hit.count,
         first: hit.first.clone(),
@@ -71,7 +71,7 @@ pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
 
 /// Returns the finding for an exit that no signature explains.
 pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
-    let said = failure
+    let message = failure
         .error
         .clone()
         .unwrap_or_else(|| failure.evidence.text.clone());
@@ -100,7 +100,7 @@ pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
     Finding {
         id: "unlisted-fatal".to_owned(),
         severity: Severity::Fatal,
-        cause: format!("{what}: {said}"),
+        cause: format!("{what}: {message}"),
         remedy: remedy.to_owned(),
         command: None,
         references: vec![reference.to_owned()],
@@ -130,7 +130,7 @@ pub(super) fn unlisted_error(hit: &Hit) -> Finding {
 }
 
 /// Replaces each `{name}` in `template`. Returns `None` if a value is missing.
-fn fill(template: &str, values: &BTreeMap<String, String>) -> Option<String> {
+fn fill_template(template: &str, values: &BTreeMap<String, String>) -> Option<String> {
     let mut out = String::new();
     let mut rest = template;
     while let Some((before, after)) = rest.split_once('{') {
@@ -144,16 +144,16 @@ fn fill(template: &str, values: &BTreeMap<String, String>) -> Option<String> {
 }
 
 /// Inserts the member's name and address into a command, if the log shows them.
-fn for_member(command: &str, identity: &Identity, hit: &Hit) -> String {
-    let plain = |name: &&String| {
+fn fill_command(command: &str, identity: &Identity, hit: &Hit) -> String {
+    let is_shell_safe = |name: &&String| {
         !name.is_empty()
             && !name.starts_with('-')
             && name
                 .bytes()
                 .all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
     };
-    let name = identity.name.as_ref().filter(plain);
-    let address = hit.captured.get("address").filter(plain);
+    let name = identity.name.as_ref().filter(is_shell_safe);
+    let address = hit.captured.get("address").filter(is_shell_safe);
     command
         .replace("{member}", name.map_or("NAME", String::as_str))
         .replace("{address}", address.map_or("ADDRESS", String::as_str))

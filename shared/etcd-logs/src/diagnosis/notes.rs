@@ -9,7 +9,7 @@ use super::types::{MemberState, Note, Verdict};
 use crate::catalogue::{Origin, Platform, Signature};
 use crate::scan::Scan;
 
-const SAVE_AGAIN: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log";
+const SAVE_LOG_COMMAND: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log";
 
 pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) -> Vec<Note> {
     let mut notes = Vec::new();
@@ -44,17 +44,17 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
                 Some(Platform::Rancher) => "journalctl -u k3s -u rke2-server > server.log",
                 Some(Platform::Talos) => "talosctl --nodes NODE logs etcd > etcd.log",
                 _ if is_second_hand => "crictl logs ID > container.log 2>&1",
-                _ => SAVE_AGAIN,
+                _ => SAVE_LOG_COMMAND,
             },
         );
     } else if is_mostly_unrecognized(scan) && !is_second_hand {
         note(
             "Most lines were not recognized, so a problem may be missing from this report. Save the log directly from its source, for example:",
-            SAVE_AGAIN,
+            SAVE_LOG_COMMAND,
         );
     }
     if is_second_hand && verdict != Verdict::Sound && state != MemberState::Crashed {
-        let (advice, command) = own_log(stats.platform);
+        let (advice, command) = etcd_log_advice(stats.platform);
         note(
             &format!(
                 "These are messages about etcd, not etcd's own log, so they do not show the member's current state. {advice}"
@@ -113,7 +113,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
 }
 
 /// How to get etcd's own log while the API server may be down.
-fn own_log(platform: Option<Platform>) -> (&'static str, &'static str) {
+fn etcd_log_advice(platform: Option<Platform>) -> (&'static str, &'static str) {
     const OVER_SSH: &str = "kubectl etcd-health --ssh USER@NODE";
     match platform {
         None => (

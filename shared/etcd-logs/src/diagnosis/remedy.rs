@@ -22,15 +22,16 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
             command,
         ),
         Some(Platform::Workload) => {
-            let is_ours = |text: &&str| text.contains(REPAIR_COMMAND);
-            let (ours, kept): (Vec<_>, Vec<_>) = text.split_inclusive(". ").partition(is_ours);
+            let mentions_plugin = |text: &&str| text.contains(REPAIR_COMMAND);
+            let (plugin_sentences, kept): (Vec<_>, Vec<_>) =
+                text.split_inclusive(". ").partition(mentions_plugin);
             let mut text = kept.concat().trim_end().to_owned();
             let rebuilds =
                 |text: &str| text.contains("replace node") || text.contains("replace recover");
-            if ours.into_iter().chain(command).any(rebuilds) {
+            if plugin_sentences.into_iter().chain(command).any(rebuilds) {
                 text = format!("{text} {MANUAL_REPAIR}").trim_start().to_owned();
             }
-            (text, command.filter(|command| !is_ours(command)))
+            (text, command.filter(|command| !mentions_plugin(command)))
         }
     }
 }

@@ -20,12 +20,12 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
         }
         None => {}
     }
-    list(&mut out, "Related symptoms:", &diagnosis.echoes);
+    write_finding_list(&mut out, "Related symptoms:", &diagnosis.echoes);
     for other in &diagnosis.others {
         write_finding(&mut out, other, None);
     }
-    list(&mut out, "Minor findings:", &diagnosis.noted);
-    list(&mut out, "Earlier in the log:", &diagnosis.earlier);
+    write_finding_list(&mut out, "Minor findings:", &diagnosis.noted);
+    write_finding_list(&mut out, "Earlier in the log:", &diagnosis.earlier);
     for note in &diagnosis.notes {
         let _ = writeln!(out, "\n{}\n    {}", wrap(&note.text, ""), note.command);
     }
@@ -54,7 +54,7 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     };
     let _ = writeln!(out, "{source}: {verdict}");
     let identity = &diagnosis.identity;
-    let who: Vec<String> = [
+    let identity_parts: Vec<String> = [
         ("member", &identity.name),
         ("ID", &identity.member_id),
         ("cluster", &identity.cluster_id),
@@ -63,8 +63,8 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     .into_iter()
     .filter_map(|(name, value)| Some(format!("{name} {}", value.as_ref()?)))
     .collect();
-    if !who.is_empty() {
-        let _ = writeln!(out, "  {}", who.join(", "));
+    if !identity_parts.is_empty() {
+        let _ = writeln!(out, "  {}", identity_parts.join(", "));
     }
     let stats = &diagnosis.window.stats;
     let _ = write!(
@@ -103,7 +103,7 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
         .and_then(|exit| exit.evidence.as_ref())
         && quoted != Some(&exit.text)
     {
-        let _ = writeln!(out, "  {}: {}", place(exit), exit.text);
+        let _ = writeln!(out, "  {}: {}", location(exit), exit.text);
     }
     if diagnosis.window.restarting {
         out.push_str("  the log ends during a restart, so this report covers the previous run\n");
@@ -113,7 +113,12 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
 fn write_finding(out: &mut String, finding: &Finding, function: Option<&String>) {
     let _ = writeln!(out, "\n{}", title(finding));
     // The first line usually says more than the lines that follow from it.
-    let _ = writeln!(out, "  {}: {}", place(&finding.first), finding.first.text);
+    let _ = writeln!(
+        out,
+        "  {}: {}",
+        location(&finding.first),
+        finding.first.text
+    );
     if let Some(function) = function {
         let _ = writeln!(out, "  in {function}");
     }
@@ -122,7 +127,7 @@ fn write_finding(out: &mut String, finding: &Finding, function: Option<&String>)
             out,
             "  seen {} times, last at {}",
             finding.count,
-            place(&finding.last)
+            location(&finding.last)
         );
         if finding.peers.len() > 1 {
             let _ = write!(out, ", for peers {}", finding.peers.join(", "));
@@ -135,7 +140,7 @@ fn write_finding(out: &mut String, finding: &Finding, function: Option<&String>)
     }
 }
 
-fn list(out: &mut String, heading: &str, findings: &[Finding]) {
+fn write_finding_list(out: &mut String, heading: &str, findings: &[Finding]) {
     if !findings.is_empty() {
         let _ = writeln!(out, "\n{heading}");
     }
@@ -145,7 +150,7 @@ fn list(out: &mut String, heading: &str, findings: &[Finding]) {
             "  {} ({}, last at {})",
             title(finding),
             counted(finding.count, "time"),
-            place(&finding.last)
+            location(&finding.last)
         );
     }
 }
@@ -159,7 +164,7 @@ fn title(finding: &Finding) -> String {
     )
 }
 
-fn place(evidence: &Evidence) -> String {
+fn location(evidence: &Evidence) -> String {
     match &evidence.file {
         Some(file) => format!("{file}:{}", evidence.line),
         None => format!("line {}", evidence.line),

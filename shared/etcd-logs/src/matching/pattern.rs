@@ -17,7 +17,7 @@ const GAP_BYTES: usize = 16 * 1024;
 /// How much of a message or field is searched.
 pub(crate) const SEARCHED_BYTES: usize = 256 * 1024;
 /// Positions tried per pattern and text. Without a bound, backtracking could take cubic time.
-const ATTEMPTS: usize = 256;
+const MAX_ATTEMPTS: usize = 256;
 
 /// The type of text that a gap matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl FromStr for Pattern {
             let (inside, after) = after
                 .split_once('}')
                 .ok_or_else(|| PatternError::Unclosed(text.to_owned()))?;
-            pieces.push(piece(inside)?);
+            pieces.push(parse_piece(inside)?);
             rest = after;
         }
         if !rest.is_empty() {
@@ -115,7 +115,7 @@ impl FromStr for Pattern {
     }
 }
 
-fn piece(inside: &str) -> Result<Piece, PatternError> {
+fn parse_piece(inside: &str) -> Result<Piece, PatternError> {
     if let Some((name, literal)) = inside.split_once('=') {
         return Ok(Piece::Named {
             name: name.to_owned(),
@@ -172,7 +172,7 @@ impl Pattern {
         let text = truncate(text, SEARCHED_BYTES);
         let mut search = Search {
             whole: false,
-            attempts: ATTEMPTS,
+            attempts: MAX_ATTEMPTS,
             capture,
         };
         let mut from = 0;
@@ -187,7 +187,7 @@ impl Pattern {
                 }
                 _ => at,
             };
-            if search.follow(&self.pieces, &text[start..]).is_some() {
+            if search.match_pieces(&self.pieces, &text[start..]).is_some() {
                 return true;
             }
             from = at + 1;
@@ -199,10 +199,10 @@ impl Pattern {
     pub(crate) fn find_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
         Search {
             whole: true,
-            attempts: ATTEMPTS,
+            attempts: MAX_ATTEMPTS,
             capture,
         }
-        .follow(&self.pieces, text)
+        .match_pieces(&self.pieces, text)
         .is_some()
     }
 }
@@ -253,46 +253,46 @@ struct Search<'c, 'p> {
 
 impl<'p> Search<'_, 'p> {
     /// Matches `pieces` at the start of `text`. Open gaps try the nearest literal first.
-    fn follow(&mut self, pieces: &'p [Piece], text: &str) -> Option<()> {
+    fn match_pieces(&mut self, pieces: &'p [Piece], text: &str) -> Option<()> {
         self.attempts = self.attempts.checked_sub(1)?;
         let Some((piece, later)) = pieces.split_first() else {
             return (!self.whole || text.is_empty()).then_some(());
         };
-        let (name, held) = match piece {
+        let (name, gap_text) = match piece {
             Piece::Literal(literal) => {
-                return self.follow(later, text.strip_prefix(literal.as_str())?);
+                return self.match_pieces(later, text.strip_prefix(literal.as_str())?);
             }
             Piece::Named { name, literal } => {
-                self.follow(later, text.strip_prefix(literal.as_str())?)?;
+                self.match_pieces(later, text.strip_prefix(literal.as_str())?)?;
                 (name, literal.as_str())
             }
             Piece::Gap { name, gap } => {
-                let near = truncate(text, GAP_BYTES);
+                let window = truncate(text, GAP_BYTES);
                 let limit = if *gap == Gap::Any {
-                    near.len()
+                    window.len()
                 } else {
-                    gap.end(near)?
+                    gap.end(window)?
                 };
                 let length = match (gap, later.first()) {
                     (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
                         memmem::find_iter(truncate(text, limit + next.len()).as_bytes(), next)
                             .take(self.attempts)
-                            .find(|length| self.follow(later, &text[*length..]).is_some())?
+                            .find(|length| self.match_pieces(later, &text[*length..]).is_some())?
                     }
-                    _ => self.follow(later, &text[limit..]).map(|()| limit)?,
+                    _ => self.match_pieces(later, &text[limit..]).map(|()| limit)?,
                 };
-                let held = &text[..length];
+                let gap_text = &text[..length];
                 (
                     name,
                     if *gap == Gap::Quoted {
-                        held.trim_matches('"')
+                        gap_text.trim_matches('"')
                     } else {
-                        held
+                        gap_text
                     },
                 )
             }
         };
-        (self.capture)(name, held);
+        (self.capture)(name, gap_text);
         Some(())
     }
 }

@@ -8,7 +8,7 @@ use crate::format::{Header, rfc3339};
 use crate::line::truncate;
 
 /// Fields that hold the log line, best first.
-const MESSAGE: &[&str] = &[
+const MESSAGE_FIELDS: &[&str] = &[
     "log",
     "line",
     "message",
@@ -19,7 +19,7 @@ const MESSAGE: &[&str] = &[
     "msg",
 ];
 /// Fields that identify the member, best first.
-const LABEL: &[&str] = &[
+const LABEL_FIELDS: &[&str] = &[
     "pod_name",
     "podname",
     "pod",
@@ -36,17 +36,17 @@ const LABEL: &[&str] = &[
 /// One entry of an export.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Entry {
-    pub(super) message: Choice,
-    pub(super) label: Choice,
+    pub(super) message: RankedValue,
+    pub(super) label: RankedValue,
     pub(super) program: String,
     pub(super) time: Option<Timestamp>,
 }
 
 /// The best value seen so far, with its rank. A lower rank is better.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Choice(Option<(usize, String)>);
+pub(super) struct RankedValue(Option<(usize, String)>);
 
-impl Choice {
+impl RankedValue {
     pub(super) fn offer(&mut self, rank: usize, value: &str) {
         if self.0.as_ref().is_none_or(|(best, _)| rank < *best) {
             self.0 = Some((rank, value.to_owned()));
@@ -78,9 +78,9 @@ impl Entry {
                 .iter()
                 .position(|known| known.eq_ignore_ascii_case(name))
         };
-        if let Some(rank) = rank(MESSAGE) {
+        if let Some(rank) = rank(MESSAGE_FIELDS) {
             self.message.offer(rank, value);
-        } else if let Some(rank) = rank(LABEL) {
+        } else if let Some(rank) = rank(LABEL_FIELDS) {
             self.label.offer(rank, truncate(value, 256));
         } else if rank(&["timestamp", "time", "date"]).is_some() {
             self.time = self.time.or_else(|| rfc3339(value));
@@ -95,7 +95,7 @@ impl Entry {
             && !name.starts_with("std")
         {
             // Ansible repeats `stdout` and `stderr` as arrays of lines.
-            self.message.offer(MESSAGE.len(), value);
+            self.message.offer(MESSAGE_FIELDS.len(), value);
         }
     }
 }

@@ -7,7 +7,7 @@ use std::io::Read;
 use super::export::{Entry, Table, journal_field, starts_journal_entry};
 use super::input::{Filter, clean, read_blocks};
 use super::json_export::JsonExport;
-use super::layout::{Layout, continues, next_record, unframed, width};
+use super::layout::{Layout, is_continuation, next_record, strip_border, width};
 use super::segment::{Segment, join_by_member};
 use super::timeline::Timeline;
 use crate::catalogue::{Candidate, Catalogue};
@@ -41,7 +41,7 @@ pub(super) fn read_file<'c>(
         journal: None,
         table: None,
     };
-    let bytes = read_blocks(input, filter, &mut |block| reader.block(block))?;
+    let bytes = read_blocks(input, filter, &mut |block| reader.read_block(block))?;
     reader.flush()?;
     let mut segments = Vec::new();
     for timeline in reader.router.timelines {
@@ -51,7 +51,7 @@ pub(super) fn read_file<'c>(
         .into_iter()
         .partition(|segment| segment.scanner.stats.recognized_lines > 0);
     let mut members = join_by_member(members)?;
-    let is_alone = members.len() == 1;
+    let has_one_member = members.len() == 1;
     let stats = &mut members
         .first_mut()
         .ok_or(LogError::NotALog {
@@ -63,7 +63,7 @@ pub(super) fn read_file<'c>(
         .iter()
         .map(|segment| segment.scanner.stats.unrecognized_lines)
         .sum::<u64>();
-    if is_alone {
+    if has_one_member {
         (stats.lines, stats.bytes) = (reader.lines, bytes);
     }
     Ok(members)
@@ -82,7 +82,7 @@ struct FileReader<'c> {
 }
 
 impl FileReader<'_> {
-    fn block(&mut self, block: &str) -> Result<(), LogError> {
+    fn read_block(&mut self, block: &str) -> Result<(), LogError> {
         let layout = *self.layout.get_or_insert_with(|| Layout::detect(block));
         let catalogue = self.router.catalogue;
         let mut occurrences = catalogue
@@ -96,11 +96,11 @@ impl FileReader<'_> {
             let end = memchr::memchr(b'\n', &block.as_bytes()[start..])
                 .map_or(block.len(), |at| start + at);
             let line = &block[start..end];
-            let line = unframed(line.strip_suffix('\r').unwrap_or(line));
+            let line = strip_border(line.strip_suffix('\r').unwrap_or(line));
             start = end + 1;
             self.lines += 1;
             if let Layout::Wrapped(columns) = layout {
-                self.wrapped_line(line, columns)?;
+                self.read_wrapped_line(line, columns)?;
                 continue;
             }
             candidates.clear();
@@ -109,13 +109,13 @@ impl FileReader<'_> {
             }
             self.router.number = self.lines;
             let truncated = matches!(layout, Layout::Truncated(columns) if width(line) == columns);
-            self.line(line, &candidates, truncated)?;
+            self.read_line(line, &candidates, truncated)?;
         }
         Ok(())
     }
 
-    fn wrapped_line(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
-        if self.wrapped.is_empty() || !continues(line) {
+    fn read_wrapped_line(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
+        if self.wrapped.is_empty() || !is_continuation(line) {
             self.end_wrapped_line()?;
             self.router.number = self.lines;
         }
@@ -132,11 +132,11 @@ impl FileReader<'_> {
 
     fn end_wrapped_line(&mut self) -> Result<(), LogError> {
         let line = std::mem::take(&mut self.wrapped);
-        self.line(&line, &self.router.catalogue.candidates(&line), false)
+        self.read_line(&line, &self.router.catalogue.candidates(&line), false)
     }
 
     #[inline]
-    fn line(
+    fn read_line(
         &mut self,
         line: &str,
         candidates: &[Candidate],
@@ -149,7 +149,7 @@ impl FileReader<'_> {
         let mut unwrapped = unwrap_line(line);
         unwrapped.meta.truncated = truncated && unwrapped.meta.header.format != Format::ZapJson;
         if self.router.joiner.needs_joining(&unwrapped) {
-            return self.router.route_new(line, unwrapped);
+            return self.router.route_decoded(line, unwrapped);
         }
         if unwrapped.meta.header.format == Format::Plain && !unwrapped.meta.is_foreign() {
             if self.start_export(line, &unwrapped)? {
@@ -215,7 +215,7 @@ impl FileReader<'_> {
         self.router
             .joiner
             .flush()
-            .map_or(Ok(()), |line| self.router.route_new("", line))
+            .map_or(Ok(()), |line| self.router.route_decoded("", line))
     }
 }
 
@@ -247,13 +247,13 @@ impl Router<'_> {
             if meta.producer == Producer::Unknown || producer == Producer::Foreign {
                 meta.producer = producer;
             }
-            self.route_new(line, unwrapped)?;
+            self.route_decoded(line, unwrapped)?;
         }
         Ok(())
     }
 
     /// Routes text that was decoded or rejoined, so the search of its block does not apply.
-    fn route_new(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
+    fn route_decoded(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
         let whole = if self.joiner.needs_joining(&unwrapped) {
             self.joiner.join(raw, unwrapped)
         } else {
@@ -303,15 +303,15 @@ impl Router<'_> {
         } else if line.meta.is_foreign() {
             return Ok(());
         }
-        let stays = self
-            .timelines
-            .get(self.current)
-            .is_some_and(|timeline| match &*line.label {
-                "" => timeline.label.is_empty() || !is_record,
-                label => timeline.label == label,
-            });
-        if !stays {
-            self.select(truncate(&line.label, 1024))?;
+        let is_same_timeline =
+            self.timelines
+                .get(self.current)
+                .is_some_and(|timeline| match &*line.label {
+                    "" => timeline.label.is_empty() || !is_record,
+                    label => timeline.label == label,
+                });
+        if !is_same_timeline {
+            self.select_timeline(truncate(&line.label, 1024))?;
         }
         if is_record
             && !candidates.is_empty()
@@ -345,7 +345,7 @@ impl Router<'_> {
         Ok(())
     }
 
-    fn select(&mut self, label: &str) -> Result<(), LogError> {
+    fn select_timeline(&mut self, label: &str) -> Result<(), LogError> {
         let known = self
             .timelines
             .iter()

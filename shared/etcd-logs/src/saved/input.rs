@@ -39,23 +39,26 @@ pub(super) fn read_blocks(
     refuse_binary(&start)?;
 
     let mut buffer = Vec::new();
-    let (mut kept, mut total) = (0, 0);
+    let (mut leftover_bytes, mut total) = (0, 0);
     loop {
-        if buffer.len() < kept + BLOCK_BYTES {
+        if buffer.len() < leftover_bytes + BLOCK_BYTES {
             buffer.extend_from_slice(&vec![0; 2 * BLOCK_BYTES]);
         }
-        let read =
-            fill(&mut reader, &mut buffer[kept..kept + BLOCK_BYTES]).map_err(LogError::Read)?;
+        let read = fill(
+            &mut reader,
+            &mut buffer[leftover_bytes..leftover_bytes + BLOCK_BYTES],
+        )
+        .map_err(LogError::Read)?;
         total += read as u64;
-        let fresh = &buffer[kept..kept + read];
-        if kept + memchr(b'\n', fresh).unwrap_or(read) > MAX_LINE_BYTES {
+        let new_bytes = &buffer[leftover_bytes..leftover_bytes + read];
+        if leftover_bytes + memchr(b'\n', new_bytes).unwrap_or(read) > MAX_LINE_BYTES {
             return Err(LogError::LineTooLong);
         }
         let is_last = read < BLOCK_BYTES;
         let end = if is_last {
-            kept + read
+            leftover_bytes + read
         } else {
-            memrchr(b'\n', fresh).map_or(0, |at| kept + at + 1)
+            memrchr(b'\n', new_bytes).map_or(0, |at| leftover_bytes + at + 1)
         };
         if end > 0 {
             let bytes = &buffer[..end];
@@ -63,20 +66,20 @@ pub(super) fn read_blocks(
             let text = std::str::from_utf8(bytes)
                 .map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
             let text = clean(&text);
-            let is_edge = is_last || total == read as u64;
+            let is_first_or_last = is_last || total == read as u64;
             block(
-                is_edge
+                is_first_or_last
                     .then(|| filter(&text))
                     .flatten()
                     .as_deref()
                     .unwrap_or(&text),
             )?;
-            buffer.copy_within(end..kept + read, 0);
+            buffer.copy_within(end..leftover_bytes + read, 0);
         }
         if is_last {
             return Ok(total);
         }
-        kept = kept + read - end;
+        leftover_bytes = leftover_bytes + read - end;
     }
 }
 
@@ -168,7 +171,7 @@ fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
 
 /// Undoes what terminals, browsers, word processors and rsyslog do to text.
 pub(super) fn clean(text: &str) -> Cow<'_, str> {
-    const REPLACED: &[(&str, &str)] = &[
+    const REPLACEMENTS: &[(&str, &str)] = &[
         ("\0", ""),
         ("\u{feff}", ""),
         ("\u{a0}", " "),
@@ -203,7 +206,7 @@ pub(super) fn clean(text: &str) -> Cow<'_, str> {
         text = first.into_iter().chain(rest).collect::<String>().into();
     }
     if memchr3(0, b'&', b'#', bytes).is_some() || !bytes.is_ascii() {
-        for (from, to) in REPLACED {
+        for (from, to) in REPLACEMENTS {
             if memchr::memmem::find(text.as_bytes(), from.as_bytes()).is_some() {
                 text = text.replace(from, to).into();
             }

@@ -37,7 +37,7 @@ pub(super) struct JsonExport {
     open: Vec<Container>,
     /// The label of the text in front of the document.
     label: String,
-    found: bool,
+    has_log_lines: bool,
 }
 
 impl JsonExport {
@@ -67,7 +67,7 @@ impl JsonExport {
     }
 
     pub(super) fn begin(&mut self, label: String) {
-        (self.label, self.found) = (label, false);
+        (self.label, self.has_log_lines) = (label, false);
     }
 
     pub(super) fn read(&mut self, mut text: &str, sink: Sink<'_>) -> Result<(), LogError> {
@@ -83,16 +83,16 @@ impl JsonExport {
                 '}' | ']' => self.pop(sink)?,
                 '"' => {
                     let Some((string, after)) = split_string(rest) else {
-                        self.scalar(rest, "\"", sink)?;
+                        self.read_scalar(rest, "\"", sink)?;
                         return self.close(sink);
                     };
-                    self.scalar(string, "\"", sink)?;
+                    self.read_scalar(string, "\"", sink)?;
                     rest = after;
                 }
                 _ => {
                     let word;
                     (word, rest) = text.split_at(text.find([',', '}', ']']).unwrap_or(text.len()));
-                    self.scalar(word, "", sink)?;
+                    self.read_scalar(word, "", sink)?;
                 }
             }
             text = rest;
@@ -123,7 +123,7 @@ impl JsonExport {
         Ok(())
     }
 
-    fn scalar(&mut self, value: &str, quote: &str, sink: Sink<'_>) -> Result<(), LogError> {
+    fn read_scalar(&mut self, value: &str, quote: &str, sink: Sink<'_>) -> Result<(), LogError> {
         let Some(open) = self.open.last_mut() else {
             return Ok(());
         };
@@ -193,7 +193,7 @@ impl JsonExport {
             }
             _ if entry.message.get().is_some() => self.emit(entry, sink),
             // A document without log lines counts as one unrecognized line.
-            None if !self.found => {
+            None if !self.has_log_lines => {
                 entry.message.offer(0, "{}");
                 self.emit(entry, sink)
             }
@@ -202,7 +202,7 @@ impl JsonExport {
     }
 
     fn emit(&mut self, mut entry: Entry, sink: Sink<'_>) -> Result<(), LogError> {
-        self.found = true;
+        self.has_log_lines = true;
         for outer in self.open.iter().rev() {
             entry.label.merge(&outer.entry.label);
         }

@@ -25,7 +25,7 @@ pub(super) enum Layout {
 impl Layout {
     /// Decides by the longest lines in the first block of a file.
     pub(super) fn detect(block: &str) -> Self {
-        let lines: Vec<&str> = block.lines().take(2000).map(unframed).collect();
+        let lines: Vec<&str> = block.lines().take(2000).map(strip_border).collect();
         let widest = lines.iter().map(|line| width(line)).max().unwrap_or(0);
         let is_export = lines
             .iter()
@@ -34,14 +34,18 @@ impl Layout {
         if is_export || !WIDTHS.contains(&widest) {
             return Self::Intact;
         }
-        let (mut full, mut continued, mut incomplete) = (0, 0, 0);
+        let (mut full_lines, mut continued, mut incomplete) = (0, 0, 0);
         let mut wordings = Vec::new();
         for (number, line) in lines.iter().enumerate() {
             if width(line) < widest || !starts_record(line) {
                 continue;
             }
-            full += 1;
-            continued += usize::from(lines.get(number + 1).is_some_and(|next| continues(next)));
+            full_lines += 1;
+            continued += usize::from(
+                lines
+                    .get(number + 1)
+                    .is_some_and(|next| is_continuation(next)),
+            );
             let unwrapped = unwrap_line(line);
             let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
             if record.header.format == Format::ZapJson {
@@ -61,10 +65,11 @@ impl Layout {
         wordings.sort_unstable();
         wordings.dedup();
         // Repeats of one message have the same length anyway. Different messages rarely do.
-        let is_limit = incomplete > 0 || wordings.len() > 2;
-        if continued * 2 > full && (is_limit || continued > 1 && !wordings.is_empty()) {
+        let has_width_limit = incomplete > 0 || wordings.len() > 2;
+        if continued * 2 > full_lines && (has_width_limit || continued > 1 && !wordings.is_empty())
+        {
             Self::Wrapped(widest)
-        } else if is_limit {
+        } else if has_width_limit {
             Self::Truncated(widest)
         } else {
             Self::Intact
@@ -78,7 +83,7 @@ pub(super) fn width(line: &str) -> usize {
 
 /// A line without the border that k9s and similar tools draw around it.
 #[inline(always)]
-pub(super) fn unframed(line: &str) -> &str {
+pub(super) fn strip_border(line: &str) -> &str {
     match line.strip_prefix("│") {
         Some(inner) => inner
             .strip_prefix(' ')
@@ -91,7 +96,7 @@ pub(super) fn unframed(line: &str) -> &str {
 }
 
 /// Whether a line can be the rest of the previous line.
-pub(super) fn continues(line: &str) -> bool {
+pub(super) fn is_continuation(line: &str) -> bool {
     // etcd 3.4 starts with a warning that has no time, and etcdctl ends with an error that has none.
     !line.is_empty()
         && !line.contains("[WARNING] ")

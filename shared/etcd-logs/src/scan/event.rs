@@ -125,7 +125,7 @@ impl Scanner<'_> {
                 self.run
                     .resolve(catalogue, OverWhen::Consistent, None, self.time);
                 self.run.mark_working();
-                self.look_for_work(line.text);
+                self.check_signs_of_work(line.text);
             }
             EventKind::Leader if !self.precedes(record, self.run.leadership.missed_at) => {
                 self.run

@@ -48,8 +48,9 @@ impl Scanner<'_> {
         if !later.voters.is_empty() {
             self.voters = later.voters;
         }
-        if let Some(opening) = later.opening {
-            self.run.continue_with(self.catalogue, opening, overlaps);
+        if let Some(lines_before_start) = later.lines_before_start {
+            self.run
+                .continue_with(self.catalogue, lines_before_start, overlaps);
             let same_start = self.run.continues_with(later.first_step);
             if self.stats.starts == 0 {
                 self.first_step = later.first_step;
@@ -114,7 +115,10 @@ impl Scanner<'_> {
         if let Some(previous) = &self.previous {
             self.restarts.remove(previous);
         }
-        let before = self.previous.take().or_else(|| self.opening.take());
+        let before = self
+            .previous
+            .take()
+            .or_else(|| self.lines_before_start.take());
         other.run = std::mem::replace(&mut self.run, before.unwrap_or_default());
         self.run.inherit_alarms(self.catalogue, &mut other.run);
         self.stats.starts -= 1;
@@ -122,7 +126,7 @@ impl Scanner<'_> {
         self.stats.last_time = self.run.active.last_time().or(self.stats.last_time);
         other.run.summary.number = 1;
         other.stats.starts = 1;
-        other.opening = Some(Run::default());
+        other.lines_before_start = Some(Run::default());
         other
     }
 }

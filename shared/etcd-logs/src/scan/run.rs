@@ -150,7 +150,7 @@ impl Run {
             later.resolve_until(catalogue, known.event, known.peer.as_deref(), known.time);
         }
         for Resolution { event, peer, time } in &later.events {
-            self.remember(*event, peer.as_deref(), *time);
+            self.record_resolution(*event, peer.as_deref(), *time);
             self.resolve_until(
                 catalogue,
                 *event,
@@ -242,11 +242,11 @@ impl Run {
         peer: Option<&str>,
         time: Option<Timestamp>,
     ) {
-        self.remember(event, peer, time);
+        self.record_resolution(event, peer, time);
         self.resolve_until(catalogue, event, peer, None);
     }
 
-    fn remember(&mut self, event: OverWhen, peer: Option<&str>, time: Option<Timestamp>) {
+    fn record_resolution(&mut self, event: OverWhen, peer: Option<&str>, time: Option<Timestamp>) {
         let is_same =
             |known: &&mut Resolution| (known.event, known.peer.as_deref()) == (event, peer);
         if let Some(known) = self.events.iter_mut().find(is_same) {
@@ -299,11 +299,11 @@ impl Run {
                 continue;
             }
             if let Some(peer) = peer {
-                let named = tally.peers.remove(peer);
-                if !tally.peers.is_empty() || !named && !tally.anonymous {
+                let names_peer = tally.peers.remove(peer);
+                if !tally.peers.is_empty() || !names_peer && !tally.anonymous {
                     continue;
                 }
-                if named {
+                if names_peer {
                     // The resolved finding should still name its peer.
                     tally.peers.insert(peer.to_owned());
                 }

@@ -87,7 +87,7 @@ pub(crate) struct Scanner<'c> {
     pub(crate) stats: LogStats,
     pub(crate) identity: Identity,
     /// The lines before the first start. They may continue a run from an earlier segment.
-    pub(super) opening: Option<Run>,
+    pub(super) lines_before_start: Option<Run>,
     /// The step of the first start line.
     pub(super) first_step: u8,
     pub(super) history: Tallies,
@@ -106,7 +106,7 @@ pub(crate) struct Scanner<'c> {
     /// The last such message that matched nothing, and how many lines had been read by then.
     pub(super) bare_message: (u64, String),
     /// The functions of a crash are being collected.
-    pub(super) tracing: bool,
+    pub(super) is_in_stack_trace: bool,
     /// Reused for each line.
     pub(super) found: Vec<SignatureMatch>,
 }
@@ -118,7 +118,7 @@ impl<'c> Scanner<'c> {
             file,
             stats: LogStats::default(),
             identity: Identity::default(),
-            opening: None,
+            lines_before_start: None,
             first_step: 0,
             history: Tallies::default(),
             previous: None,
@@ -130,7 +130,7 @@ impl<'c> Scanner<'c> {
             collected_later: false,
             bare_messages: false,
             bare_message: (0, String::new()),
-            tracing: false,
+            is_in_stack_trace: false,
             found: Vec::new(),
         }
     }
@@ -160,7 +160,7 @@ impl<'c> Scanner<'c> {
                 || run.unmatched_warnings > 0
                 || self.run.leadership.is_leaderless()
             {
-                self.look_for_work(line.text);
+                self.check_signs_of_work(line.text);
             }
             return None;
         }
@@ -168,7 +168,7 @@ impl<'c> Scanner<'c> {
     }
 
     #[cold]
-    pub(super) fn look_for_work(&mut self, text: &str) {
+    pub(super) fn check_signs_of_work(&mut self, text: &str) {
         if SIGNS_OF_WORK.iter().any(|sign| text.contains(sign)) {
             self.run.mark_working();
         }
@@ -200,7 +200,7 @@ impl<'c> Scanner<'c> {
         }
         let mut matched = false;
         if record.header.format == Format::GoTrace {
-            self.trace(line.text);
+            self.add_stack_frame(line.text);
         } else {
             for candidate in line.candidates {
                 if let Candidate::Event(event, text) = *candidate {
@@ -283,7 +283,7 @@ impl<'c> Scanner<'c> {
         let is_second_hand = line.meta.producer.is_second_hand()
             || matched && !self.bare_messages && !line.text.contains(".go:");
         if !is_second_hand {
-            self.look_for_work(line.text);
+            self.check_signs_of_work(line.text);
         }
         is_second_hand
     }
@@ -304,7 +304,7 @@ impl<'c> Scanner<'c> {
             }
         }
         if meta.header.format.is_structured() {
-            self.tracing = false;
+            self.is_in_stack_trace = false;
             if stats.format.is_none() {
                 stats.format = Some(meta.header.format);
                 stats.first_time = stats.first_time.filter(|_| !self.collected_later);
@@ -317,12 +317,17 @@ impl<'c> Scanner<'c> {
     }
 
     /// Collects the functions of the goroutine that crashed.
-    fn trace(&mut self, text: &str) {
-        let Some(panic) = self.run.panics.last_mut().filter(|_| self.tracing) else {
+    fn add_stack_frame(&mut self, text: &str) {
+        let Some(panic) = self
+            .run
+            .panics
+            .last_mut()
+            .filter(|_| self.is_in_stack_trace)
+        else {
             return;
         };
         if text.starts_with("goroutine ") {
-            self.tracing = panic.functions.is_empty();
+            self.is_in_stack_trace = panic.functions.is_empty();
         } else if !is_source_location(text) && panic.functions.len() < MAX_FUNCTIONS {
             let name = match text.strip_prefix("created by ") {
                 Some(creator) => creator.split(' ').next(),
@@ -335,7 +340,7 @@ impl<'c> Scanner<'c> {
     /// Stores a finished run as the previous run, and merges the one before it into the history.
     pub(super) fn archive_run(&mut self, run: Run) {
         if run.summary.number == 0 {
-            self.opening = Some(run);
+            self.lines_before_start = Some(run);
         } else {
             self.stats.crashes += u64::from(run.crashed());
             self.restarts.add(&run);
@@ -346,9 +351,9 @@ impl<'c> Scanner<'c> {
     pub(crate) fn finish(mut self) -> Scan {
         let catalogue = self.catalogue;
         self.stats.crashes += u64::from(self.run.crashed())
-            + u64::from(self.opening.as_ref().is_some_and(Run::crashed));
+            + u64::from(self.lines_before_start.as_ref().is_some_and(Run::crashed));
         if self.stats.starts == 1 {
-            self.previous = self.opening.take();
+            self.previous = self.lines_before_start.take();
         }
         // If the log ends early in another start, the run before it explains the restart.
         let undecided = !self.run.has_outcome()
@@ -377,7 +382,7 @@ impl<'c> Scanner<'c> {
         let failure = run.summary.failure.as_mut();
         let crash = failure.and_then(|failure| crash_site::explain(failure, &run.panics));
         let mut earlier = Tallies::default();
-        earlier.absorb_run(self.opening);
+        earlier.absorb_run(self.lines_before_start);
         earlier.absorb(self.history);
         earlier.absorb_run(self.previous);
         // Every start and every election begins without a leader, so that is not worth listing.

@@ -90,7 +90,7 @@ impl Scanner<'_> {
             if peer.is_none() && record.header.format.is_zap() {
                 peer = PEER_FIELDS.iter().find_map(|name| record.field(name));
             }
-            self.count(line, record, &found, peer.as_deref());
+            self.count_matches(line, record, &found, peer.as_deref());
         }
         self.found = found;
         is_expected || !self.found.is_empty()
@@ -130,13 +130,13 @@ impl Scanner<'_> {
         let line = record.header;
         let evidence = self.evidence(number, record);
         // The journal can list an exit before the last lines of the process.
-        let says_less = |known: &mut Failure| {
+        let lacks_reason = |known: &mut Failure| {
             known.evidence.text.is_empty()
                 || known.writer == Writer::Supervisor && known.ids.is_empty()
         };
-        self.run.summary.failure.take_if(says_less);
+        self.run.summary.failure.take_if(lacks_reason);
         if line.format == Format::GoPanic {
-            self.tracing = true;
+            self.is_in_stack_trace = true;
             if self.run.panics.len() < MAX_PANICS {
                 self.run.panics.push(PanicTrace {
                     evidence: evidence.clone(),
@@ -182,7 +182,7 @@ impl Scanner<'_> {
         }
     }
 
-    fn count(
+    fn count_matches(
         &mut self,
         line: &Line<'_>,
         record: &Record<'_>,

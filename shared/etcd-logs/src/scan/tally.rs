@@ -91,7 +91,7 @@ impl Tally {
             self.note_time(time);
         }
         if self.latest.last().is_none_or(|(last, _)| *last != text) {
-            self.keep(text, self.first.clone());
+            self.set_latest_sample(text, self.first.clone());
         }
         if let Some((_, sample)) = self.latest.last_mut() {
             (sample.number, sample.time, sample.header) = (line.number, time, line.meta.header);
@@ -103,7 +103,7 @@ impl Tally {
         }
     }
 
-    fn keep(&mut self, text: usize, sample: Sample) {
+    fn set_latest_sample(&mut self, text: usize, sample: Sample) {
         self.latest.retain(|(known, _)| *known != text);
         self.latest.push((text, sample));
     }
@@ -143,7 +143,7 @@ impl Tally {
         later
             .latest
             .into_iter()
-            .for_each(|(text, sample)| self.keep(text, sample));
+            .for_each(|(text, sample)| self.set_latest_sample(text, sample));
         later.peers.iter().for_each(|peer| self.note_peer(peer));
         later
             .recent

@@ -6,7 +6,7 @@ use crate::line::{Wrapper, truncate};
 
 /// `<date> <time> [<zone>] <host> <program>[<pid>]: <line>`, as journalctl and syslog write it. The
 /// date is skipped, so its language does not matter.
-pub(super) fn with_time(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     let mut rest = line;
     let mut next = || {
         let text = rest.trim_ascii_start();
@@ -20,13 +20,13 @@ pub(super) fn with_time(line: &str) -> Option<Unwrapped<'_>> {
     };
     let (stamp, clock) = std::iter::from_fn(&mut next)
         .take(6)
-        .find_map(|(word, _)| Some((word, clock(word)?)))?;
+        .find_map(|(word, _)| Some((word, parse_clock(word)?)))?;
     let mut host = "";
     for _ in 0..3 {
         let (word, text) = next()?;
         let is_syslog =
             stamp.len() == 8 && !host.is_empty() && line.as_bytes().get(4) != Some(&b'-');
-        if let Some(program) = program(word, is_syslog) {
+        if let Some(program) = program_in_tag(word, is_syslog) {
             let text = text.strip_prefix(' ').unwrap_or(text);
             let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
             unwrapped.label = host.into();
@@ -44,7 +44,7 @@ pub(super) fn with_time(line: &str) -> Option<Unwrapped<'_>> {
 }
 
 /// `<host> etcd[<pid>]: <line>`, which is what remains when someone removes the time.
-pub(super) fn without_time(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_header_without_time(line: &str) -> Option<Unwrapped<'_>> {
     let (before, _) = truncate(line, 100).split_once("]: ")?;
     let text = &line[before.len() + "]: ".len()..];
     let (before, pid) = before.rsplit_once('[')?;
@@ -60,7 +60,7 @@ pub(super) fn without_time(line: &str) -> Option<Unwrapped<'_>> {
 }
 
 /// The seconds in `07:32:27`, an ISO time, `1795332763.650000` or `[ 12.650000]`.
-fn clock(word: &str) -> Option<u32> {
+fn parse_clock(word: &str) -> Option<u32> {
     let bytes = word.as_bytes();
     time_of_day(bytes)
         .or_else(|| time_of_day(bytes.get(10..)?.strip_prefix(b"T")?))
@@ -72,7 +72,7 @@ fn clock(word: &str) -> Option<u32> {
 
 /// The program in a tag. An incomplete tag could be the start of a message, so it needs a known name
 /// or the classic syslog layout.
-fn program(word: &str, is_syslog: bool) -> Option<&str> {
+fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
     let tag = word.strip_suffix(':');
     let with_pid = tag
         .unwrap_or(word)

@@ -14,7 +14,7 @@ use crate::line::{Wrapper, truncate};
 const PREFIX_BYTES: usize = 1024;
 
 /// `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.
-pub(super) fn named(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_source_name(line: &str) -> Option<Unwrapped<'_>> {
     let (first, rest) = line.split_once(' ')?;
     let (name, text) = match first.strip_prefix("[pod/") {
         Some(path) => (path.split_once('/')?.0, rest),
@@ -30,7 +30,7 @@ pub(super) fn named(line: &str) -> Option<Unwrapped<'_>> {
 }
 
 /// The time that `--timestamps` adds.
-pub(super) fn timestamp(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
     let (time, text) = line.split_once(' ')?;
     let mut unwrapped = Unwrapped::new(Wrapper::Prefix, text);
     unwrapped.meta.wrapper_time = Some(rfc3339(time)?);
@@ -38,7 +38,7 @@ pub(super) fn timestamp(line: &str) -> Option<Unwrapped<'_>> {
 }
 
 /// Any text in front of something that starts like a record or a wrapper.
-pub(super) fn any(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
     if ["{\"", "[{", "[\""]
         .iter()
         .any(|json| line.starts_with(json))
@@ -86,7 +86,7 @@ fn starts_record(text: &str) -> bool {
 }
 
 /// Quotation marks of an email, and the line numbers of `grep -n` and `cat -n`.
-pub(super) fn decoration(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_decoration(line: &str) -> Option<Unwrapped<'_>> {
     let line = line.trim_ascii_start();
     let rest = line.trim_start_matches(|c: char| c.is_ascii_digit());
     let text = match rest.len() == line.len() {
@@ -101,7 +101,7 @@ pub(super) fn decoration(line: &str) -> Option<Unwrapped<'_>> {
 /// The words of a prefix that identify a member. Dates, levels and counters change from line to
 /// line, so they are left out.
 pub(crate) fn label_of(prefix: &str) -> String {
-    const NOISE: &[&str] = &[
+    const IGNORED_WORDS: &[&str] = &[
         "etcd", "stderr", "stdout", "debug", "info", "notice", "warn", "warning", "error",
         "critical", "fatal", "panic", "unknown", "ok", "changed",
     ];
@@ -130,7 +130,9 @@ pub(crate) fn label_of(prefix: &str) -> String {
             || is_name
                 && !is_event_id
                 && !is_date
-                && !NOISE.iter().any(|noise| noise.eq_ignore_ascii_case(word))
+                && !IGNORED_WORDS
+                    .iter()
+                    .any(|noise| noise.eq_ignore_ascii_case(word))
         {
             if !label.is_empty() {
                 label.push(' ');

@@ -54,7 +54,10 @@ pub(super) fn logrus(line: &str) -> Option<Unwrapped<'_>> {
         let (header, message) = line.split_once("] ")?;
         let mut unwrapped = Unwrapped::new(Wrapper::Logrus, message.trim_ascii());
         unwrapped.meta.clock = header.get(5..)?.parse().ok();
-        return Some(own_message(unwrapped, header.starts_with("FATA")));
+        return Some(classify_rancher_message(
+            unwrapped,
+            header.starts_with("FATA"),
+        ));
     }
     let (time, rest) = split_string(line.strip_prefix("time=\"")?)?;
     let (level, rest) = rest.strip_prefix(" level=")?.split_once(" msg=")?;
@@ -76,7 +79,7 @@ pub(super) fn logrus(line: &str) -> Option<Unwrapped<'_>> {
             let is_exit = matches!(level, "fatal" | "panic")
                 || unwrapped.text.starts_with("Shutdown request received: ")
                     && !unwrapped.text.contains("context canceled");
-            return Some(own_message(unwrapped, is_exit));
+            return Some(classify_rancher_message(unwrapped, is_exit));
         }
     };
     Some(unwrapped)
@@ -87,7 +90,7 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
 }
 
 /// Most messages of k3s and RKE2 concern other components, whose errors are not etcd's.
-fn own_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
+fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
     // RKE1 logs this way too, but it runs on a workstation and its exit is not etcd's.
     if unwrapped.text.starts_with("[etcd] ") {
         unwrapped.meta.wrapper = Some(Wrapper::Logrus);

@@ -10,7 +10,7 @@ use crate::line::{Wrapper, truncate};
 use crate::matching::SEARCHED_BYTES;
 
 /// The most wrappers that are removed from one line.
-const DEPTH: usize = 6;
+const MAX_WRAPPERS: usize = 6;
 
 /// Tried in this order, and again on what is inside.
 const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
@@ -18,12 +18,12 @@ const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
     runtime::cri,
     runtime::logrus,
     runtime::klog,
-    prefix::named,
-    journald::with_time,
-    prefix::timestamp,
-    journald::without_time,
-    prefix::any,
-    prefix::decoration,
+    prefix::strip_source_name,
+    journald::strip_header,
+    prefix::strip_timestamp,
+    journald::strip_header_without_time,
+    prefix::strip_unknown_prefix,
+    prefix::strip_decoration,
 ];
 
 /// Which program wrote a line, according to its wrapper.
@@ -162,7 +162,7 @@ impl<'l> Unwrapped<'l> {
 /// Removes every wrapper from `line`.
 #[inline]
 pub(crate) fn unwrap_line(line: &str) -> Unwrapped<'_> {
-    unwrap(line, DEPTH)
+    unwrap(line, MAX_WRAPPERS)
 }
 
 #[inline(always)]

@@ -46,7 +46,7 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
     while let Some(raw) = rest.split_inclusive('\n').next() {
         let line = raw.trim();
         let mut length = raw.len();
-        if let Some((found, bytes)) = document(line, rest) {
+        if let Some((found, bytes)) = parse_json_document(line, rest) {
             rows.extend(found);
             (length, has_json) = (bytes, true);
         } else if line.starts_with('{') && line.contains("retrying of unary invoker failed") {
@@ -63,13 +63,13 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
     }
     let output = output.get_or_insert_default();
     for row in rows {
-        add(output, row, &retries);
+        add_row(output, row, &retries);
     }
     output.reached_etcd().then_some(kept)
 }
 
 /// Parses the JSON document at the start of `text`, and returns its rows and its length.
-fn document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)> {
+fn parse_json_document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)> {
     if !first_line.starts_with(['{', '[']) || first_line.starts_with("{\"level\"") {
         return None;
     }
@@ -85,7 +85,7 @@ fn is_prompt_or_summary(line: &str) -> bool {
     line == "Error: unhealthy cluster" || line.split_once("etcdctl ").is_some_and(is_prompt)
 }
 
-fn answer(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
+fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
     let known = output
         .answers
         .iter()
@@ -101,13 +101,13 @@ fn answer(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
 }
 
 /// A later result replaces an earlier one.
-fn add(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
+fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
     // etcdctl reports most failures as a timeout, and logs the real reason separately.
     let explain = |endpoint: &str, error: String| {
         let target = format!("/{}\"", endpoint.rsplit('/').next().unwrap_or(endpoint));
-        let about_it = retries.iter().filter(|line| line.contains(&target));
-        let mut reasons =
-            about_it.filter_map(|line| line.split_once("transport: ")?.1.split(['\\', '"']).next());
+        let endpoint_retries = retries.iter().filter(|line| line.contains(&target));
+        let mut reasons = endpoint_retries
+            .filter_map(|line| line.split_once("transport: ")?.1.split(['\\', '"']).next());
         reasons.next().map_or(error, sanitize)
     };
     match row {
@@ -125,7 +125,7 @@ fn add(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
                     status.leader = MemberId(0);
                 }
             }
-            answer(output, endpoint).status = Some(status);
+            answer_for(output, endpoint).status = Some(status);
         }
         Row::Health(endpoint, health) => {
             let mut health = health.map_err(|error| explain(&endpoint, error));
@@ -143,7 +143,7 @@ fn add(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
                     }));
                 health = Ok(());
             }
-            answer(output, endpoint).health = Some(health);
+            answer_for(output, endpoint).health = Some(health);
         }
     }
 }
@@ -161,7 +161,7 @@ pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(
         .alarms
         .dedup_by(|alarm, kept| alarm == kept || alarm.kind == kept.kind && alarm.member_id.0 == 0);
     for new in file.answers {
-        let known = answer(output, new.endpoint);
+        let known = answer_for(output, new.endpoint);
         known.status = new.status.or(known.status.take());
         known.health = new.health.or(known.health.take());
     }

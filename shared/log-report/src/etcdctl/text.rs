@@ -24,7 +24,7 @@ pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
             (["", ..], Some(Row::Health(_, Err(error)))) => {
                 *error = sanitize(&format!("{error} {}", cells.concat()))
             }
-            _ => rows.push(columns(&cells)?),
+            _ => rows.push(parse_columns(&cells)?),
         }
     } else if line.starts_with("memberID:") || line.starts_with("alarm:CORRUPT") {
         rows.extend(alarms_in(line).into_iter().map(Row::Alarm));
@@ -38,20 +38,20 @@ pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
                     }),
             )
         };
-        rows.push(sentence(line).or_else(|| columns(&cells()))?);
+        rows.push(parse_sentence(line).or_else(|| parse_columns(&cells()))?);
     }
     Some(())
 }
 
-fn endpoint(text: &str) -> Option<String> {
+fn parse_endpoint(text: &str) -> Option<String> {
     (text.contains(':') && !text.contains([' ', '"'])).then(|| sanitize(text))
 }
 
-fn sentence(line: &str) -> Option<Row> {
+fn parse_sentence(line: &str) -> Option<Row> {
     if let Some(rest) = line.strip_prefix("Failed to get the status of endpoint ") {
         let (address, error) = rest.split_once(" (")?;
         return Some(Row::Status(
-            endpoint(address)?,
+            parse_endpoint(address)?,
             Err(sanitize(error.trim_end_matches(')'))),
         ));
     }
@@ -63,10 +63,10 @@ fn sentence(line: &str) -> Option<Row> {
         )),
         _ => return None,
     };
-    Some(Row::Health(endpoint(address)?, health))
+    Some(Row::Health(parse_endpoint(address)?, health))
 }
 
-fn columns(cells: &[&str]) -> Option<Row> {
+fn parse_columns(cells: &[&str]) -> Option<Row> {
     let urls = |text: &str| text.split_terminator(',').map(sanitize).collect();
     Some(match *cells {
         [
@@ -83,17 +83,17 @@ fn columns(cells: &[&str]) -> Option<Row> {
             client_urls: urls(clients),
             is_learner: learner == ["true"],
         }),
-        [address, "true", _, _] => Row::Health(endpoint(address)?, Ok(())),
-        [address, "false", _, error] => Row::Health(endpoint(address)?, Err(sanitize(error))),
+        [address, "true", _, _] => Row::Health(parse_endpoint(address)?, Ok(())),
+        [address, "false", _, error] => Row::Health(parse_endpoint(address)?, Err(sanitize(error))),
         [address, id, version, ref rest @ ..] => Row::Status(
-            endpoint(address)?,
-            Ok(status(id.parse().ok()?, version, rest)?),
+            parse_endpoint(address)?,
+            Ok(parse_status(id.parse().ok()?, version, rest)?),
         ),
         _ => return None,
     })
 }
 
-fn status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<Status> {
+fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<Status> {
     let (sizes, raft) = cells.split_at(
         cells
             .iter()
@@ -121,9 +121,9 @@ fn status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<Status> 
             ..ResponseHeader::default()
         },
         version: sanitize(version),
-        db_size_bytes: bytes(size)?,
-        db_size_in_use_bytes: bytes(in_use).unwrap_or(0),
-        db_size_quota_bytes: bytes(quota).unwrap_or(0),
+        db_size_bytes: parse_size(size)?,
+        db_size_in_use_bytes: parse_size(in_use).unwrap_or(0),
+        db_size_quota_bytes: parse_size(quota).unwrap_or(0),
         leader: if is_leader == "true" {
             member_id
         } else {
@@ -143,7 +143,7 @@ fn status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<Status> 
 }
 
 /// Parses a size such as `2.1 GB`.
-fn bytes(text: &str) -> Option<i64> {
+fn parse_size(text: &str) -> Option<i64> {
     let (number, unit) = text.split_once(' ')?;
     let (_, power) = ["B", "kB", "MB", "GB", "TB"]
         .into_iter()
