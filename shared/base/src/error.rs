@@ -112,7 +112,6 @@ impl ShownError {
         self
     }
 
-    /// The stable name, if it has one.
     pub fn id(&self) -> Option<&'static str> {
         self.id
     }

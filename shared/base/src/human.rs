@@ -10,15 +10,15 @@ pub fn human_time(at: Timestamp) -> String {
     at.round(seconds).unwrap_or(at).to_string()
 }
 
-/// Control characters (C0, DEL, C1), line and paragraph separators, and the characters that
-/// change the direction of text (Unicode's `Bidi_Control`). All fit four hex digits.
+/// Whether `c` is a control character (C0, DEL, C1), a line or paragraph separator, or changes the
+/// direction of text (Unicode's `Bidi_Control`). All of these fit four hex digits.
 pub fn controls_terminal(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
         || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// `1 line`, `2 lines`.
+/// Formats a count with its noun, as in `1 line` or `2 lines`.
 pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -46,7 +46,7 @@ fn push_quoted_run(out: &mut String, run: &str, hidden: bool) {
         out.push_str("')\"");
         return;
     }
-    // Quotes stand alone between quoted pieces: 'a'\''b'.
+    // A single quote is escaped outside the quoted pieces: 'a'\''b'.
     for (index, piece) in run.split('\'').enumerate() {
         if index > 0 {
             out.push_str("\\'");

@@ -64,7 +64,6 @@ pub fn visible_json(value: &Value, pretty: bool) -> String {
         .collect()
 }
 
-/// Characters that change the direction in which text is shown.
 fn changes_text_direction(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

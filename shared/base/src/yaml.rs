@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The YAML reader is large and generic. Reading through this function links one copy of it,
+//! Parses YAML. The parser is large and generic, and these functions link only one copy of it,
 //! optimised for size, instead of one for each type and crate.
 
 use serde_json::Value;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// musl's allocator repeatedly releases and requests memory, which costs hundreds of system calls
-/// in one check.
+/// Replaces musl's allocator, which repeatedly releases and requests memory at a cost of hundreds of
+/// system calls in one check.
 #[global_allocator]
 static ALLOCATOR: dlmalloc::GlobalDlmalloc = dlmalloc::GlobalDlmalloc;

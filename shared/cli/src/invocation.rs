@@ -57,7 +57,7 @@ fn is_plugin_call(argv0: &OsStr, found: Option<PathBuf>) -> bool {
     called.is_absolute() && found.is_some_and(|found| is_same_path(&found, called))
 }
 
-/// Ignores case on Windows, where `which` appends `.EXE` and kubectl appends `.exe`.
+/// Compares paths. Ignores case on Windows, where `which` appends `.EXE` and kubectl `.exe`.
 fn is_same_path(found: &Path, called: &Path) -> bool {
     if cfg!(windows) {
         found.as_os_str().eq_ignore_ascii_case(called)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Chooses the advice that ends a report.
+
 use std::path::Path;
 
 use base::shell::quote;
@@ -207,7 +209,7 @@ fn restore_without_checksum(database: &DbReport, file: &str) -> String {
     )
 }
 
-/// The command of the cluster's own release: up to 3.4 only etcdctl has it, from 3.6 on only etcdutl.
+/// Describes the restore with the release's own tool: etcdctl up to 3.4, and etcdutl after that.
 fn restore_instructions(database: &DbReport, file: &str) -> String {
     let state = database.state.as_ref();
     let version = state.and_then(|state| state.identity.cluster_version.as_deref());

@@ -17,7 +17,6 @@ const SHOWN_FAULTS: usize = 20;
 const SHOWN_PREFIXES: usize = 5;
 const SHOWN_EXAMPLES: usize = 5;
 
-/// The report as text for a person.
 pub fn render(report: &FilesReport) -> String {
     let mut out = String::new();
     let path = format!("{}: ", report.path);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Walks all buckets under one meta page, and collects the database's state and faults.
+
 use std::collections::BTreeMap;
 
 use super::check::{

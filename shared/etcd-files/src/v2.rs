@@ -143,7 +143,7 @@ impl Node {
         self.children.as_ref()?.get(name)
     }
 
-    /// etcd's own check does not see hidden nodes, whose names start with an underscore.
+    /// Returns the children that etcd's own check sees: those without a leading underscore.
     fn visible_children(&self) -> impl Iterator<Item = (&String, &Self)> {
         self.children
             .iter()
@@ -157,7 +157,8 @@ impl Node {
             .sum()
     }
 
-    /// `/0` is the membership. `/2` is authentication, whose empty directories cannot be deleted.
+    /// Counts the keys of clients. Skips the membership in `/0`, and the empty authentication
+    /// directories in `/2`, which cannot be deleted.
     fn user_keys(&self) -> u64 {
         self.visible_children()
             .map(|(name, node)| match name.as_str() {

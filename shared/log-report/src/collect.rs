@@ -125,7 +125,7 @@ struct Collector<'a> {
 }
 
 impl Collector<'_> {
-    /// Includes the argument's own path, because it can be a subdirectory of a bundle.
+    /// Prepends the argument's own path, because it can be a subdirectory of a bundle.
     fn full_path(&self, path: &str) -> String {
         format!("{}/{path}", self.name.trim_end_matches('/'))
     }
@@ -196,7 +196,7 @@ impl Collector<'_> {
     }
 }
 
-/// The directories above the argument can identify a file, but do not exclude one.
+/// Classifies a file. The directories above the argument can identify it, but never exclude it.
 fn kind_of<'p>(path: &'p str, full_path: &'p str) -> Kind<'p> {
     match classify(full_path) {
         Kind::Unrelated => classify(path),

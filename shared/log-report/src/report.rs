@@ -27,7 +27,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// `members` is sorted worst first.
+    /// Builds the report. `members` must be sorted worst first.
     pub(crate) fn new(
         catalogue: &Catalogue,
         mut members: Vec<MemberLog>,

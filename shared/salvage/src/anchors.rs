@@ -40,7 +40,7 @@ pub(crate) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// The `linked` records place the entries. The `unlinked` ones add anchors only where they fit.
+    /// Anchors the entries to the `linked` records, and to the `unlinked` ones that fit those.
     pub fn new<'r>(
         entries: &'a [Entry],
         keys: &'a Keys,
@@ -175,8 +175,8 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// The most anchors that fit each other. A client can put a value again whose first record or entry
-/// is gone, and such a pair does not fit its neighbors.
+/// Returns the most anchors that fit each other. A client can put a value again whose first record or
+/// entry is gone, and such a pair does not fit its neighbors.
 fn longest_chain(mut anchors: Vec<Anchor>) -> Vec<Anchor> {
     anchors.sort_unstable_by_key(|anchor| (anchor.revision, Reverse(anchor.entry)));
     // This is the longest increasing subsequence. `ends` has the best last anchor for each length.
@@ -195,14 +195,14 @@ fn longest_chain(mut anchors: Vec<Anchor>) -> Vec<Anchor> {
     chain
 }
 
-/// An entry creates at most one revision.
+/// Whether `a` can come before `b`, given that an entry creates at most one revision.
 fn precedes(a: Anchor, b: Anchor) -> bool {
     let entries = b.entry.saturating_sub(a.entry) as i64;
     (1..=entries).contains(&(b.revision - a.revision))
 }
 
-/// The revisions between which the entry at `position` took effect, if it did. Both are exclusive.
-/// `end` stands for the entry after the last one of interest.
+/// Returns the revisions between which the entry at `position` took effect, if it did. Both are
+/// exclusive. `end` stands for the entry after the last one of interest.
 pub(crate) fn bounds(anchors: &[Anchor], end: Anchor, position: usize) -> (i64, i64) {
     let at = anchors.partition_point(|anchor| anchor.entry < position);
     let next = anchors.get(at).filter(|next| next.entry < end.entry);

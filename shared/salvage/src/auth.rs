@@ -36,7 +36,7 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// In etcd 3.4, each member hashes a password itself, so the hashes of two files can differ.
+    /// Compares two copies. Ignores password hashes across files: in 3.4 each member makes its own.
     fn agrees_with(&self, other: &Self) -> bool {
         let [ours, theirs] = [self, other].map(|copy| copy.buckets.get("authUsers"));
         let has_same_users = match std::ptr::eq(self.database, other.database) {
@@ -239,7 +239,8 @@ pub(crate) struct AuthRequirements {
 }
 
 impl AuthRequirements {
-    /// `off_at` is an index at which authentication is known to have been off. `was_off` is the user's statement.
+    /// Derives the requirements. `off_at` is an index at which authentication is known to have been
+    /// off, and `was_off` is `--auth-was-off`.
     pub fn of(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
         let index = |state| {
             if let AuthState::At(index) = state {

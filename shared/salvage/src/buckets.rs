@@ -78,8 +78,8 @@ impl BucketList {
         })
     }
 
-    /// A bucket that has pages of its own counts only if they hold records of its kind, because
-    /// they may have been reused.
+    /// Reads the buckets other than `key`. Omits one that holds records of another kind, because its
+    /// pages may have been reused.
     pub fn small_buckets(&self, bolt: &Bolt) -> SmallBuckets {
         let read = |name: &'static str| {
             let pairs = bolt.pairs(self.buckets.get(name.as_bytes())?).ok()?;
@@ -126,7 +126,7 @@ fn first_field(message: &[u8]) -> Option<&[u8]> {
 }
 
 impl SmallBuckets {
-    /// A bucket that could not be read is empty.
+    /// Returns a bucket's records, or none if it could not be read.
     pub fn get(&self, name: &str) -> Pairs {
         self.0.get(name).cloned().unwrap_or_default()
     }
@@ -140,7 +140,7 @@ impl SmallBuckets {
         auth.get(&b"authEnabled"[..]).is_some_and(|on| *on == [1])
     }
 
-    /// etcd raises it with every change of a user or a role, and when authentication is disabled.
+    /// Returns the counter that rises when a user or role changes, or authentication is disabled.
     pub fn auth_revision(&self) -> u64 {
         let bytes = self.get("auth").remove(&b"authRevision"[..]);
         bytes

@@ -34,7 +34,7 @@ pub(crate) enum Source {
     Complete,
 }
 
-/// What holds the neighbors of a record without the record, as after a compaction.
+/// Which structure links a record's neighbors but omits the record, as after a compaction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SkipEvidence {
     No,
@@ -105,7 +105,7 @@ struct Version<'a> {
 }
 
 impl<'a> Version<'a> {
-    /// `copies` are sorted by their flaws.
+    /// Sums up the evidence of equal `copies`, which must be sorted by their flaws.
     fn of(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
         let record = copies[0].0;
         let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
@@ -222,7 +222,7 @@ pub(crate) fn best_copies<'a>(
     Ok(found)
 }
 
-/// The log decides first, and then a majority of the members. Unlinked copies never outvote a linked one.
+/// Chooses by the log, and then by a majority of members. Unlinked copies never outvote linked ones.
 fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
     let best_sourced = versions.iter().max_by_key(|version| version.source)?;
     let eligible = versions.iter().filter(|version| {

@@ -42,7 +42,7 @@ pub(crate) struct Database {
     pub pages: Pages,
     /// Whether it passed the check of `kubectl etcd-health db`.
     pub is_sound: bool,
-    /// The most trusted first, and then the newest.
+    /// The versions of the list of buckets: the most trusted first, and then the newest.
     pub lists: Vec<BucketList>,
     pub verified: VerifiedTrees,
     /// Whether its raft indexes are those of the logs. A restore starts them again.

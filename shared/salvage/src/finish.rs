@@ -27,7 +27,6 @@ const POSSIBLY_DENIED: &str = "holds a transaction of a user other than root tha
     because patch releases of etcd check permissions differently. Name the cluster's exact release with \
     `--etcd-binary FILE`. If this replay already used it, the transaction had its original outcome";
 
-/// The records that a replay wrote.
 type ReplayedRecords = BTreeMap<Revision, Option<KeyId>>;
 
 impl Salvage {
@@ -130,8 +129,8 @@ impl Salvage {
         Ok(written)
     }
 
-    /// The replay's members and versions are its own, so those of the cluster are put back. Alarms
-    /// name members that a restore replaces, and would only block its writes.
+    /// Writes the metadata, with the cluster's members and versions instead of the replay's. Drops the
+    /// alarms, which name members that a restore replaces and would only block its writes.
     fn write_small_buckets(
         &self,
         writer: &mut BoltWriter<'_>,
@@ -160,7 +159,7 @@ impl Salvage {
         writer.small_bucket(b"meta", &meta)
     }
 
-    /// A base from the log alone lacks the fields by which etcd recognizes the format of its database.
+    /// Adds the fields by which etcd recognizes its format. A base from the log alone lacks them.
     fn add_versions(&self, cluster: &mut Pairs, meta: &mut Pairs) {
         let Some(version) = self.cluster_version() else {
             return;
@@ -186,7 +185,7 @@ impl Salvage {
         }
     }
 
-    /// A confirmed record of a replayed revision must name the same key as the replay.
+    /// Checks that each confirmed record names the same key as the replay, and returns the summary.
     fn verify(&mut self, written: &ReplayedRecords) -> Summary {
         let revision = self.last_revision(written);
         let found = self

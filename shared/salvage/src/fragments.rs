@@ -30,15 +30,15 @@ pub(crate) struct Fragment {
 }
 
 impl Fragment {
-    /// The first one whose revision begins in `range`.
+    /// Finds the first fragment whose revision begins in `range`.
     pub fn find(bytes: &[u8], range: Range<usize>) -> Option<Self> {
         let marks = bytes.get(range.start + UNDERSCORE_AT..)?.iter().zip(range);
         let mut candidates = marks.filter(|(byte, _)| **byte == b'_');
         candidates.find_map(|(_, at)| Self::at(bytes, at))
     }
 
-    /// The first one from `start` on whose last page belongs to it, because either a later record
-    /// or the end of the leaf follows. `bytes` begin with a page.
+    /// Finds the first fragment from `start` on whose last page is its own, because a later record or
+    /// the end of the leaf follows. `bytes` must begin at a page boundary.
     pub fn find_whole(bytes: &[u8], mut start: usize, page_bytes: usize) -> Option<Self> {
         loop {
             let found = Self::find(bytes, start..bytes.len())?;

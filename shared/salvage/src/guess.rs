@@ -57,7 +57,7 @@ struct Step<'a> {
     bounds: (i64, i64),
 }
 
-/// The guesses after `entries`. `newest` holds the newest record of each key, by its id.
+/// Infers each key's state after `entries`. `newest` holds the newest record of each key, by id.
 pub(crate) fn guess(
     entries: &[Entry],
     (anchors, end): (&[Anchor], Anchor),

@@ -126,7 +126,7 @@ impl<'a> History<'a> {
         (self.found).partition_point(|found| is_before(found.record.revision, revision))
     }
 
-    /// The same, but faster if that is the record after position `at`.
+    /// Like [`Self::position`], but faster if the result is `at + 1`.
     fn position_after(&self, at: usize, revision: Revision) -> usize {
         match self.found.get(at + 1) {
             Some(next) if next.record.revision == revision => at + 1,
@@ -194,7 +194,7 @@ impl<'a> History<'a> {
         });
     }
 
-    /// An unlinked leaf is evidence only inside a gap, where no verified tree links a record.
+    /// Marks the records that an unlinked leaf omits, but only where no verified tree links a record.
     fn compare_with_unlinked_leaves(&mut self, databases: impl Iterator<Item = &'a Database>) {
         // The furthest position that a leaf has directly after each position.
         let mut neighbors = vec![0; self.found.len()];
@@ -260,8 +260,8 @@ impl<'a> History<'a> {
         })
     }
 
-    /// The highest revision whose state is known in full, if any. That needs a tree that is intact
-    /// up to the compact revision, or up to a point from which no revision is missing.
+    /// Returns the highest revision whose state is known in full, if any. That needs a tree that is
+    /// intact up to the compact revision, or up to a point from which no revision is missing.
     pub fn complete_until(&self) -> Option<i64> {
         let first_uncompacted = Revision::first_of(self.compact_revision.max(1) + 1);
         let mut expected = self
@@ -356,8 +356,8 @@ fn copies(database: &Database, linked: Source) -> impl Iterator<Item = SourcedRe
     )
 }
 
-/// The highest compaction that may have reached the files. The page that records it can be lost, so
-/// a request in a log counts as well.
+/// Returns the highest compaction that may have reached the files. The page that records it can be
+/// lost, so a request in a log counts as well.
 fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
     let logged = timeline.anchors.last().map_or(0, |anchor| anchor.revision);
     let highest = inputs.confirmed_revision().max(logged);

@@ -175,7 +175,8 @@ impl Inputs {
         Ok(())
     }
 
-    /// A database records no cluster id, but it lists the members whose logs have one.
+    /// Fails if the files are from different clusters. A database has no cluster id, so its member list
+    /// is compared with the logs' owners.
     fn check_cluster(&self, owners: &[(&Path, WalIdentity)]) -> Result<(), SalvageError> {
         for (position, a) in self.logs.iter().enumerate() {
             if let Some(b) = self.logs[..position].iter().find(|b| logs_contradict(a, b)) {
@@ -240,7 +241,7 @@ impl Inputs {
     }
 }
 
-/// The check recognizes a single file without meta pages only if it has the usual page size.
+/// Checks `path`. Unlike [`etcd_files::inspect`], also accepts large pages without meta pages.
 fn inspect(path: &Path, watch: Watch<'_>) -> Result<FilesReport, DbError> {
     let check = CheckOptions::for_this_machine();
     let has_large_pages =

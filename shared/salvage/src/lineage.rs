@@ -52,7 +52,7 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
     }
 }
 
-/// A leader writes only one entry for each index, and a committed entry is never replaced.
+/// Whether two logs differ where raft forbids it: within one term, or at a committed index.
 pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     let has_other_start = a.offset == 0 && b.offset == 0 && a.is_restored != b.is_restored;
     has_other_start

@@ -56,7 +56,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// The parts of the log in `directory`.
+    /// Reads the log in `directory`, and returns each part that has no gap.
     pub fn read_all(
         directory: &Path,
         faults: &[FileFault],
@@ -111,7 +111,7 @@ impl Log {
         self.offset + self.entries.len() as u64
     }
 
-    /// The higher value belongs to the log that would win an election.
+    /// Returns the last term and index. The log with the higher pair would win an election.
     pub fn rank(&self) -> (u64, u64) {
         let last = self.entries.last();
         (last.map_or(0, |entry| entry.term), self.end())
@@ -148,7 +148,7 @@ impl Log {
     }
 }
 
-/// A torn last record is normal after a power cut, and etcd had not acknowledged it.
+/// Whether a fault may hide acknowledged entries. A torn last record was never acknowledged.
 fn hides_entries(fault: &FileFault) -> bool {
     use FileFaultKind::{
         BrokenLength, RecordBroken, RecordCrc, RecordTooLong, RecordsBehindEnd, Unreadable,
@@ -217,7 +217,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the number of its writes, or 1 if it has none.
+    /// Adds an entry, and returns the number of its writes, or 1 if it has none.
     fn entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
         // Only `--force-new-cluster` overwrites an entry with another one of the same term.
         let checksum = crc32c::crc32c(&entry.data);
@@ -273,7 +273,7 @@ impl Reader<'_> {
         writes
     }
 
-    /// A snapshot from a leader replaces the entries that were not committed.
+    /// Applies a snapshot record. One from a leader replaces the uncommitted entries.
     fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
         // Only `snapshot restore` records one before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;

@@ -19,7 +19,7 @@ pub(crate) struct Memory {
 }
 
 impl Memory {
-    /// Only Linux reports its limits. On other systems, the memory counts as unlimited.
+    /// Reads the lowest memory limit. On systems other than Linux, memory counts as unlimited.
     pub fn available() -> Self {
         let address_space = read_number("/proc/self/limits", "Max address space");
         let mapped = read_number("/proc/self/status", "VmSize:").unwrap_or(0) << 10;

@@ -96,12 +96,11 @@ pub(crate) fn revision(key: &[u8]) -> Option<Revision> {
     Revision::parse(key).filter(|at| (1..MAX_REVISION).contains(&at.main) && at.sub < SUB_LIMIT)
 }
 
-/// Compares without the mark of a deletion.
+/// Whether `a` precedes `b`, ignoring whether either is a deletion.
 pub(crate) fn is_before(a: Revision, b: Revision) -> bool {
     (a.main, a.sub) < (b.main, b.sub)
 }
 
-/// The revision that would follow in the same transaction.
 pub(crate) fn next_sub_revision(revision: Revision) -> Revision {
     Revision {
         sub: revision.sub + 1,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Chooses the base of a salvage, and the part of a log that is replayed on it.
+//! Chooses the base of a salvage (the keys at one revision), and the log entries to replay on it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ fn count_writes(entries: &[Entry]) -> i64 {
 }
 
 impl Planner<'_> {
-    /// A whole tree that the best log continues is preferred to anything that is pieced together.
+    /// Chooses a plan. Prefers a whole tree that the best log continues to one rebuilt from pages.
     pub fn best(&self) -> Result<Plan, SalvageError> {
         let is_final = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::At(_));
         for database in self
@@ -94,7 +94,7 @@ impl Planner<'_> {
         self.plan_from_whole_log(is_placed)?.map_or(plan, Ok)
     }
 
-    /// Revisions order the databases, because a restore keeps them.
+    /// Sorts the databases by revision, which a restore keeps, unlike the raft index.
     fn newest_first(&self) -> impl Iterator<Item = &Database> {
         let mut databases: Vec<_> = self.inputs.deciding_databases().collect();
         databases.sort_by_key(|db| {
@@ -116,7 +116,6 @@ impl Planner<'_> {
         revision + count_writes(entries) + MAX_DROPPED_REVISIONS >= self.inputs.confirmed_revision()
     }
 
-    /// Takes the last commit of one database as the base.
     fn plan_from_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
         if !database.shares_indexes || database.last_lists().next().is_none() {
             return Ok(None);
@@ -128,7 +127,8 @@ impl Planner<'_> {
         Ok(start.map(|start| self.complete_plan(&history, start)))
     }
 
-    /// The index in `list` has no checksum and can be from another commit, so the log must confirm it.
+    /// Takes the commit of `list` as the base if the log confirms its index, which has no checksum and
+    /// can be from another commit.
     fn base_at_commit(&self, history: &History<'_>, list: &BucketList) -> Option<Plan> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
@@ -221,8 +221,8 @@ impl Planner<'_> {
         Some(start)
     }
 
-    /// A log that reaches back to the first write needs no database. After a restore, it needs the
-    /// restored backup, which is assumed only if the pages are not `is_placed` in the log.
+    /// Plans a replay from the first write, which needs no database. After a restore it needs the
+    /// restored backup, which is assumed unless the pages match the log (`is_placed`).
     fn plan_from_whole_log(&self, is_placed: bool) -> Result<Option<Plan>, SalvageError> {
         let whole = self
             .best_logs()
@@ -282,8 +282,8 @@ impl Planner<'_> {
         }))
     }
 
-    /// `is_retry` chooses the newest base instead of the newest complete one. A shorter replay has
-    /// fewer comparisons that a lost key can fail.
+    /// Builds the base from the records on all pages. `is_retry` chooses the newest base, even if it is
+    /// incomplete, because a shorter replay has fewer comparisons that a lost key can fail.
     pub fn plan_from_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
         for (position, log) in self.inputs.logs.iter().enumerate() {
             let history = History::of(self.inputs, None, Some(log))?;
@@ -348,7 +348,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Nothing shows where these records end, or which entry follows them.
+    /// Builds a base with no replay, for records whose end and following entry are unknown.
     fn plan_without_log(&self) -> Result<Plan, SalvageError> {
         let log = self.inputs.logs.first();
         let history = History::of(self.inputs, None, log)?;
@@ -431,7 +431,7 @@ impl Planner<'_> {
         self.flag_overwritten_writes(plan)
     }
 
-    /// Only a database shows whether a request took effect before `--force-new-cluster` overwrote it.
+    /// Flags the writes that `--force-new-cluster` overwrote. The log cannot show if they applied.
     fn flag_overwritten_writes(&self, mut plan: Plan) -> Plan {
         let entries = plan.log.map_or(&[][..], |log| {
             self.inputs.logs[log].after(plan.applied_index)

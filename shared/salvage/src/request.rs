@@ -97,7 +97,7 @@ struct V2Request {
 }
 
 impl Request {
-    /// Also returns the revision of the authentication data that its sender had, or 0 without a user.
+    /// Decodes a request, and its sender's authentication revision, which is 0 without a user.
     pub fn of(entry: &FullEntry, keys: &mut Keys) -> (Self, u64) {
         let data = entry.data.as_slice();
         let envelope = Envelope::decode(data).unwrap_or_default();
@@ -208,7 +208,7 @@ impl Request {
         matches!(self, Self::Writes(_) | Self::Revoke(_))
     }
 
-    /// Compactions are left out of a replay, so that its records can all be verified.
+    /// Whether a replay includes it. Compactions are left out, so that all records can be verified.
     pub fn is_replayed(&self) -> bool {
         !matches!(
             self,
@@ -248,7 +248,7 @@ fn changes(request: RaftRequest) -> Vec<(Change, Condition)> {
     changes
 }
 
-/// The recursion is bounded, because prost limits the depth of a message.
+/// Appends the changes, including nested ones. prost limits the depth of the recursion.
 fn collect_changes(
     operation: Operation,
     condition: Condition,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which tree of a file is verified.
+//! Finds the real roots of the bucket `key` in a damaged file, and chooses the best of their trees.
 //!
 //! After lost writes, a meta page can lead to an old or reused page while an intact version lies
 //! elsewhere, so every branch is a candidate. A value can imitate a branch, so a candidate counts
@@ -284,7 +284,7 @@ impl RootVerifier<'_> {
         weight
     }
 
-    /// Unless a meta page names the list, the tree that it names must reach its compact revision.
+    /// Returns the highest stored compact revision that a meta page, its tree or the log supports.
     fn stated_compaction(&self, roots: &[(u64, Weight)]) -> i64 {
         let meta_lists = self
             .lists

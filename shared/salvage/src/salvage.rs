@@ -25,7 +25,6 @@ pub enum Replay {
     Impossible,
 }
 
-/// What the user has chosen.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     pub replay: Replay,

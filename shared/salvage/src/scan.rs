@@ -172,8 +172,8 @@ impl Scan<'_> {
         self.read_leaf(page, at, value.get(BucketHeader::BYTES..)?)
     }
 
-    /// `bytes` begin `at` bytes into `page`. The element table locates each record, so the records
-    /// after a lost overflow page still belong to the leaf.
+    /// Reads the leaf in `bytes`, which begin `at` bytes into `page`. The element table locates each
+    /// record, so the records after a lost overflow page still belong to the leaf.
     fn read_leaf(&mut self, page: u64, at: u64, bytes: &[u8]) -> Option<()> {
         let stated = PageHeader::parse(bytes)?.count;
         let count = verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(stated);
@@ -216,7 +216,7 @@ impl Scan<'_> {
         Some(())
     }
 
-    /// If garbage follows a record in the same overflow page, that page belongs to another leaf.
+    /// Whether a record's last page is its own. Garbage after the record shows another leaf's page.
     fn has_own_end(&self, bytes: &[u8], element: LeafElement, next: Option<LeafElement>) -> bool {
         let Some(next) = next else {
             return ends_leaf(bytes, element.end() as usize, self.page_bytes);
@@ -227,7 +227,7 @@ impl Scan<'_> {
         next.key_at == element.end() && (!is_shared || next.key(bytes).and_then(revision).is_some())
     }
 
-    /// `bytes` lie at `origin` in the file.
+    /// Decodes the record in `range` of `bytes`, which begin at the file offset `origin`.
     fn read_record(
         &mut self,
         bytes: &[u8],
@@ -272,8 +272,8 @@ impl Scan<'_> {
     }
 }
 
-/// The first key lies directly after the element table. Its position gives the number of elements
-/// even if the count in the header has changed, and the other positions confirm that number.
+/// Derives the number of elements from the position of the first key, which follows the element table.
+/// The header's count may be damaged, so the other positions confirm the result.
 fn verified_count(page: &[u8], first_key_at: u64) -> Option<u16> {
     let count = (first_key_at - PAGE_HEADER_BYTES as u64) / LeafElement::BYTES as u64;
     u16::try_from(count)
@@ -294,8 +294,8 @@ fn encoded_bytes(kv: &KeyValue<'_>) -> usize {
     heads.sum::<usize>() + kv.key.len() + kv.value.len()
 }
 
-/// bbolt never writes a branch that names one page twice, so such a pointer has changed and its child
-/// still exists. The branch's entry identifies that child if exactly one page fits it.
+/// Repairs branches that name one page twice, which bbolt never writes. The real child still exists,
+/// and is linked again if exactly one page fits the branch's entry.
 fn repair_pointers(pages: &mut Pages) {
     let is_branch = |node: &Node| matches!(node, Node::Branch(_));
     let mut repairs = Vec::new();

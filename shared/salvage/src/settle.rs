@@ -19,7 +19,6 @@ use crate::pages::{Record, SUB_LIMIT};
 use crate::request::{Condition, Request};
 use crate::review::Doubt;
 
-/// A record of the base.
 #[derive(Clone, Copy)]
 pub(crate) struct BaseRecord {
     pub revision: Revision,
@@ -39,7 +38,6 @@ pub(crate) enum Origin {
     Log { entry: usize, write: usize },
 }
 
-/// The keys at the base revision.
 #[derive(Default)]
 pub(crate) struct BaseKeys {
     /// Sorted by revision.
@@ -191,8 +189,8 @@ fn doubt_about(found: FoundRecord<'_>, basis: &Basis<'_>) -> Option<Doubt> {
     }
 }
 
-/// The keys whose revision a later write expects of an unknown key, if the two names differ in one
-/// bit. A client learns that revision from the record itself.
+/// Finds stored keys that differ in one bit from an unknown key whose later write expects their
+/// revision. A client can only have learned that revision from the same record.
 fn keys_with_flipped_bit(
     basis: &Basis<'_>,
     newest: &[Option<FoundRecord<'_>>],
@@ -248,7 +246,7 @@ impl<'a> Corrector<'a> {
         }
     }
 
-    /// `put` is the newest record of the key, unless that is a deletion.
+    /// Returns how `guess` overrules `put`, which is the key's newest record unless it is deleted.
     fn correction(&self, guess: Guess, put: Option<FoundRecord<'_>>) -> Option<Correction> {
         let is_incomplete = !self.basis.is_complete;
         match guess.outcome {

@@ -65,12 +65,12 @@ pub fn write_bumped(
     })
 }
 
-/// etcd takes its revision from the last record, even from an empty one.
+/// Raises the revision with an empty record, because etcd takes it from the last record.
 pub(crate) fn put_bump(records: &mut BucketWriter<'_, '_>, revision: i64) -> io::Result<()> {
     records.put(&Revision::first_of(revision).to_bytes(), &[])
 }
 
-/// etcd carries the compaction out when it starts.
+/// Schedules a compaction, which etcd carries out when it starts.
 pub(crate) fn mark_compacted(meta: &mut Pairs, revision: i64) {
     let revision = Revision::first_of(revision).to_bytes();
     meta.insert(SCHEDULED_COMPACTION.to_vec(), revision);
@@ -95,7 +95,7 @@ pub(crate) fn write_snapshot(
     write().map_err(SalvageError::writing(path))
 }
 
-/// The file holds every Secret, so only its owner can read it.
+/// Creates a file that only its owner can read, because it will hold every Secret.
 pub(crate) fn create_private(path: &Path) -> io::Result<File> {
     let mut options = private_file();
     (options.read(true).write(true).create(true).truncate(true)).open(path)

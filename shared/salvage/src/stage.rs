@@ -90,8 +90,8 @@ struct AlarmRequest {
     alarm: i32,
 }
 
-/// A staged log ends by raising an alarm for a member that does not exist. Every release stores
-/// that, whatever the authentication or earlier alarms, and it creates no revision.
+/// Encodes the end marker of a staged log: an alarm for a member that does not exist. Every release
+/// stores it, whatever the authentication or earlier alarms, and it creates no revision.
 fn last_request() -> Vec<u8> {
     let alarm = AlarmRequest {
         action: ALARM_ACTIVATE,
@@ -126,7 +126,7 @@ impl Salvage {
         self.write_log(&log).map_err(SalvageError::writing(&log))
     }
 
-    /// The base has no members, no versions and no consistent index, like that of a new member.
+    /// Writes the base like a new member's database: without members, versions or consistent index.
     fn write_base(&self, path: &Path, watch: Watch<'_>) -> io::Result<()> {
         let file = create_private(path)?;
         let mut writer = BoltWriter::new(&file)?;
@@ -159,7 +159,7 @@ impl Salvage {
         writer.finish()
     }
 
-    /// The base holds only the newest record of each key, as after a compaction at its revision.
+    /// Returns the `meta` fields that mark the base as compacted, since it has one record per key.
     pub(crate) fn compaction_marks(&self) -> Pairs {
         let revision = Revision::first_of(self.plan.revision).to_bytes();
         let names = [FINISHED_COMPACTION, SCHEDULED_COMPACTION];

@@ -128,9 +128,9 @@ impl Tree {
         until
     }
 
-    /// The pages on the way to the newest records are rewritten by every commit, so they are the
-    /// ones that a power cut hits. Another version of such a page does as well, if it is intact up
-    /// to the compact revision and the log confirms it.
+    /// Replaces a lost subtree with another version that is intact up to the compact revision and
+    /// confirmed by the log. Every commit rewrites the pages that lead to the newest records, so a
+    /// power cut usually damages those.
     pub fn repair_from_other_versions(
         mut self,
         pages: &Pages,

@@ -47,8 +47,8 @@ impl Style {
 }
 
 impl Printer {
-    /// `quiet` drops progress and notes; `plain` drops spinners, symbols and colour (for screen
-    /// readers).
+    /// Creates a printer. `quiet` drops progress and notes. `plain` drops spinners, symbols and colour,
+    /// for screen readers.
     pub fn new(quiet: bool, plain: bool) -> Self {
         if plain {
             anstream::ColorChoice::Never.write_global();

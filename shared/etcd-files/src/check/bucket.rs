@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Lists the top-level buckets, and splits each into units: subtrees that one thread walks.
+
 use super::context::{LostRange, WalkContext, format_key, place};
 use super::leaf::Sink;
 use super::unit::{Unit, UnitTally};

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Opens the pages of a tree, and marks each as used so that a second reference is detected.
+
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, FaultKind, panic_messages};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind};

@@ -24,7 +24,6 @@ pub(crate) struct WalkContext<'a> {
 /// The most pages that bbolt can map at its usual page size (`maxMapSize`). A sparse file can claim
 /// to have more.
 const MAX_PAGES: u64 = 1 << 36;
-/// The maximum number of characters shown of a key.
 const MAX_SHOWN_CHARS: usize = 256;
 
 /// An unreachable range of a bucket's keys.

@@ -8,7 +8,6 @@ use crate::window::Window;
 
 /// This header count means that the first entry holds the real count.
 const COUNT_FOLLOWS: u16 = 0xFFFF;
-/// The number of entries to read at once.
 const BATCH_ENTRIES: u64 = 8192;
 
 /// Checks a stored free list against the pages in use, and returns its length. etcd does not store

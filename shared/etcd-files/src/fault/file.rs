@@ -15,7 +15,6 @@ pub struct FileFault {
     /// The file's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The byte offset in the file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<u64>,
     /// etcd's predicted messages at start-up. Empty if etcd does not notice the fault.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Predicts the panic that etcd prints when it starts on a damaged database.
+
 use serde::Serialize;
 
 use super::kind::FaultKind;
@@ -169,8 +171,8 @@ pub(crate) fn child_on_meta_page() -> Vec<EtcdMessage> {
     texts
 }
 
-/// Old bbolt reports an invalid page type from a second goroutine. Meanwhile the walk continues into
-/// that page, and on a busy machine it can crash first.
+/// Predicts the crashes that can precede old bbolt's report of an invalid page type. A second goroutine
+/// prints that report while the walk continues into the page.
 fn crash_before_report() -> [EtcdMessage; 2] {
     READ_AS_BRANCH.map(|text| EtcdMessage {
         is_uncertain: true,
@@ -186,7 +188,7 @@ fn freepages_message(text: &str, stack: Option<&[u64]>) -> String {
     format!("freepages: failed to get all reachable pages ({text}{stack})")
 }
 
-/// bbolt prints page numbers through Go's signed int.
+/// Converts a page number to Go's signed int, as which bbolt prints it.
 fn as_go_int(id: u64) -> i64 {
     id.cast_signed()
 }

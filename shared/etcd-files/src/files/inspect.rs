@@ -216,7 +216,7 @@ fn describe_other_format(file: &FileSource) -> &'static str {
     }
 }
 
-/// From 3.7, etcd starts from the latest snapshot record in the WAL instead of a `.snap` file.
+/// Whether etcd starts from a `.snap` file. From 3.7, it uses the WAL's latest snapshot record.
 fn reads_snapshot_files(report: &FilesReport) -> bool {
     let minor = || {
         let identity = &report.database.as_ref()?.state.as_ref()?.identity;
@@ -231,7 +231,6 @@ fn reads_snapshot_files(report: &FilesReport) -> bool {
     minor().is_none_or(|minor| minor < 7)
 }
 
-/// The last entry applied to the database.
 fn applied_index(report: &FilesReport) -> Option<u64> {
     let state = report.database.as_ref()?.state.as_ref()?;
     state.identity.consistent_index

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The check that needs the log: etcd does not apply an entry at or before the consistent index
+//! Finds lost writes with the WAL. etcd does not apply an entry at or before the consistent index
 //! again, so a write of such an entry that the tree lacks is lost.
 
 use std::collections::BTreeMap;
@@ -217,7 +217,6 @@ fn entry_with_unlinked_record(
     found
 }
 
-/// Passes each record to a function.
 struct CallbackSink<F>(F);
 
 impl<F: FnMut(Revision, KeyValue<'_>) + Send> Sink for CallbackSink<F> {

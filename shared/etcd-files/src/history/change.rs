@@ -26,7 +26,7 @@ impl Fingerprint {
 }
 
 impl Change {
-    /// Returns `None` if the request does not state the key and the value.
+    /// Returns the change that a request asks for, or `None` if it does not state the key and value.
     pub(super) fn asked_by(write: &Write) -> Option<Self> {
         match write {
             Write::Put { key, value } => Some(Self::Put {
@@ -40,7 +40,7 @@ impl Change {
         }
     }
 
-    /// Returns `None` if too little of the value was read.
+    /// Returns the change that a record made, or `None` if too little of its value was read.
     pub(super) fn of(revision: Revision, kv: &KeyValue<'_>) -> Option<Self> {
         let key = kv.key.to_vec();
         if revision.is_tombstone {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The check that needs only the database.
+//! Finds lost writes from gaps in the database's revisions, without the WAL.
 
 use crate::check::WalkContext;
 use crate::fault::{Fault, FaultKind};

@@ -24,11 +24,11 @@ pub(super) struct Tail {
     applied: Vec<(u64, Request)>,
     /// What the entries after the consistent index ask for.
     replayed: BTreeSet<Change>,
-    /// Whether one of those puts a value that it does not state.
+    /// Whether an entry after the consistent index puts a value that it does not state.
     replays_any_put: bool,
-    /// Whether one of those deletes keys that it does not name.
+    /// Whether an entry after the consistent index deletes keys that it does not name.
     replays_any_deletion: bool,
-    /// The one of those that can have made the last write.
+    /// The entry after the consistent index that can have made the last write.
     pub(super) replays_last_write: Option<u64>,
 }
 

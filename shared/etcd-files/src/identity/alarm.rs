@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 /// An alarm recorded in the database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
-    /// The affected member.
     #[serde(with = "crate::hex_id")]
     pub member_id: u64,
     pub alarm: AlarmKind,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks, counts and hashes the records of the bucket `key`, in as few passes as possible.
+
 use std::ops::RangeInclusive;
 
 use serde::Serialize;
@@ -69,7 +71,6 @@ impl Compaction {
     }
 }
 
-/// The result of scanning the bucket `key`.
 pub(crate) struct KeyScan {
     pub(crate) content: KeyContent,
     pub(crate) hash: HashOutcome,
@@ -79,7 +80,6 @@ pub(crate) struct KeyScan {
     pub(crate) nested: Vec<Vec<u8>>,
 }
 
-/// Checks, counts and hashes the bucket `key` in parallel.
 pub(crate) fn scan_keys(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
@@ -403,7 +403,7 @@ struct Span {
     marks: Vec<(u32, u32)>,
     /// Whether `marks` lacks a compacted record.
     is_incomplete: bool,
-    /// Its records after the file's compact revision.
+    /// The unit's records after the file's compact revision.
     sequence: Option<Sequence>,
 }
 

@@ -24,7 +24,6 @@ pub struct DbReport {
     pub state: Option<DbState>,
     /// The faults in the order of etcd's walk. The list is capped, unlike `fault_counts`.
     pub faults: Vec<Fault>,
-    /// How many faults of each kind there are.
     pub fault_counts: BTreeMap<String, u64>,
     /// The data that the damage makes unreachable.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -169,7 +168,6 @@ pub struct LostResource {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OlderState {
     pub txid: u64,
-    /// Whether this state has no damage.
     pub is_sound: bool,
     pub current_revision: i64,
     /// The last raft entry applied to it.

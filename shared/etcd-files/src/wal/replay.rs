@@ -42,7 +42,7 @@ pub struct ReplayStart {
 }
 
 impl WalReplay {
-    /// `report` is the check of the scanned log. Returns `None` if the log is empty or damaged.
+    /// Plans the replay of a log whose check is `report`. Returns `None` if it is empty or damaged.
     pub fn of(scan: &WalScan, report: &WalReport, raft_snapshots: &[RaftSnapshot]) -> Option<Self> {
         let (end, state) = (scan.history.end(), report.hard_state?);
         if end.index == 0 || report.is_damaged_from_start() {

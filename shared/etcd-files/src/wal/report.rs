@@ -26,7 +26,6 @@ pub struct WalReport {
     /// The segment that the member starts from, when there are older ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub starts_in: Option<String>,
-    /// The snapshot records.
     #[serde(skip)]
     pub(crate) snapshots: Vec<EntryPosition>,
     /// The faults, up to a limit.
@@ -68,7 +67,6 @@ pub struct EntryPosition {
     pub term: u64,
 }
 
-/// Raft's hard state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct HardState {
     pub term: u64,

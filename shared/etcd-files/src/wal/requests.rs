@@ -116,7 +116,7 @@ impl From<RaftRequest> for Request {
 }
 
 impl Operation {
-    /// The recursion is bounded, because prost limits the depth of a message.
+    /// Appends the writes, including nested ones. prost limits the depth of the recursion.
     fn collect_writes(self, writes: &mut Vec<Write>) {
         writes.extend(self.put.map(|put| Write::Put {
             key: put.key,

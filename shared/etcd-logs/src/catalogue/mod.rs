@@ -49,5 +49,4 @@ const GROUPS: &[(&str, &str)] = &[
     ("l-states", include_str!("l-states.yaml")),
 ];
 
-/// The data file of the events.
 const EVENTS: &str = include_str!("events.yaml");

@@ -95,7 +95,8 @@ fn is_connection_error(signature: &Signature) -> bool {
         )
 }
 
-/// Established connections outlast a certificate, so a working member can still be the one at fault.
+/// Whether the other end of a connection is at fault. Established connections outlast a certificate, so
+/// a working member can still be the cause.
 fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
     let remotes = hit.peers.len().max(hit.clients.len());
     // A local client is usually the API server, whose certificate expires together with etcd's.
@@ -108,6 +109,7 @@ fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
         hit.last.text.contains("remote error: "),
         hit.id == TLS_EXPIRED,
     ) {
+        // The other end reports that this member's certificate has expired.
         (true, true) => true,
         (true, false) | (false, true) => is_local || remotes > 1,
         (false, false) => signature.origin == Origin::Connection && hit.peers.len() > 1,

@@ -161,7 +161,7 @@ fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
         .is_none_or(|(exit, last)| exit.duration_since(last) <= BEFORE_EXIT)
 }
 
-/// One disk stall is a minor finding, but it is enough to make k3s lose a lease and exit.
+/// Whether the disk stalled just before the exit. One stall can make k3s lose a lease and exit.
 fn is_stall_before_exit(hit: &Hit, scan: &Scan) -> bool {
     hit.id == "slow-fsync"
         && scan.run.failure.as_ref().is_some_and(|failure| {

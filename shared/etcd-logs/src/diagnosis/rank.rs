@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Separates the root cause from its symptoms. A lower rank is closer to the cause.
+
 use crate::catalogue::Signature;
 
 /// The ranks of messages about a failed peer, and of the symptoms of a lost quorum.

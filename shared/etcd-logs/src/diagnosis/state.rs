@@ -37,8 +37,9 @@ pub(super) fn verdict(scan: &Scan) -> Verdict {
     }
 }
 
-/// A member that is still starting can replay a compaction, so only becoming ready counts for it.
-/// An API server whose only complaint is about connections that it canceled itself has others that work.
+/// Whether the log shows that the member works. After a start, only becoming ready counts, because a
+/// compaction can be replayed. An API server that only reports connections that it canceled itself has
+/// others that work.
 pub(super) fn shows_a_working_member(scan: &Scan) -> bool {
     let run = &scan.run;
     let works = run.works || scan.hits.iter().any(|hit| hit.id == "dial-canceled");

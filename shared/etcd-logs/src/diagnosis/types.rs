@@ -65,7 +65,6 @@ pub enum ExitKind {
     Killed,
 }
 
-/// Describes the exit of the process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ExitNote {
     pub kind: ExitKind,
@@ -122,7 +121,6 @@ pub struct Window {
     pub first_line: u64,
     /// The log ends in the first lines of a further start.
     pub restarting: bool,
-    /// Figures about the whole log.
     #[serde(flatten)]
     pub stats: LogStats,
 }

@@ -25,7 +25,7 @@ pub(super) fn is_trace(line: &str) -> bool {
                 .is_some_and(|(name, _)| is_function(name))
 }
 
-/// `go.etcd.io/bbolt/db.go:1003 +0xed`
+/// Whether the line is a location such as `go.etcd.io/bbolt/db.go:1003 +0xed`.
 pub(crate) fn is_source_location(line: &str) -> bool {
     let line = line.trim_start();
     let (place, rest) = line.split_once(' ').unwrap_or((line, "+0x"));

@@ -59,7 +59,7 @@ impl Header {
     }
 }
 
-/// `{"level":"warn","ts":"2026-11-22T07:32:27.101Z",…`. Objects that a tool has reordered or
+/// Parses `{"level":"warn","ts":"2026-11-22T07:32:27.101Z",…`. Objects that a tool has reordered or
 /// reformatted are handled as JSON exports.
 #[inline]
 fn zap_json(line: &[u8]) -> Option<Header> {
@@ -85,7 +85,7 @@ fn zap_json(line: &[u8]) -> Option<Header> {
     })
 }
 
-/// `2021-07-30 06:56:50.766417 E | rafthttp: …`, or zap's `<time>\t<level>\t…`.
+/// Parses `2021-07-30 06:56:50.766417 E | rafthttp: …`, or zap's `<time>\t<level>\t…`.
 #[inline]
 fn capnslog_or_console(line: &[u8]) -> Option<Header> {
     let (time, rest) = leading_time(line)?;
@@ -121,7 +121,7 @@ fn capnslog_or_console(line: &[u8]) -> Option<Header> {
     })
 }
 
-/// Go's log package: `raft2026/11/22 07:32:27 INFO: …` (raft in 3.4),
+/// Parses the lines of Go's log package: `raft2026/11/22 07:32:27 INFO: …` (raft in 3.4),
 /// `WARNING: 2026/11/22 10:14:32 …` (gRPC) and `2026/11/22 10:14:32 http: …` (net/http).
 fn go_log(line: &[u8]) -> Option<Header> {
     let (outer, rest) = go_level(line);

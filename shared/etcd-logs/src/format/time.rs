@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Every line's time is needed to detect the order of a log. A general parser costs more than all
-//! other work on a routine line, so the one fixed layout that loggers use is parsed here.
+//! Parses the one fixed time layout that loggers use. Every line's time is needed to detect the
+//! order of a log, and a general parser costs more than all other work on a routine line.
 
 use jiff::Timestamp;
 

@@ -264,8 +264,8 @@ impl Router<'_> {
         })
     }
 
-    /// Plain text has no recognizable start, so it is assumed to have the same kind of prefix as the
-    /// previous record.
+    /// Strips as many words from plain text as the previous record had in its prefix, because plain
+    /// text has no recognizable start.
     fn without_learned_prefix<'l>(&self, line: Unwrapped<'l>) -> Unwrapped<'l> {
         let mut rest = &*line.text;
         for _ in 0..self.prefix_words {

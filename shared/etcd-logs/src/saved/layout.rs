@@ -23,7 +23,7 @@ pub(super) enum Layout {
 }
 
 impl Layout {
-    /// Decides by the longest lines in the first block of a file.
+    /// Detects the layout from the longest lines in the first block of a file.
     pub(super) fn detect(block: &str) -> Self {
         let lines: Vec<&str> = block.lines().take(2000).map(strip_border).collect();
         let widest = lines.iter().map(|line| width(line)).max().unwrap_or(0);

@@ -29,8 +29,8 @@ impl Segment<'_> {
             && self.scanner.has_signatures_of(&other.scanner)
     }
 
-    /// When in doubt the answer is no, because joining would let one member's recovery hide another
-    /// member's crash.
+    /// Whether one member wrote both segments. Returns false when in doubt, because joining them would
+    /// let one member's recovery hide another member's crash.
     pub(super) fn is_same_member(&self, later: &Self) -> bool {
         let equal = |a: Option<&str>, b: Option<&str>| a.zip(b).map(|(a, b)| a == b);
         let name = equal(self.name(), later.name());

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Applies events, such as a start or an election, to the scanner's current run.
+
 use jiff::Timestamp;
 
 use super::join::JITTER_SECONDS;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Matches the catalogue's texts against a parsed record, and captures their values.
+
 use std::collections::BTreeMap;
 
 use crate::catalogue::{Catalogue, Signature, Text, TextKind};

@@ -56,7 +56,7 @@ impl Restarts {
         self.0.push_back(start);
     }
 
-    /// The loop that the last start belongs to. The log ends at `end`.
+    /// Returns the restart loop that the last start belongs to, if any. The log ends at `end`.
     pub(super) fn current_loop(&self, end: Option<Timestamp>, is_serving: bool) -> Option<Hit> {
         let (last, is_ready) = self.0.back()?;
         let (mut first, mut count) = (last, 1);

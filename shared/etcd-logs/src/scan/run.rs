@@ -46,7 +46,7 @@ pub(super) struct Run {
     /// The `local-member-id` in the run's lines.
     pub(super) member_id: Option<String>,
     pub(super) ready_time: Option<Timestamp>,
-    /// These also apply to the other segments of the same run.
+    /// The events that resolved problems. They also apply to other segments of the same run.
     pub(super) events: Vec<Resolution>,
     pub(super) leadership: Leadership,
     pub(super) unknown_errors: UnknownErrors,
@@ -91,7 +91,6 @@ impl Run {
         self.mark_working();
     }
 
-    /// Notes that the member was seen working.
     pub(super) fn mark_working(&mut self) {
         self.summary.works = true;
         self.summary.unmatched_warnings = 0;
@@ -197,7 +196,7 @@ impl Run {
         self.member_id = later.member_id.or(self.member_id.take());
     }
 
-    /// Up to 3.5, etcd logs when an alarm is raised and when it is disarmed.
+    /// Whether this etcd logs when an alarm is raised and disarmed, as releases up to 3.5 do.
     fn logs_alarms(&self, catalogue: &Catalogue) -> bool {
         let mut current = self
             .active
@@ -260,7 +259,7 @@ impl Run {
         }
     }
 
-    /// Problems that were logged after `until` stay active.
+    /// Resolves the problems that `event` ends, except those that were logged after `until`.
     fn resolve_until(
         &mut self,
         catalogue: &Catalogue,

@@ -101,13 +101,13 @@ pub(crate) struct Scanner<'c> {
     pub(super) time: Option<Timestamp>,
     /// The wrapper's time disagrees with etcd's, so lines without their own time have none.
     collected_later: bool,
-    /// etcd 3.4 writes messages without time and level when systemd starts it.
+    /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) bare_messages: bool,
     /// The last such message that matched nothing, and how many lines had been read by then.
     pub(super) bare_message: (u64, String),
     /// The functions of a crash are being collected.
     pub(super) is_in_stack_trace: bool,
-    /// Reused for each line.
+    /// The current line's matches. The buffer is reused.
     pub(super) found: Vec<SignatureMatch>,
 }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Counts the known problems in each line, and records the line with which a process exits.
+
 use std::borrow::Cow;
 
 use jiff::{SignedDuration, Timestamp};

@@ -158,7 +158,6 @@ pub struct PanicTrace {
     pub functions: Vec<String>,
 }
 
-/// Figures about the whole log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LogStats {
     pub lines: u64,

@@ -4,8 +4,8 @@ use super::{Producer, Unwrapped, label_of};
 use crate::format::{rfc3339, time_of_day};
 use crate::line::{Wrapper, truncate};
 
-/// `<date> <time> [<zone>] <host> <program>[<pid>]: <line>`, as journalctl and syslog write it. The
-/// date is skipped, so its language does not matter.
+/// Parses `<date> <time> [<zone>] <host> <program>[<pid>]: <line>`, as journalctl and syslog write it.
+/// The date is skipped, so its language does not matter.
 pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     let mut rest = line;
     let mut next = || {
@@ -43,7 +43,7 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     None
 }
 
-/// `<host> etcd[<pid>]: <line>`, which is what remains when someone removes the time.
+/// Parses `<host> etcd[<pid>]: <line>`, which is what remains when someone removes the time.
 pub(super) fn strip_header_without_time(line: &str) -> Option<Unwrapped<'_>> {
     let (before, _) = truncate(line, 100).split_once("]: ")?;
     let text = &line[before.len() + "]: ".len()..];
@@ -86,7 +86,7 @@ fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
     (is_known || !is_message && tag.is_some() && (with_pid.is_some() || is_syslog)).then_some(name)
 }
 
-/// Whether a journal entry of `program` concerns etcd.
+/// Classifies a journal entry by the program that wrote it, and by whether it concerns etcd.
 pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
     let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
     match program {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What log viewers, grep and editors put in front of a line.
+//! Strips what log viewers, grep and editors put in front of a line.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use crate::line::{Wrapper, truncate};
 /// How far into a line a record may start.
 const PREFIX_BYTES: usize = 1024;
 
-/// `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.
+/// Strips `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.
 pub(super) fn strip_source_name(line: &str) -> Option<Unwrapped<'_>> {
     let (first, rest) = line.split_once(' ')?;
     let (name, text) = match first.strip_prefix("[pod/") {
@@ -29,7 +29,7 @@ pub(super) fn strip_source_name(line: &str) -> Option<Unwrapped<'_>> {
     })
 }
 
-/// The time that `--timestamps` adds.
+/// Strips the time that `--timestamps` adds.
 pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
     let (time, text) = line.split_once(' ')?;
     let mut unwrapped = Unwrapped::new(Wrapper::Prefix, text);
@@ -37,7 +37,7 @@ pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// Any text in front of something that starts like a record or a wrapper.
+/// Strips any text in front of something that starts like a record or a wrapper.
 pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
     if ["{\"", "[{", "[\""]
         .iter()
@@ -85,7 +85,7 @@ fn starts_record(text: &str) -> bool {
         || runtime::klog_clock(text).is_some()
 }
 
-/// Quotation marks of an email, and the line numbers of `grep -n` and `cat -n`.
+/// Strips quotation marks of an email, and the line numbers of `grep -n` and `cat -n`.
 pub(super) fn strip_decoration(line: &str) -> Option<Unwrapped<'_>> {
     let line = line.trim_ascii_start();
     let rest = line.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -98,7 +98,7 @@ pub(super) fn strip_decoration(line: &str) -> Option<Unwrapped<'_>> {
     Some(Unwrapped::new(Wrapper::Prefix, text))
 }
 
-/// The words of a prefix that identify a member. Dates, levels and counters change from line to
+/// Returns the words of a prefix that identify a member. Dates, levels and counters change from line to
 /// line, so they are left out.
 pub(crate) fn label_of(prefix: &str) -> String {
     const IGNORED_WORDS: &[&str] = &[

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What container runtimes and Kubernetes distributions put around a line.
+//! Strips what container runtimes and Kubernetes distributions put around a line.
 
 use super::{Producer, Unwrapped};
 use crate::format::json::{split_string, unescape};
@@ -10,8 +10,8 @@ use crate::line::{Level, Wrapper};
 /// Docker splits lines at this length.
 const DOCKER_PART_BYTES: usize = 16 * 1024;
 
-/// `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a split
-/// line ends with a line feed. Objects with further fields are handled as JSON exports.
+/// Parses `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a
+/// split line ends with a line feed. Objects with further fields are handled as JSON exports.
 pub(super) fn docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
     let (_, time) = rest
@@ -27,7 +27,7 @@ pub(super) fn docker_json(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `P` marks part of a line.
+/// Parses `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `P` marks part of a line.
 pub(super) fn cri(line: &str) -> Option<Unwrapped<'_>> {
     if line.as_bytes().get(10) != Some(&b'T') {
         return None;
@@ -47,7 +47,7 @@ pub(super) fn cri(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal. k0s wraps the lines of each
+/// Parses `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal. k0s wraps the lines of each
 /// component this way and adds `component=etcd`. k3s and RKE2 write their own messages this way.
 pub(super) fn logrus(line: &str) -> Option<Unwrapped<'_>> {
     if is_logrus_on_terminal(line) {
@@ -89,7 +89,7 @@ pub(super) fn is_logrus_on_terminal(line: &str) -> bool {
     matches!(line.get(..5), Some("INFO[" | "WARN[" | "ERRO[" | "FATA["))
 }
 
-/// Most messages of k3s and RKE2 concern other components, whose errors are not etcd's.
+/// Sets the producer of a k3s or RKE2 message. Most concern components other than etcd.
 fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unwrapped<'_> {
     // RKE1 logs this way too, but it runs on a workstation and its exit is not etcd's.
     if unwrapped.text.starts_with("[etcd] ") {
@@ -118,7 +118,7 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
     unwrapped
 }
 
-/// `E1122 07:32:27.101112 1 file.go:7] …`: a Kubernetes component, such as the API server.
+/// Parses `E1122 07:32:27.101112 1 file.go:7] …`, which Kubernetes components write.
 pub(super) fn klog(line: &str) -> Option<Unwrapped<'_>> {
     // The word "etcd" is not enough, because errors about the API server name etcd's pod.
     let topics = [

@@ -10,7 +10,7 @@ use memchr::memmem;
 use super::row::{Row, alarm_kind, alarms_in};
 use super::{json, text};
 
-/// A quick test that rules out almost every log.
+/// Whether `text` may contain etcdctl's output. This quick test rules out almost every log.
 pub(crate) fn may_be_output(text: &[u8]) -> bool {
     const MARKERS: &[&str] = &[
         "started, ",
@@ -100,7 +100,7 @@ fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
     &mut output.answers[position]
 }
 
-/// A later result replaces an earlier one.
+/// Adds a result to `output`, where it replaces an earlier one.
 fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
     // etcdctl reports most failures as a timeout, and logs the real reason separately.
     let explain = |endpoint: &str, error: String| {

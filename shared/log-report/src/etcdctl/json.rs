@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::row::{Row, alarm_kind};
 
-/// Returns `None` if etcdctl did not write the document.
+/// Parses the results in a document, or returns `None` if etcdctl did not write it.
 pub(super) fn rows(document: &Value) -> Option<Vec<Row>> {
     if let Some(members) = document["members"].as_array() {
         members.iter().map(member).collect()
@@ -24,7 +24,7 @@ pub(super) fn rows(document: &Value) -> Option<Vec<Row>> {
     }
 }
 
-/// The gateway writes numbers as decimal strings.
+/// Reads a number, which the gateway writes as a decimal string.
 fn number(value: &Value) -> u64 {
     value
         .as_u64()
@@ -32,7 +32,7 @@ fn number(value: &Value) -> u64 {
         .unwrap_or(0)
 }
 
-/// `--hex` writes IDs with at most 16 digits. A decimal ID is almost always longer.
+/// Reads an ID. `--hex` writes at most 16 digits, and a decimal ID is almost always longer.
 fn id(value: &Value) -> u64 {
     let hex = value.as_str().filter(|text| text.len() <= 16);
     hex.and_then(|text| u64::from_str_radix(text, 16).ok())

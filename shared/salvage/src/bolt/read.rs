@@ -51,7 +51,7 @@ impl Bolt {
         self.buckets_at(meta.root.root)
     }
 
-    /// The same for the list of buckets whose root is `page`.
+    /// Reads the list of buckets whose root is `page`.
     pub fn buckets_at(&self, page: u64) -> io::Result<Pairs> {
         self.pairs(&[page.to_le_bytes(), [0; 8]].concat())
     }
