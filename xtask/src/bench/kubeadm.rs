@@ -170,9 +170,6 @@ fn outage(lab: &Lab, programs: &Programs, printer: Printer) -> Result<bool, Show
     for node in [1, 2] {
         fault.apply(lab, lab.node(node))?;
     }
-    for node in [1, 2] {
-        fault.wait_settled(lab, lab.node(node))?;
-    }
     wait_for_no_leader(|| lab.etcdctl_on([lab.node(0)]))?;
     let mut is_met = true;
     for (name, mut check, healthy) in checks {
