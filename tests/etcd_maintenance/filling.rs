@@ -79,21 +79,6 @@ pub fn fill_until_warned(lab: &Lab) {
         ],
     );
 
-    std::fs::write(user.file("dump"), "x".repeat(900_000)).unwrap();
-    kubectl("create configmap dump-settings --field-manager helm");
-    for number in 0..8 {
-        kubectl(&format!("create configmap dump-{number} --from-file dump"));
-    }
-    let text = user.expect(
-        &user.health("top --sample 0"),
-        3,
-        &["configmaps in namespace default"],
-    );
-    user.expect(commands(&text).last().unwrap(), 0, &["deleted"]);
-    let left = kubectl("get configmaps");
-    assert!(left.contains("routes") && left.contains("dump-settings"));
-    assert_eq!(left.matches("dump-").count(), 1);
-    kubectl("delete events -n default --all --wait=false");
     let compact = || {
         data.etcdctl(&[
             "compact",
@@ -101,7 +86,6 @@ pub fn fill_until_warned(lab: &Lab) {
             &report(&user, "--sample 0")["revision"].to_string(),
         ])
     };
-    compact();
 
     let creator = create_scans(lab, Duration::from_millis(120));
     let rewriter = write(
@@ -163,6 +147,22 @@ pub fn fill_until_warned(lab: &Lab) {
         0,
         &["deleted"],
     );
+
+    std::fs::write(user.file("dump"), "x".repeat(900_000)).unwrap();
+    kubectl("create configmap dump-settings --field-manager helm");
+    for number in 0..8 {
+        kubectl(&format!("create configmap dump-{number} --from-file dump"));
+    }
+    let text = user.expect(
+        &user.health("top --sample 0"),
+        3,
+        &["configmaps in namespace default"],
+    );
+    user.expect(commands(&text).last().unwrap(), 0, &["deleted"]);
+    let left = kubectl("get configmaps");
+    assert!(left.contains("routes") && left.contains("dump-settings"));
+    assert_eq!(left.matches("dump-").count(), 1);
+    kubectl("delete events -n security --all --wait=false");
     let watches = lab::Run::new("pgrep").args(["-f", "^etcdctl .*watch --interactive"]);
     assert!(!watches.try_it(), "a watch is still running in a pod");
 }

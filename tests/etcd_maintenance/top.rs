@@ -12,8 +12,15 @@ use crate::data::{BLOBS, Data, QUOTA};
 use crate::user::User;
 
 pub fn report(user: &User, arguments: &str) -> Value {
-    user.run(&(user.health(&format!("top -o json {arguments}")) + " > top.json"));
-    serde_json::from_slice(&std::fs::read(user.file("top.json")).unwrap()).unwrap()
+    lab::until("a report of the keys", lab::PATIENCE, || {
+        user.run(&(user.health(&format!("top -o json {arguments}")) + " > top.json"));
+        let found: Value = serde_json::from_slice(&std::fs::read(user.file("top.json")).unwrap())
+            .unwrap_or_default();
+        let notes = found["notes"].to_string();
+        println!("{notes}");
+        found["revision"].is_number().then_some(found).ok_or(notes)
+    })
+    .unwrap()
 }
 
 #[track_caller]

@@ -74,8 +74,11 @@ impl Member {
                 command.extend(end.is_none().then_some("--from-key"));
                 command.extend(["--", &start]);
                 command.extend(end.as_deref());
-                let output = etcdctl.protobuf(endpoint, &command).await?;
-                RangeResponse::decode(&output[..]).map_err(unreadable)
+                // An exec has more ways to fail than a request, and a scan needs many.
+                match get(etcdctl, endpoint, &command).await {
+                    Err(error) if !is_compacted(&error) => get(etcdctl, endpoint, &command).await,
+                    result => result,
+                }
             }
         }
     }
@@ -141,6 +144,20 @@ impl Member {
             "etcd did not report its compact revision",
         ))
     }
+}
+
+async fn get(
+    etcdctl: &PodEtcdctl,
+    endpoint: &Endpoint,
+    command: &[&str],
+) -> Result<RangeResponse, ShownError> {
+    let output = etcdctl.protobuf(endpoint, command).await?;
+    let response = RangeResponse::decode(&output[..]).map_err(unreadable)?;
+    // The count is the last field. Output that ends between two fields is still valid protobuf.
+    if response.header.is_none() || response.count.unsigned_abs() < response.kvs.len() as u64 {
+        return Err(unreadable("it is incomplete"));
+    }
+    Ok(response)
 }
 
 pub(super) fn is_compacted(error: &ShownError) -> bool {

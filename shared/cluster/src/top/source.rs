@@ -32,9 +32,9 @@ pub fn read_cluster(
             settings.docker_origin,
             settings.ssh_origin,
         ];
-        let mut is_by_kubeconfig = settings.via.is_none() && origins == [Origin::Unset; 3];
-        let error = match from_member(&settings, sample, progress, &mut is_by_kubeconfig).await {
-            Err(error) if is_by_kubeconfig && error.kind() != Kind::Usage => error,
+        let mut may_use_metrics = settings.via.is_none() && origins == [Origin::Unset; 3];
+        let error = match from_member(&settings, sample, progress, &mut may_use_metrics).await {
+            Err(error) if may_use_metrics && error.kind() != Kind::Usage => error,
             result => return result,
         };
         match from_api_server(&settings, sample).await {
@@ -60,10 +60,10 @@ async fn from_member(
     settings: &Settings,
     sample: Duration,
     progress: &dyn Fn(u64),
-    is_by_kubeconfig: &mut bool,
+    may_use_metrics: &mut bool,
 ) -> Result<Report, ShownError> {
     let access = open(settings.clone()).await?;
-    *is_by_kubeconfig &= access.report.via != Via::Local;
+    *may_use_metrics &= access.report.via != Via::Local;
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
     let observation = observe(
         access,
@@ -74,6 +74,8 @@ async fn from_member(
     )
     .await?;
     let (endpoint, mut report) = choose(&observation)?;
+    // etcd can be reached, so a later failure is an error, which the metrics would hide.
+    *may_use_metrics = false;
     let member = match etcdctl {
         Some(etcdctl) => Member::Etcdctl(etcdctl, endpoint),
         None => {
