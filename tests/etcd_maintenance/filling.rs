@@ -21,8 +21,10 @@ pub const QUOTA_BYTES: u64 = 64 << 20;
 
 pub fn until_the_quota_is_full() {
     let lab = Lab::temporary(LabSpec::kubeadm("filling")).unwrap();
-    fill_until_warned(&lab);
-    crate::full_quota::follow_printed_commands(&lab);
+    let mut scenarios = lab::Scenarios::default();
+    scenarios.run("growing", || fill_until_warned(&lab));
+    scenarios.run("full", || crate::full_quota::follow_printed_commands(&lab));
+    scenarios.end();
 }
 
 pub fn fill_until_warned(lab: &Lab) {
