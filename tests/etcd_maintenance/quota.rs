@@ -127,13 +127,20 @@ pub fn systemd() {
     );
     user.expect(&raise, 0, &["already has a quota"]);
 
-    // No unit file shows a variable of systemd itself, so only the member list reveals its effect.
+    let raise = raise_to("2300MB --even-if-no-memory");
     shell(2, "systemctl set-environment ETCD_FORCE_NEW_CLUSTER=true");
-    user.expect(
-        &raise_to("2300MB --even-if-no-memory --wait 60s"),
-        1,
-        &["left the cluster"],
-    );
+    user.expect(&raise, REFUSED, &["own environment"]);
+    shell(2, "systemctl unset-environment ETCD_FORCE_NEW_CLUSTER");
+
+    // A run during which a voter disappears must not report success.
+    let list = data.etcdctl(&["member", "list"]);
+    let third = list.lines().find(|line| line.contains(", n3,")).unwrap();
+    let mut run = user.run_until(&format!("{raise} 2> errors"), "raise-quota");
+    signal(&run, "STOP");
+    data.etcdctl(&["member", "remove", third.split(',').next().unwrap()]);
+    signal(&run, "CONT");
+    assert_eq!(run.wait().unwrap().code(), Some(1));
+    user.expect("cat errors", 0, &["left the cluster during the run: n3"]);
 }
 
 fn containers(name: &str, members: usize) -> (Lab, User) {

@@ -28,7 +28,7 @@ impl ServiceManager {
                 "it still has a drop-in of an earlier run",
             ));
         }
-        self.check_drop_ins(&service).await?;
+        self.check_hidden_settings(&service).await?;
         let edit = self.quota_edit(&service, bytes).await?;
         let edit = edit.ok_or_else(|| {
             unsupported(
@@ -45,7 +45,13 @@ impl ServiceManager {
     }
 
     /// Refuses drop-ins that a reload would activate. systemd does not report those in a new directory.
-    async fn check_drop_ins(&self, service: &Service) -> Result<(), NodeError> {
+    async fn check_hidden_settings(&self, service: &Service) -> Result<(), NodeError> {
+        let variables = self.control.run(&["systemctl", "show-environment"]).await?;
+        let mut names = variables.lines().filter_map(|line| line.split('=').next());
+        if let Some(name) = names.find(|name| name.starts_with("ETCD_")) {
+            return Err(self.unchecked(&format!("systemd's own environment sets {name}")));
+        }
+        // systemd does not ask for a reload if a drop-in directory is new.
         for root in ["/etc", "/run", "/usr/lib"] {
             let directory = format!("{root}/systemd/system/{}.d", self.control.name);
             let names = self
@@ -69,7 +75,7 @@ impl ServiceManager {
         self.refuse(Obstacle {
             refusal: RefusalId::UnitNotUnderstood,
             sentence: format!("{} would restart with settings that were not checked: {why}", self.control.runner.place),
-            remedy: "Review its files, remove what must not take effect, and run `systemctl daemon-reload`. Do not restart it until then.".to_owned(),
+            remedy: "Review those settings, remove what must not take effect, and run `systemctl daemon-reload`. Do not restart it until then.".to_owned(),
         })
     }
 
@@ -149,7 +155,7 @@ impl ServiceManager {
     ) -> Result<(), NodeError> {
         let (control, path) = (&self.control, edit.path.clone());
         let checked = self.load().await?;
-        self.check_drop_ins(&checked).await?;
+        self.check_hidden_settings(&checked).await?;
         let current = self.read_file(&path).await?;
         match edit.content(direction, current.as_deref(), &control.runner.place)? {
             Some(text) => {
