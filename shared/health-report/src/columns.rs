@@ -75,7 +75,7 @@ pub(crate) fn status_word(seen: &MemberObservation, assessed: &MemberAssessment)
 
 fn role(seen: &MemberObservation) -> String {
     let Some(listed) = &seen.listed else {
-        let is_unknown = seen.cannot_log_in() && seen.member_list.value().is_none();
+        let is_unknown = seen.cannot_serve_login() && seen.member_list.value().is_none();
         return if is_unknown {
             "<unknown>"
         } else {

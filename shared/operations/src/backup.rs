@@ -134,7 +134,7 @@ fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownErr
     if let Some(refusal) = view.access_refusal() {
         return Err(ShownError::failed(refusal.sentence).hinted(refusal.remedy));
     }
-    if view.quorum.healthy_voters > 0 || !view.members.iter().any(|m| m.seen.cannot_log_in()) {
+    if view.quorum.healthy_voters > 0 || !view.members.iter().any(|m| m.seen.cannot_serve_login()) {
         return Ok(());
     }
     let error =

@@ -7,7 +7,7 @@
 //! time and delay writes, so each range ends about as far ahead as the previous pages reach back.
 
 /// The limit where nothing is known about the sizes. etcd's largest values make this 48 MiB.
-const CAUTIOUS_KEYS: u64 = 32;
+const INITIAL_LIMIT: u64 = 32;
 /// A database of this size cannot produce a harmful response.
 const SMALL_DATABASE_BYTES: u64 = 32 << 20;
 /// Visiting this many keys in the index takes about a millisecond.
@@ -32,7 +32,7 @@ pub struct Pager {
     is_small: bool,
     next: Option<Page>,
     /// The first key of each page so far.
-    landmarks: Vec<Vec<u8>>,
+    page_first_keys: Vec<Vec<u8>>,
     pages_back: usize,
     keys_left: u64,
 }
@@ -40,7 +40,7 @@ pub struct Pager {
 impl Pager {
     pub fn new(limits: PageLimits, database_bytes: u64) -> Self {
         let is_small = database_bytes <= SMALL_DATABASE_BYTES;
-        let limit = if is_small { limits.keys } else { CAUTIOUS_KEYS };
+        let limit = if is_small { limits.keys } else { INITIAL_LIMIT };
         let next = Some(Page {
             start: vec![0],
             end: None,
@@ -50,7 +50,7 @@ impl Pager {
             limits,
             is_small,
             next,
-            landmarks: Vec::new(),
+            page_first_keys: Vec::new(),
             pages_back: 2,
             keys_left: 0,
         }
@@ -64,7 +64,7 @@ impl Pager {
     /// Asks for less after a failure. Returns whether that was possible.
     pub fn reduce(&mut self) -> bool {
         let page = self.next.as_mut().filter(|page| page.limit > 1);
-        page.map(|page| page.limit = page.limit.div_ceil(CAUTIOUS_KEYS))
+        page.map(|page| page.limit = page.limit.div_ceil(INITIAL_LIMIT))
             .is_some()
     }
 
@@ -79,7 +79,7 @@ impl Pager {
             self.keys_left
         };
         self.keys_left = before.saturating_sub(count);
-        self.landmarks.extend(
+        self.page_first_keys.extend(
             keys.first()
                 .map(|(key, _)| crate::keys::shortened(key).to_vec()),
         );
@@ -105,7 +105,7 @@ impl Pager {
             // The sizes in one resource say nothing about the next.
             let is_uniform = keys.first().is_some_and(|it| it.0.starts_with(resource));
             if !is_uniform || !start.starts_with(resource) {
-                limit = limit.min(CAUTIOUS_KEYS);
+                limit = limit.min(INITIAL_LIMIT);
             } else if let Some(path) = resource.strip_suffix(b"/") {
                 end = end.into_iter().chain([[path, b"0"].concat()]).min();
             }
@@ -114,7 +114,8 @@ impl Pager {
     }
 
     fn extrapolate(&self, start: &[u8]) -> Option<Vec<u8>> {
-        let earlier = &self.landmarks[self.landmarks.len().checked_sub(self.pages_back)?];
+        let earlier =
+            &self.page_first_keys[self.page_first_keys.len().checked_sub(self.pages_back)?];
         let shared = earlier
             .iter()
             .zip(start)

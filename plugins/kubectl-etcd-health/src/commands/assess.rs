@@ -10,7 +10,7 @@ use cluster::access::{Settings, TopologyCache, open};
 use cluster::observe::{ObserveOptions, SampleCache, observe};
 use cluster::postmortem::{PostmortemOptions, add_evidence};
 use diagnosis::model::{Assessment, Verdict};
-use diagnosis::rules::{assess, second_look};
+use diagnosis::rules::{assess, recheck};
 use health_report::ReportOptions;
 use kubernetes::helper_pod::remove_all;
 use tokio::sync::Notify;
@@ -53,17 +53,17 @@ pub async fn once(
             }
         }
     };
-    if second_look::is_needed(&observation) {
+    if recheck::is_needed(&observation) {
         let options = ObserveOptions {
             without_hash: !hash,
             ..ObserveOptions::default()
         };
         let later = observe(open(settings).await?, &options).await?;
-        observation = second_look::combine(&observation, later);
+        observation = recheck::combine(&observation, later);
     }
     // Cache only a member list that a quorum confirmed, and never overwrite that of a larger cluster.
     if observation.has_current_list()
-        && observation.access.seen_before().is_none()
+        && observation.access.replaced_cluster_note().is_none()
         && let Some(cache) = TopologyCache::in_home()
     {
         // The check does not depend on the cache.

@@ -16,7 +16,7 @@ pub(super) const CHECKS: &[Check] = &[
     list_not_current,
     single_member,
     would_be_lost,
-    voter_beside_one,
+    second_voter_would_stall,
     change_rejected,
 ];
 
@@ -70,8 +70,8 @@ impl ClusterView<'_> {
 
     /// The refusal for any operation if members respond, but do not show their list.
     pub fn list_refusal(&self) -> Option<Refusal> {
-        let responds =
-            self.access_refusal().is_some() || self.members.iter().any(|m| m.seen.cannot_log_in());
+        let responds = self.access_refusal().is_some()
+            || self.members.iter().any(|m| m.seen.cannot_serve_login());
         lost(&Candidate::new(self.clone(), Default::default()))
             .filter(|_| responds && self.quorum.voters == 0)
     }
@@ -252,7 +252,7 @@ fn would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
-fn voter_beside_one(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn second_voter_would_stall(candidate: &Candidate<'_>) -> Option<Refusal> {
     if !candidate.adds() || candidate.other_voters().count() != 1 {
         return None;
     }

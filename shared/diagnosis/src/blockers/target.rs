@@ -120,7 +120,7 @@ pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
         .filter(|m| is_apart && !m.is_own)
         .and_then(MemberView::revision);
     let may_have_started_over =
-        view.lone_founder().is_some() || view.observation.access.seen_before().is_some();
+        view.lone_founder().is_some() || view.observation.access.replaced_cluster_note().is_some();
     let outvoted = member
         .filter(|_| !candidate.is_new_member)
         .and_then(|member| view.outvoted(member));

@@ -74,7 +74,7 @@ impl AccessReport {
     pub const SEEN_BEFORE: &str = "an earlier run saw another cluster at these addresses";
 
     /// Returns the note that the responding cluster has replaced a larger one.
-    pub fn seen_before(&self) -> Option<&str> {
+    pub fn replaced_cluster_note(&self) -> Option<&str> {
         let mut notes = self.notes.iter();
         let note = notes.find(|note| note.starts_with(Self::SEEN_BEFORE));
         note.map(String::as_str)

@@ -120,7 +120,7 @@ fn unknown(view: &ClusterView<'_>) -> String {
     if view
         .members
         .iter()
-        .any(|m| m.seen.answered() || m.seen.cannot_log_in())
+        .any(|m| m.seen.answered() || m.seen.cannot_serve_login())
     {
         return "too few members responded to determine whether the cluster has a quorum"
             .to_owned();

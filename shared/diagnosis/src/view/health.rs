@@ -127,7 +127,7 @@ fn health_after_error(
         ProbeErrorKind::Refused => unhealthy("nothing listens on its client port"),
         ProbeErrorKind::Auth => unknown("requires a user and password"),
         _ if member.listed.is_none() && member.learner_error().is_some() => unknown("is a learner"),
-        _ if member.cannot_log_in() => {
+        _ if member.cannot_serve_login() => {
             match member.answered() || member.has_leader() == Some(false) {
                 true => unhealthy("is running but cannot reach a quorum"),
                 false => unknown("is running, but the login timed out"),

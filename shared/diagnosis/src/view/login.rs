@@ -10,7 +10,7 @@ use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, Refus
 
 impl MemberObservation {
     /// Whether it is running and requires a login, but cannot confirm the read that a login needs.
-    pub fn cannot_log_in(&self) -> bool {
+    pub fn cannot_serve_login(&self) -> bool {
         use ProbeErrorKind::{Auth, NoAnswer, NoLeader};
         let reads = [&self.serializable_read, &self.linearizable_read];
         matches!(
@@ -40,7 +40,7 @@ impl<'a> MemberView<'a> {
             self.seen.linearizable_read.error(),
         ];
         let mut errors = errors.into_iter().flatten();
-        let accepts_login = !self.seen.cannot_log_in() && self.seen.learner_error().is_none();
+        let accepts_login = !self.seen.cannot_serve_login() && self.seen.learner_error().is_none();
         errors.find(|error| error.kind == ProbeErrorKind::Auth && accepts_login)
     }
 }
@@ -51,13 +51,15 @@ impl<'a> ClusterView<'a> {
         let members = self.members.iter().map(|member| member.seen);
         members.clone().all(|seen| seen.has_leader() != Some(true))
             && members
-                .filter(|seen| seen.cannot_log_in())
+                .filter(|seen| seen.cannot_serve_login())
                 .any(|seen| seen.has_leader().is_some())
     }
 
     /// Says how many voters responded, and how many a quorum needs.
     pub(crate) fn quorum_shortfall(&self) -> String {
-        let responding = self.voters().filter(|m| m.is_own || m.seen.cannot_log_in());
+        let responding = self
+            .voters()
+            .filter(|m| m.is_own || m.seen.cannot_serve_login());
         match self.quorum.voters {
             0 => "the responding members have no leader, and a quorum needs a majority".to_owned(),
             voters => format!(
@@ -76,17 +78,17 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The error of a learner, if no voter is known. A learner does not list the members.
-    pub(crate) fn only_learner(&self) -> Option<&'a ProbeError> {
+    pub(crate) fn learner_only_error(&self) -> Option<&'a ProbeError> {
         let error = self.members.iter().find_map(|m| m.seen.learner_error());
         let has_voter = self.quorum.voters > 0
             || self.login_error().is_some()
-            || self.members.iter().any(|m| m.seen.cannot_log_in());
+            || self.members.iter().any(|m| m.seen.cannot_serve_login());
         error.filter(|_| !has_voter)
     }
 
     /// The refusal if the given user or endpoints cannot show the state of the cluster.
     pub fn access_refusal(&self) -> Option<Refusal> {
-        if self.only_learner().is_some() {
+        if self.learner_only_error().is_some() {
             let sentence = "only a learner responds, and it cannot list the members";
             let remedy = "Add a voting member to the access flags.";
             return Some(Refusal::new(RefusalId::ListNotCurrent, sentence, remedy));

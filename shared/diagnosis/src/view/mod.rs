@@ -151,7 +151,7 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
-            && (member.silent_with(&hangs).is_some() || member.seen.cannot_log_in())
+            && (member.silent_with(&hangs).is_some() || member.seen.cannot_serve_login())
             && matches!(
                 member.process_state(),
                 ProcessState::Running | ProcessState::Unknown

@@ -49,6 +49,6 @@ impl Context {
 
 fn may_elect(view: &ClusterView<'_>) -> bool {
     let members = view.members.iter();
-    let running = members.filter(|m| (m.is_voter() && m.is_own) || m.seen.cannot_log_in());
+    let running = members.filter(|m| (m.is_voter() && m.is_own) || m.seen.cannot_serve_login());
     running.count() >= view.quorum.quorum.max(1) && view.access_refusal().is_none()
 }

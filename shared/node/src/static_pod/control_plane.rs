@@ -37,7 +37,7 @@ impl ControlPlane<'_> {
     /// Stops etcd after its manifest was moved out. Failures are ignored, because the caller then waits
     /// for the kubelet to stop the pod, and verifies that it did.
     pub async fn stop_etcd(&self) {
-        let restarts_kubelet = self.servers.kubelet_fails_with(self.node).await;
+        let restarts_kubelet = self.servers.kubelet_depends_on_member(self.node).await;
         // etcd waits for its clients to disconnect, which the API server never does.
         let disconnect = async { restarts_kubelet && self.stop(API_SERVER, Duration::ZERO).await };
         let (has_stopped, _) = tokio::join!(self.stop("etcd", ETCD_GRACE), disconnect);
@@ -56,7 +56,7 @@ impl ControlPlane<'_> {
         let pod = format!("{API_SERVER}-{}", self.node);
         for socket in cri::SOCKETS {
             let runs = cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;
-            if runs == Some(false) && self.servers.kubelet_fails_with(self.node).await {
+            if runs == Some(false) && self.servers.kubelet_depends_on_member(self.node).await {
                 return self.restart_kubelet().await;
             }
         }

@@ -138,7 +138,7 @@ impl PodWatch for MachinePod {
     }
 
     async fn restarts_kubelet(&self, servers: &ApiServers) -> bool {
-        servers.kubelet_fails_with(&self.member).await
+        servers.kubelet_depends_on_member(&self.member).await
     }
 
     async fn readiness(&self, servers: &ApiServers, address: &str) -> Result<(), String> {

@@ -41,7 +41,7 @@ impl ApiServers {
     }
 
     /// Whether the kubelet loses its API server when the member on this node stops.
-    pub(crate) async fn kubelet_fails_with(&self, node: &str) -> bool {
+    pub(crate) async fn kubelet_depends_on_member(&self, node: &str) -> bool {
         self.failing_server_of_kubelet(&self.node(node))
             .await
             .is_some()

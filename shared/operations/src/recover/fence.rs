@@ -107,7 +107,9 @@ impl Recovery {
     /// Checks whether a member responds. A member known only from files was not observed, so it is dialed.
     async fn probe(&self, member: &Member) -> Response {
         if let Some(seen) = member.seen(&self.observation) {
-            return match seen.answered() || seen.cannot_log_in() || seen.peer_tls.value().is_some()
+            return match seen.answered()
+                || seen.cannot_serve_login()
+                || seen.peer_tls.value().is_some()
             {
                 true => Response::Running,
                 false => Response::None,

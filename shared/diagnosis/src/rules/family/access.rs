@@ -156,7 +156,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     findings.extend(rejected_user(view));
     findings.extend(login_timeout(view));
-    if let Some(error) = view.only_learner() {
+    if let Some(error) = view.learner_only_error() {
         let finding = LEARNER.finding(Subject::Access, "a learner cannot list the members");
         findings.push(finding.shown_by("linearizable read", &error.message));
     }
@@ -193,7 +193,7 @@ fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
 }
 
 fn login_timeout(view: &ClusterView<'_>) -> Option<Finding> {
-    let members = view.members.iter().filter(|m| m.seen.cannot_log_in());
+    let members = view.members.iter().filter(|m| m.seen.cannot_serve_login());
     let cause = format!(
         "a login needs a quorum, which {} could not confirm",
         labels(members.clone())

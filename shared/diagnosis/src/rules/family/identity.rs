@@ -132,7 +132,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     };
     findings.extend(several_clusters(view, cluster));
-    if let Some(note) = view.observation.access.seen_before() {
+    if let Some(note) = view.observation.access.replaced_cluster_note() {
         let cause = "it has different ids or older data than the cluster seen earlier";
         findings.push(
             ANEW.finding(Subject::Cluster, cause)

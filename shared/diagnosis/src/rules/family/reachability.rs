@@ -164,7 +164,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 /// Explains a member that answered no request.
 fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    if member.seen.answered() || member.seen.cannot_log_in() {
+    if member.seen.answered() || member.seen.cannot_serve_login() {
         return None;
     }
     let Some(error) = member.api_error() else {

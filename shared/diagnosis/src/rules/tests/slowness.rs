@@ -7,7 +7,7 @@ use crate::model::{
     Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, Probe, ProbeErrorKind,
     Severity, Via,
 };
-use crate::rules::{ClusterView, second_look, signs};
+use crate::rules::{ClusterView, recheck, signs};
 use crate::testing::*;
 
 fn recorded(name: &str) -> Observation {
@@ -269,10 +269,10 @@ fn two_causes_on_one_member_are_both_reported() {
 
 #[test]
 fn a_change_during_the_measurement_leads_to_a_second_look() {
-    assert!(!second_look::is_needed(&cluster(3)));
+    assert!(!recheck::is_needed(&cluster(3)));
     let measured = recorded("slow-sync");
-    assert!(!second_look::is_needed(&measured));
-    assert!(second_look::is_needed(&edited("slow-sync", |it| it
+    assert!(!recheck::is_needed(&measured));
+    assert!(recheck::is_needed(&edited("slow-sync", |it| it
         .has_metrics =
         false)));
 
@@ -283,7 +283,7 @@ fn a_change_during_the_measurement_leads_to_a_second_look() {
             value.before = None;
         }
     }
-    assert_eq!(second_look::combine(&measured, later.clone()), measured);
+    assert_eq!(recheck::combine(&measured, later.clone()), measured);
     let mut restarted = later.clone();
     if let Probe::Answered { value, .. } = &mut restarted.members[0].metrics {
         value.now.process_start_seconds += 60.0;
@@ -291,7 +291,7 @@ fn a_change_during_the_measurement_leads_to_a_second_look() {
     silence(&mut later.members[0], ProbeErrorKind::Refused);
     for later in [restarted, later] {
         assert_eq!(
-            second_look::combine(&measured, later.clone()).members,
+            recheck::combine(&measured, later.clone()).members,
             later.members
         );
     }
