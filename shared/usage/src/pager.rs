@@ -4,7 +4,7 @@
 //!
 //! etcd limits a response by keys and not by bytes, so the limit follows the sizes seen so far. etcd also
 //! visits every key of a range in its index, whatever the limit. Open ranges would therefore take quadratic
-//! time and delay writes, so each range ends about as far ahead as the previous pages reach back.
+//! time and delay writes, so the end of each range is extrapolated from the previous pages.
 
 /// The limit where nothing is known about the sizes. etcd's largest values make this 48 MiB.
 const INITIAL_LIMIT: u64 = 32;
@@ -68,7 +68,7 @@ impl Pager {
             .is_some()
     }
 
-    /// Takes the keys of a response with their sizes, the number of keys in the whole range, and the
+    /// Plans the next request from the keys of a response with their sizes, the number of keys in the whole range, and the
     /// prefix of the last key's resource.
     pub fn advance(&mut self, keys: &[(&[u8], u64)], in_range: u64, resource: &[u8]) {
         let Some(page) = self.next.take() else { return };

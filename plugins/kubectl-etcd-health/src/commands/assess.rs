@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the single check, `--watch`, `--upgrade-to` and `--all-contexts` share.
+//! Runs one health assessment, and maps its verdict to an exit code.
 
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use super::{ClusterView, MemberView};
 use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, RefusalId};
 
 impl MemberObservation {
-    /// Whether it is running and requires a login, but cannot confirm the read that a login needs.
+    /// Whether the member is running and requires a login, but cannot confirm the read that a login needs.
     pub fn cannot_serve_login(&self) -> bool {
         use ProbeErrorKind::{Auth, NoAnswer, NoLeader};
         let reads = [&self.serializable_read, &self.linearizable_read];
@@ -25,7 +25,7 @@ impl MemberObservation {
         error.filter(|error| error.message.contains("not supported for learner"))
     }
 
-    /// Whether it has a leader according to its metrics, which need no login.
+    /// Whether the member has a leader according to its metrics, which need no login.
     pub(crate) fn has_leader(&self) -> Option<bool> {
         let values = &self.metrics.value()?.now.values;
         Some(*values.get("etcd_server_has_leader")? > 0.0)
@@ -33,7 +33,7 @@ impl MemberObservation {
 }
 
 impl<'a> MemberView<'a> {
-    /// The error with which it rejected the user or the password.
+    /// The error with which the member rejected the user or the password.
     pub(crate) fn login_error(&self) -> Option<&'a ProbeError> {
         let errors = [
             self.seen.status.error(),

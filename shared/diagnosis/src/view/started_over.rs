@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether the members that have the quorum may have started over without another member.
+//! Detects wiped members that bootstrapped the cluster again and now have the quorum.
 //!
 //! Two of three wiped members create their cluster again, with its old ids. The third member then
 //! looks stopped or corrupt, although it is the only one with the data.
@@ -14,7 +14,7 @@ use crate::model::ProcessState;
 const REPEATED_WRITES: i64 = 10;
 
 impl ClusterView<'_> {
-    /// What shows that this member may have data that the quorum has lost.
+    /// Returns evidence that this member may have data that the quorum has lost.
     pub fn outvoted(&self, member: &MemberView<'_>) -> Option<String> {
         if !self.quorum_holds() || !member.is_voter() {
             return None;

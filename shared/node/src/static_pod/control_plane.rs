@@ -43,10 +43,10 @@ impl ControlPlane<'_> {
         let (has_stopped, _) = tokio::join!(self.stop("etcd", ETCD_GRACE), disconnect);
         // Without CRI, only the current kubelet can stop the pod, so it must not be restarted.
         if has_stopped && restarts_kubelet {
-            // If it has started again, it would serve the new kubelet from its cache.
+            // If the API server has started again, it would serve the new kubelet from its cache.
             self.stop(API_SERVER, Duration::ZERO).await;
             self.restart_kubelet().await;
-            // The old kubelet may have started it again before it noticed the move.
+            // The old kubelet may have restarted etcd before it noticed that the manifest was moved.
             self.stop("etcd", ETCD_GRACE).await;
         }
     }
@@ -85,7 +85,7 @@ impl ControlPlane<'_> {
         let _ = tokio::time::timeout(RESTART_TIMEOUT, restart).await;
     }
 
-    /// Asks the node's own API server, as the kubelet, whether it and the node are ready.
+    /// Checks with the kubelet's credentials that the node and its API server are ready.
     pub async fn readiness(&self, address: &str) -> Result<(), String> {
         let tls = self
             .credentials()
