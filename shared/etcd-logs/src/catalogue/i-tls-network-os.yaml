@@ -106,7 +106,8 @@ signatures:
       remote address of a peer itself.
     remedy: >-
       Reissue the certificate with this address in its SANs. Check for NAT or a changed node
-      address.
+      address. If a peer port rejected the address of your workstation, change nothing: a health
+      check connected from there to read the certificate.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
