@@ -276,6 +276,19 @@ impl Evidence {
         };
         self.names(|member| match end {
             _ if member.has_own_writes && is_incomparable(member) => true,
+            // Writes that it shares with the source's log are kept only if that log is replayed.
+            None if is_incomparable(member)
+                && member
+                    .log
+                    .is_some_and(|log| log.end.index > base.applied_index) =>
+            {
+                true
+            }
+            None if is_incomparable(member)
+                && databases_of(member).any(|it| it.revision > base.revision) =>
+            {
+                true
+            }
             _ if is_different(member) != is_source_different => member.has_own_writes,
             _ if member.has_other_database && member.has_own_writes && self.requested.is_some() => {
                 true

@@ -14,6 +14,8 @@ use crate::recovery::{BaseData, Evidence, Lineage, Loss, Role, Source, choices};
 
 /// In this incident, a removed voter helped to commit entries that follow its removal.
 const RARE_SEED: u64 = 96_336;
+/// In this one, the writes of a forced member lie beyond the damage in its log.
+const DAMAGED_LOG_SEED: u64 = 4300;
 
 struct Incident {
     seed: u64,
@@ -23,22 +25,24 @@ struct Incident {
 
 fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Incident> {
     let seeds = std::env::var("RECOVERY_SEEDS").map_or(4000, |count| count.parse().unwrap());
-    (0..seeds).chain([RARE_SEED]).map(move |seed| {
-        let mut world = World::new(seed);
-        let steps = world.rng.usize(20..150);
-        world.run(steps);
-        for _ in 0..world.rng.u8(mistakes.clone()) {
-            world.make_mistake();
-            let steps = world.rng.usize(..60);
+    (0..seeds)
+        .chain([RARE_SEED, DAMAGED_LOG_SEED])
+        .map(move |seed| {
+            let mut world = World::new(seed);
+            let steps = world.rng.usize(20..150);
             world.run(steps);
-        }
-        let readings = world.fail();
-        Incident {
-            seed,
-            world,
-            readings,
-        }
-    })
+            for _ in 0..world.rng.u8(mistakes.clone()) {
+                world.make_mistake();
+                let steps = world.rng.usize(..60);
+                world.run(steps);
+            }
+            let readings = world.fail();
+            Incident {
+                seed,
+                world,
+                readings,
+            }
+        })
 }
 
 impl Incident {
