@@ -143,7 +143,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     findings.iter().any(|it| lags.contains(&it.id.as_str()))
         || view.listed().any(|(_, it)| {
             !it.health.is_healthy()
-                || it.is_late()
+                || (it.is_late() && view.observation.access.via != Via::ApiExec)
                 || has_waited(view, it)
                 || is_far(it)
                 || has_logged(it)
