@@ -44,7 +44,7 @@ impl ServiceManager {
         })
     }
 
-    /// Refuses drop-ins that a reload would activate. systemd does not report those in a new directory.
+    /// Refuses settings that the unit's loaded files do not show.
     async fn check_hidden_settings(&self, service: &Service) -> Result<(), NodeError> {
         let variables = self.control.run(&["systemctl", "show-environment"]).await?;
         let mut names = variables.lines().filter_map(|line| line.split('=').next());
