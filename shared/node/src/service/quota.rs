@@ -49,7 +49,9 @@ impl ServiceManager {
         let variables = self.control.run(&["systemctl", "show-environment"]).await?;
         let mut names = variables.lines().filter_map(|line| line.split('=').next());
         if let Some(name) = names.find(|name| name.starts_with("ETCD_")) {
-            return Err(self.unchecked(&format!("systemd's own environment sets {name}")));
+            return Err(
+                self.unchecked_settings_error(&format!("systemd's own environment sets {name}"))
+            );
         }
         // systemd does not ask for a reload if a drop-in directory is new.
         for root in ["/etc", "/run", "/usr/lib"] {
