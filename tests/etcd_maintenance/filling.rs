@@ -125,7 +125,7 @@ pub fn fill_until_warned(lab: &Lab) {
             .replace(" -o jsonpath='{.items", " \\\n      -o jsonpath='{.items");
         std::fs::write(
             path,
-            anstyle_svg::Term::new().render_svg(&format!("$ {command}\n{}", folded)),
+            anstyle_svg::Term::new().render_svg(&format!("$ {command}\n{folded}")),
         )
         .unwrap();
     }
