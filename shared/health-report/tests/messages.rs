@@ -70,6 +70,10 @@ fn wide_output_shows_the_evidence_that_the_default_omits() {
     let mut assessment = assess(crashed("multiref"));
     let evidence = &mut assessment.findings[0].evidence;
     *evidence = vec![evidence[0].clone(); 5];
+    // Equal lines are printed only once.
+    for (number, line) in evidence.iter_mut().enumerate() {
+        line.text += &number.to_string();
+    }
     for (format, all_evidence, shown) in [
         (OutputFormat::Table, false, 3),
         (OutputFormat::Table, true, 5),
