@@ -39,6 +39,10 @@ fn rejection(line: &str, is_example: bool) -> Option<String> {
             .map(|word| match word {
                 "N" => "1",
                 "SIZE" => "4GiB",
+                // The parser checks that these files exist.
+                word if word.ends_with(".db") || word.ends_with("/etcdutl") => env!("CARGO"),
+                // The output of `--version` starts with the command's name.
+                env!("CARGO_PKG_VERSION") => "--version",
                 word => word,
             });
         let error = (command.try_get_matches_from([name].into_iter().chain(words))).err()?;
