@@ -45,7 +45,7 @@ const PAST_TENSE_TEXTS: &[(&[&str], &str)] = &[
 ];
 
 /// A log line that is older than this does not describe the present.
-const CURRENT_LINE_SECONDS: f64 = 45.0;
+pub(super) const CURRENT_LINE_SECONDS: f64 = 45.0;
 /// Nor does a comparison with a cached sample that is older than this.
 const CURRENT_SAMPLE_SECONDS: f64 = 60.0;
 /// In a shorter measurement, one hiccup would decide a percentile or a rate.

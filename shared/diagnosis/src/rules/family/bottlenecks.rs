@@ -8,6 +8,7 @@ use etcd_logs::sanitize;
 
 use super::disk;
 use crate::model::{DiskWriter, Finding, NodeLoad, Severity};
+use crate::rules::earlier::CURRENT_LINE_SECONDS;
 use crate::rules::latency::{ELECTIONS, Latency, duration, logged_within, percent, throughput};
 use crate::rules::{ClusterView, Rule, rank};
 
@@ -137,8 +138,12 @@ pub(super) fn starved(it: &Latency<'_, '_>) -> Option<Finding> {
 }
 
 fn slow_writes(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+    // A very slow disk may complete no sync during the measurement, so only the log shows them.
+    let recent = logged_within(view, it.member, CURRENT_LINE_SECONDS);
+    let logs_slow_syncs = recent.iter().any(|found| found.id == "slow-fsync");
     let (rule, what, timing) = match it.slow_fsync() {
         Some(timing) => (&disk::SLOW, "syncing its log", timing),
+        None if logs_slow_syncs => (&disk::SLOW, "writing its database", it.slow_commit()?),
         None => (
             &disk::COMMIT_SLOW,
             "writing its database",
