@@ -146,7 +146,7 @@ impl fmt::Display for Incident {
 
 #[track_caller]
 fn assert_none(failures: &[String], cases: usize) {
-    let first = failures.first().map_or("", String::as_str);
+    let first = failures[..failures.len().min(10)].join("\n");
     let count = failures.len();
     assert!(count == 0, "{count} of {cases} cases failed:\n{first}");
 }
