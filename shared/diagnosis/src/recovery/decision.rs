@@ -268,10 +268,13 @@ impl Evidence {
         };
         // Once there are several histories, only a shared log entry makes two indexes comparable.
         let chosen = self.requested.map(|at| &self.candidates[at]);
-        let chosen = chosen.filter(|_| self.is_split() && self.salvage.is_none());
+        let chosen = chosen.filter(|_| self.salvage.is_none());
         let is_incomparable = |member: &Candidate| {
-            chosen.is_some_and(|it| {
-                it.name != member.name && [it.history, member.history] != [Lineage::Same; 2]
+            // The remains of a damaged log can be too short to show that there are several.
+            let may_be_split = self.is_split()
+                || end.is_none() && member.log.is_some() && member.history == Lineage::Unverified;
+            chosen.filter(|_| may_be_split).is_some_and(|chosen| {
+                chosen.name != member.name && [chosen.history, member.history] != [Lineage::Same; 2]
             })
         };
         self.names(|member| match end {

@@ -109,7 +109,7 @@ impl MemberFacts<'_> {
     /// Whether it may hold writes that are not part of `history`.
     pub(super) fn has_writes_outside(&self, history: Option<&WalHistory>) -> bool {
         let pair = self.history().zip(history);
-        if let Some((own, other)) = pair.filter(|(own, other)| share_an_entry(own, other)) {
+        if let Some((own, other)) = pair.filter(|(own, other)| share_their_past(own, other)) {
             let mut comparable = own.entries().filter(|(index, _)| *index > other.offset());
             return comparable.any(|(index, entry)| {
                 entry.kind == EntryKind::Write && other.entry(index) != Some(entry)
@@ -179,6 +179,15 @@ fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
 fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))
+}
+
+/// Whether the logs agree up to an entry that they share, which also covers the entries that they no
+/// longer hold. A restored or forced member can receive shared entries on top of a different past.
+fn share_their_past(a: &WalHistory, b: &WalHistory) -> bool {
+    a.entries()
+        .filter_map(|(index, entry)| Some((entry, b.entry(index)?)))
+        .take_while(|(own, other)| own == other)
+        .any(|(entry, _)| entry.kind != EntryKind::Generic)
 }
 
 #[cfg(test)]

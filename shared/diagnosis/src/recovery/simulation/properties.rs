@@ -16,6 +16,8 @@ use crate::recovery::{BaseData, Evidence, Lineage, Loss, Role, Source, choices};
 const RARE_SEED: u64 = 96_336;
 /// In this one, the writes of a forced member lie beyond the damage in its log.
 const DAMAGED_LOG_SEED: u64 = 4300;
+/// In these, the source's log is damaged, or two logs share entries after a different past.
+const CHOICE_SEEDS: [u64; 6] = [4998, 33_012, 42_141, 46_402, 70_582, 97_570];
 
 struct Incident {
     seed: u64,
@@ -27,6 +29,7 @@ fn incidents(mistakes: std::ops::RangeInclusive<u8>) -> impl Iterator<Item = Inc
     let seeds = std::env::var("RECOVERY_SEEDS").map_or(4000, |count| count.parse().unwrap());
     (0..seeds)
         .chain([RARE_SEED, DAMAGED_LOG_SEED])
+        .chain(CHOICE_SEEDS)
         .map(move |seed| {
             let mut world = World::new(seed);
             let steps = world.rng.usize(20..150);
