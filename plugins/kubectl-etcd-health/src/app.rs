@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses the command line, runs the command and maps its result to an exit code.
+
 use std::ffi::OsString;
 
 use clap::error::ErrorKind;
@@ -33,9 +35,10 @@ struct App {
     check: commands::CheckArgs,
 }
 
+/// The names under which this plugin can be invoked.
 pub const NAMES: Names = PLUGINS[0];
 
-/// The generated help lists every access flag, which takes several screens.
+/// The text of `-h`. The generated help lists every access flag, which takes several screens.
 const SHORT_HELP: &str = include_str!("short_help.txt");
 
 const EXAMPLES: &str = "\

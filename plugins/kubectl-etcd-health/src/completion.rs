@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Shell completion of argument values.
+
 use std::ffi::OsString;
 
 use clap::Command;
@@ -7,6 +9,7 @@ use clap_complete::ArgValueCandidates;
 use cli::completion::attach;
 use cluster::completion::{access_flags, ids};
 
+/// Adds value completers to the command tree. `words` is the command line typed so far.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
     attach(tree, &|id| match id {
         "id" => Some(ArgValueCandidates::new(ids)),

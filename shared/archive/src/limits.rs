@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The limits on a support bundle.
+//! Limits the size and nesting of a support bundle, so that a decompression bomb is refused.
 
 use std::cell::{Cell, OnceCell};
 use std::io::{self, Read};
@@ -14,9 +14,10 @@ const MIN_ALLOWED_BYTES: u64 = 64 << 20;
 const MAX_NESTING: usize = 3;
 const MAX_DIRECTORY_DEPTH: usize = 64;
 
-/// What a bundle has used so far, including the archives inside it.
+/// Counts a bundle's bytes and entries against the limits, including those of nested archives.
 #[derive(Default)]
 pub(crate) struct Usage {
+    /// The size of the input before decompression.
     stored_bytes: Cell<u64>,
     unpacked_bytes: Cell<u64>,
     entries: Cell<u64>,
@@ -74,6 +75,7 @@ impl Usage {
             .map_or(Ok(()), |message| Err(io::Error::other(message.clone())))
     }
 
+    /// Records that `limit` is exceeded unless `is_within`, and fails if any limit has been exceeded.
     pub(crate) fn require(&self, is_within: bool, limit: u64, unit: &str) -> io::Result<()> {
         if !is_within {
             self.exceeded

@@ -12,6 +12,7 @@ use crate::unpack::{Format, extract, failure};
 /// A private file in the system's temporary directory. It is removed on drop.
 pub struct Temporary {
     path: PathBuf,
+    /// Keeps the file open and in place until this value is dropped.
     _file: Box<dyn Send + Sync>,
 }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests of unpacking snapshots from zip and gzip files.
+
 use std::fs;
 use std::io::Write as _;
 
@@ -9,7 +11,7 @@ use rawzip::{CompressionMethod, ZipArchiveWriter};
 
 use crate::{Temporary, unpack};
 
-/// The start of a database of so many pages.
+/// Builds two bbolt meta pages with a magic number, a page size and the page count `pages`.
 fn database(pages: u64) -> Vec<u8> {
     let mut bytes = vec![0; 4096];
     bytes[16..20].copy_from_slice(&0xED0C_DAED_u32.to_le_bytes());
@@ -42,8 +44,8 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     gzip.finish().unwrap()
 }
 
-/// The snapshot or the cause of the error. Nothing else may be written.
-fn unpacked(archive: &[u8]) -> Result<Option<Vec<u8>>, String> {
+/// Returns the unpacked snapshot or the cause of the error, and asserts that no other file is written.
+fn unpack_bytes(archive: &[u8]) -> Result<Option<Vec<u8>>, String> {
     let directory = tempfile::tempdir().unwrap();
     let (from, to) = (
         directory.path().join("backup"),
@@ -63,17 +65,17 @@ fn the_snapshot_is_found_by_its_content() {
     let rke1 = [("/etc/kubernetes/a.rkestate", &db[..]), ("/backup/a", &db)];
     let with_notes = [("notes", &b"text"[..]), ("a", &db)];
     for archive in [zip(&rke1), zip(&with_notes), gzip(&db)] {
-        assert_eq!(unpacked(&archive), Ok(Some(db.clone())));
+        assert_eq!(unpack_bytes(&archive), Ok(Some(db.clone())));
     }
-    assert_eq!(unpacked(&db), Ok(None));
+    assert_eq!(unpack_bytes(&db), Ok(None));
 }
 
 #[test]
-fn other_archives_are_refused() {
+fn archives_without_exactly_one_snapshot_or_over_a_limit_are_refused() {
     let (db, huge) = (database(2), database((16 << 18) + 1));
     let names: Vec<_> = (0..65).map(|number| number.to_string()).collect();
     let many: Vec<_> = names.iter().map(|name| (name.as_str(), &b""[..])).collect();
-    for (archive, why) in [
+    for (archive, expected_error) in [
         (zip(&[("a", &db), ("b", &db)]), "several snapshots"),
         (zip(&[("a", b"text")]), "does not contain"),
         (gzip(&gzip(&db)), "does not contain"),
@@ -81,24 +83,24 @@ fn other_archives_are_refused() {
         (zip(&[("a", &huge)]), "limit of 16 GiB"),
         (gzip(&huge), "limit of 16 GiB"),
     ] {
-        let error = unpacked(&archive).unwrap_err();
-        assert!(error.contains(why), "{error}");
+        let error = unpack_bytes(&archive).unwrap_err();
+        assert!(error.contains(expected_error), "{error}");
     }
 }
 
 #[test]
-fn damage_never_gives_other_data() {
+fn a_corrupt_archive_never_unpacks_to_wrong_data() {
     let db = database(2);
     for archive in [zip(&[("a", &db)]), gzip(&db)] {
-        for at in 4..archive.len() {
+        for offset in 4..archive.len() {
             let mut flipped = archive.clone();
-            flipped[at] ^= 0xff;
-            for damaged in [&flipped[..], &archive[..at]] {
+            flipped[offset] ^= 0xff;
+            for damaged in [&flipped[..], &archive[..offset]] {
                 assert!(
-                    unpacked(damaged)
+                    unpack_bytes(damaged)
                         .ok()
                         .is_none_or(|bytes| bytes.as_ref() == Some(&db)),
-                    "{at}"
+                    "{offset}"
                 );
             }
         }
@@ -106,7 +108,7 @@ fn damage_never_gives_other_data() {
 }
 
 #[test]
-fn a_temporary_copy_ends_with_its_owner() {
+fn a_temporary_snapshot_is_removed_on_drop() {
     let archive = tempfile::NamedTempFile::new().unwrap();
     fs::write(&archive, gzip(&database(2))).unwrap();
     let copy = Temporary::unpack(archive.path()).unwrap().unwrap();

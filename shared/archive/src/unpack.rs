@@ -30,6 +30,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
+    /// Detects the format from the file's magic number.
     pub(crate) fn of(path: &Path) -> Option<Self> {
         // Opening a named pipe would block.
         fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
@@ -83,24 +84,24 @@ pub(crate) fn extract(
         directory,
         free: free_bytes(directory)?,
     };
-    check_limit(file.metadata()?.len())?;
+    check_size_limit(file.metadata()?.len())?;
     match format {
-        Format::Gzip => copy(MultiGzDecoder::new(file), to, &space),
+        Format::Gzip => copy_snapshot(MultiGzDecoder::new(file), to, &space),
         Format::Zip => {
             let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
             let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
             let entry = snapshot_entry(&zip, &mut buffer)?;
             space.check(entry.0.uncompressed_size_hint())?;
-            copy(open(&zip, entry)?, to, &space)
+            copy_snapshot(open(&zip, entry)?, to, &space)
         }
     }
 }
 
 fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
-    let (mut records, mut found) = (zip.entries(buffer), Vec::new());
+    let (mut records, mut snapshots) = (zip.entries(buffer), Vec::new());
     for _ in 0..=MAX_ENTRIES {
         let Some(record) = records.next_entry().map_err(io::Error::other)? else {
-            return match found[..] {
+            return match snapshots[..] {
                 [entry] => Ok(entry),
                 [] => Err(no_snapshot()),
                 _ => Err(io::Error::other(
@@ -112,7 +113,7 @@ fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
         // RKE1's state file holds the cluster's private keys, so it is not even decompressed.
         let is_skipped = record.is_dir() || record.file_path().as_ref().ends_with(b".rkestate");
         if !is_skipped && declared_bytes(&read_head(&mut open(zip, entry)?)?).is_some() {
-            found.push(entry);
+            snapshots.push(entry);
         }
     }
     Err(io::Error::other(format!(
@@ -121,8 +122,8 @@ fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
 }
 
 /// Opens a zip entry. The reader verifies the size and the checksum at the end.
-pub(crate) fn open(zip: &Zip, (place, method): Entry) -> io::Result<impl Read> {
-    let entry = zip.get_entry(place).map_err(io::Error::other)?;
+pub(crate) fn open(zip: &Zip, (wayfinder, method): Entry) -> io::Result<impl Read> {
+    let entry = zip.get_entry(wayfinder).map_err(io::Error::other)?;
     let reader: Box<dyn Read> = match method {
         CompressionMethod::STORE => Box::new(entry.reader()),
         CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
@@ -135,7 +136,7 @@ pub(crate) fn open(zip: &Zip, (place, method): Entry) -> io::Result<impl Read> {
     Ok(entry.verifying_reader(reader))
 }
 
-fn copy(mut from: impl Read, to: &mut File, space: &FreeSpace<'_>) -> io::Result<()> {
+fn copy_snapshot(mut from: impl Read, to: &mut File, space: &FreeSpace<'_>) -> io::Result<()> {
     let head = read_head(&mut from)?;
     // A gzip file does not record a size above 4 GiB, but the database does.
     space.check(declared_bytes(&head).ok_or_else(no_snapshot)?)?;
@@ -167,8 +168,9 @@ fn declared_bytes(head: &[u8]) -> Option<u64> {
         let pages = u64::from_le_bytes(*head.get(page + 56..)?.first_chunk()?);
         (word(16)? == BBOLT_MAGIC).then_some(pages.saturating_mul(word(24)?.into()))
     };
-    let second_pages = (12..=16).map(|bits| 1 << bits);
-    second_pages.chain([0]).filter_map(size_at).min()
+    // The page size is unknown, so every power of two from 4 to 64 KiB is tried.
+    let second_page_offsets = (12..=16).map(|bits| 1 << bits);
+    second_page_offsets.chain([0]).filter_map(size_at).min()
 }
 
 fn no_snapshot() -> io::Error {
@@ -177,7 +179,7 @@ fn no_snapshot() -> io::Error {
     )
 }
 
-fn check_limit(bytes: u64) -> io::Result<()> {
+fn check_size_limit(bytes: u64) -> io::Result<()> {
     match bytes > MAX_BYTES {
         true => Err(io::Error::other(format!(
             "the snapshot exceeds the limit of {} GiB",
@@ -194,7 +196,7 @@ struct FreeSpace<'a> {
 
 impl FreeSpace<'_> {
     fn check(&self, bytes: u64) -> io::Result<()> {
-        check_limit(bytes)?;
+        check_size_limit(bytes)?;
         match self.free.filter(|free| *free < bytes) {
             Some(free) => Err(io::Error::other(format!(
                 "the snapshot needs at least {}, but only {} is free in \"{}\"",

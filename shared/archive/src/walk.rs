@@ -68,13 +68,13 @@ pub fn walk(input: &Path, visitor: &mut dyn Visitor) -> io::Result<()> {
         visitor,
     };
     let result = if input == Path::new("-") {
-        walker.pipe(&mut io::stdin())
+        walker.walk_pipe(&mut io::stdin())
     } else if input.is_dir() {
-        walker.directory(input, "", 0)
+        walker.walk_directory(input, "", 0)
     } else if input.is_file() {
-        walker.file(input, "")
+        walker.walk_file(input, "")
     } else {
-        walker.pipe(&mut File::open(input)?)
+        walker.walk_pipe(&mut File::open(input)?)
     };
     usage.check().and(result)
 }
@@ -85,16 +85,16 @@ struct Walker<'w> {
 }
 
 impl Walker<'_> {
-    fn pipe(&mut self, reader: &mut dyn Read) -> io::Result<()> {
+    fn walk_pipe(&mut self, reader: &mut dyn Read) -> io::Result<()> {
         let usage = self.usage;
         let count = |bytes| {
             usage.add_stored(bytes);
             Ok(())
         };
-        self.stream(&mut Metered(reader, count), "", 0)
+        self.walk_stream(&mut Metered(reader, count), "", 0)
     }
 
-    fn directory(&mut self, directory: &Path, path: &str, depth: usize) -> io::Result<()> {
+    fn walk_directory(&mut self, directory: &Path, path: &str, depth: usize) -> io::Result<()> {
         self.usage.check_directory_depth(depth)?;
         let mut entries = Vec::new();
         for entry in fs::read_dir(directory)? {
@@ -104,34 +104,34 @@ impl Walker<'_> {
         }
         entries.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         for (name, kind) in entries {
-            let (location, path) = (directory.join(&name), join(path, name.as_encoded_bytes()));
+            let (disk_path, path) = (directory.join(&name), join(path, name.as_encoded_bytes()));
             // The files in /proc have no size, and reading some of them blocks.
-            let is_empty = || location.metadata().is_ok_and(|file| file.len() == 0);
+            let is_empty = || disk_path.metadata().is_ok_and(|file| file.len() == 0);
             let result = if kind.is_dir() {
-                self.directory(&location, &path, depth + 1)
+                self.walk_directory(&disk_path, &path, depth + 1)
             } else if kind.is_file() && self.wants(&path) && !is_empty() {
-                self.file(&location, &path)
+                self.walk_file(&disk_path, &path)
             } else {
                 continue;
             };
-            self.finish_entry(&path, result)?;
+            self.report_entry_error(&path, result)?;
         }
         Ok(())
     }
 
-    fn file(&mut self, location: &Path, path: &str) -> io::Result<()> {
-        let mut file = File::open(location)?;
+    fn walk_file(&mut self, disk_path: &Path, path: &str) -> io::Result<()> {
+        let mut file = File::open(disk_path)?;
         let bytes = file.metadata()?.len();
         self.usage.check_size(bytes)?;
         self.usage.add_stored(bytes);
-        match Format::of(location) {
-            Some(Format::Zip) => self.zip(file, path),
-            _ => self.stream(&mut file, path, 0),
+        match Format::of(disk_path) {
+            Some(Format::Zip) => self.walk_zip(file, path),
+            _ => self.walk_stream(&mut file, path, 0),
         }
     }
 
     /// Decompresses a stream if necessary, and visits it. `nesting` counts the archives around it.
-    fn stream(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
+    fn walk_stream(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
         let stream = Stream::new(reader)?;
         let decoder: Box<dyn Read> = match stream.start() {
             [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(stream)),
@@ -140,28 +140,29 @@ impl Walker<'_> {
                 true,
                 XZ_MEMORY_KIB,
             )),
-            _ => return self.contents(stream, path, nesting),
+            _ => return self.walk_decompressed(stream, path, nesting),
         };
         let usage = self.usage;
         let mut decoder = Metered(decoder, |bytes| usage.add_unpacked(bytes));
-        self.contents(Stream::new(&mut decoder)?, path, nesting)
+        self.walk_decompressed(Stream::new(&mut decoder)?, path, nesting)
     }
 
-    fn contents(&mut self, mut stream: Stream<'_>, path: &str, nesting: usize) -> io::Result<()> {
+    fn walk_decompressed(&mut self, mut stream: Stream<'_>, path: &str, nesting: usize) -> io::Result<()> {
+        // A tar header has its magic string at byte 257.
         if !matches!(stream.start().get(257..263), Some(b"ustar\0" | b"ustar ")) {
             self.visitor.file(path, &mut stream);
             return Ok(());
         }
-        self.tar(&mut stream, path, nesting + 1)?;
+        self.walk_tar(&mut stream, path, nesting + 1)?;
         // The decoder verifies its checksum at the end.
         io::copy(&mut stream, &mut io::sink()).map(drop)
     }
 
-    fn tar(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
-        let (usage, allowed) = (self.usage, Cell::new(TAR_HEADER_BYTES));
+    fn walk_tar(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
+        let (usage, allowed_bytes) = (self.usage, Cell::new(TAR_HEADER_BYTES));
         usage.check_nesting(nesting)?;
         let mut archive = tar::Archive::new(Metered(reader, |bytes| {
-            let before = allowed.replace(allowed.get().saturating_sub(bytes));
+            let before = allowed_bytes.replace(allowed_bytes.get().saturating_sub(bytes));
             usage.require(
                 bytes <= before,
                 TAR_HEADER_BYTES >> 20,
@@ -178,17 +179,17 @@ impl Walker<'_> {
             };
             usage.add_entries(1)?;
             usage.check_size(bytes)?;
-            allowed.set(bytes + TAR_HEADER_BYTES);
+            allowed_bytes.set(bytes + TAR_HEADER_BYTES);
             let path = join(path, &entry.path_bytes());
             if kind.is_file() && bytes > 0 && self.wants(&path) {
-                let result = self.stream(&mut entry, &path, nesting);
-                self.finish_entry(&path, result)?;
+                let result = self.walk_stream(&mut entry, &path, nesting);
+                self.report_entry_error(&path, result)?;
             }
         }
         Ok(())
     }
 
-    fn zip(&mut self, file: File, path: &str) -> io::Result<()> {
+    fn walk_zip(&mut self, file: File, path: &str) -> io::Result<()> {
         let usage = self.usage;
         let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
         let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
@@ -201,13 +202,13 @@ impl Walker<'_> {
             if bytes > 0 && !record.mode().is_symlink() && self.wants(&path) {
                 let result = open(&zip, (record.wayfinder(), record.compression_method()))
                     .and_then(|reader| {
-                        self.stream(
+                        self.walk_stream(
                             &mut Metered(reader, |bytes| usage.add_unpacked(bytes)),
                             &path,
                             1,
                         )
                     });
-                self.finish_entry(&path, result)?;
+                self.report_entry_error(&path, result)?;
             }
         }
         Ok(())
@@ -220,7 +221,7 @@ impl Walker<'_> {
     }
 
     /// Reports an entry's error to the visitor. Only an exceeded limit ends the walk.
-    fn finish_entry(&mut self, path: &str, result: io::Result<()>) -> io::Result<()> {
+    fn report_entry_error(&mut self, path: &str, result: io::Result<()>) -> io::Result<()> {
         self.usage.check()?;
         if let Err(error) = result {
             self.visitor.unreadable(path, &error);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The limits on a saved log, and the errors of reading one.
+
 use std::io;
 
 use base::error::{Explain, Kind};

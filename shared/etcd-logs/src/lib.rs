@@ -8,6 +8,15 @@
 //!
 //! The crate needs no cluster, runtime or clock. [`Catalogue::scan_reader`] takes any reader, and
 //! [`Catalogue::diagnose`] is a pure function of the scan. docs/reference/log-signatures.md has the rules.
+//!
+//! The crate uses these terms:
+//!
+//! - A *signature* is a known problem. Its *texts* are the patterns of the messages that show it.
+//! - An *event* is a change of state, such as a start or an election. It can resolve a problem.
+//! - A *run* lasts from one start of the process to its exit.
+//! - A *hit* summarizes the lines that match one signature.
+//! - A *wrapper* is what a runtime or log viewer adds around a line. Its *label* names the pod or host.
+//! - A *segment* is a chronological part of one member's log.
 
 mod catalogue;
 mod diagnosis;

@@ -79,14 +79,15 @@ const CASES: &[(&str, &str, Verdict, MemberState)] = &[
     ("tlsfile-m3", "tls-file", Damaged, Crashed),
 ];
 
-/// Where a release says it in other words: newer bbolt checks page headers first.
-const OTHERWISE: &[(&str, &str, &str)] = &[
+/// The releases and cases whose cause differs from `CASES`, because newer bbolt checks page headers
+/// first.
+const CAUSE_OVERRIDES: &[(&str, &str, &str)] = &[
     ("3.5.30-zap", "db-zero-m1", "db-pageid"),
     ("3.5.30-zap", "db-swap-m1", "db-pageid"),
 ];
 
-/// Logs of the lab's sick members (docs/development/lab.md) by fault, recorded on 3.4.23 and 3.5.16.
-const LAB: &[(&str, &str)] = &[
+/// Logs of the lab's faulty members (docs/development/lab.md) by fault, recorded on 3.4.23 and 3.5.16.
+const LAB_FAULTS: &[(&str, &str)] = &[
     ("multiref", "db-multiref"),
     ("page-beyond-end", "db-sigbus"),
     ("page-zeroed", "db-badtype db-pageid"),
@@ -116,22 +117,22 @@ const LAB: &[(&str, &str)] = &[
     ("healthy", ""),
 ];
 
-fn the_catalogue() -> &'static Catalogue {
+fn load_catalogue() -> &'static Catalogue {
     catalogue().unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn captured() -> PathBuf {
+fn captured_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/logs/captured")
 }
 
-fn read(writer: &str, case: &str) -> String {
-    let path = captured().join(writer).join(format!("{case}.log"));
+fn read_captured(release: &str, case: &str) -> String {
+    let path = captured_directory().join(release).join(format!("{case}.log"));
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 fn diagnose(log: &str) -> LogDiagnosis {
-    let scan = the_catalogue().scan_reader(log.as_bytes()).unwrap();
-    the_catalogue().diagnose(&scan)
+    let scan = load_catalogue().scan_reader(log.as_bytes()).unwrap();
+    load_catalogue().diagnose(&scan)
 }
 
 fn cause(diagnosis: &LogDiagnosis) -> &str {
@@ -143,27 +144,27 @@ fn cause(diagnosis: &LogDiagnosis) -> &str {
 
 #[test]
 fn every_captured_log_has_its_one_cause() {
-    let mut wrong = Vec::new();
-    let mut seen = 0;
-    for writer in fs::read_dir(captured()).unwrap() {
-        let writer = writer.unwrap();
-        let name = writer.file_name().into_string().unwrap();
-        for file in fs::read_dir(writer.path()).unwrap() {
+    let mut mismatches = Vec::new();
+    let mut log_count = 0;
+    for release in fs::read_dir(captured_directory()).unwrap() {
+        let release = release.unwrap();
+        let name = release.file_name().into_string().unwrap();
+        for file in fs::read_dir(release.path()).unwrap() {
             let path = file.unwrap().path();
             let case = path.file_stem().unwrap().to_str().unwrap();
             let Some((_, expected, verdict, state)) = CASES.iter().find(|(c, ..)| *c == case)
             else {
-                wrong.push(format!("{name}/{case} is in no table"));
+                mismatches.push(format!("{name}/{case} is in no table"));
                 continue;
             };
-            let expected = OTHERWISE
+            let expected = CAUSE_OVERRIDES
                 .iter()
                 .find(|(w, c, _)| *w == name && *c == case)
                 .map_or(*expected, |(.., cause)| *cause);
             let found = diagnose(&fs::read_to_string(&path).unwrap());
-            seen += 1;
+            log_count += 1;
             if (cause(&found), found.verdict, found.state) != (expected, *verdict, *state) {
-                wrong.push(format!(
+                mismatches.push(format!(
                     "{name}/{case}: {} {:?} {:?} instead of {expected} {verdict:?} {state:?}",
                     cause(&found),
                     found.verdict,
@@ -172,29 +173,29 @@ fn every_captured_log_has_its_one_cause() {
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(seen > 200, "only {seen} logs");
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+    assert!(log_count > 200, "only {log_count} logs");
 }
 
 #[test]
 fn the_labs_faults_have_their_cause_in_the_members_logs() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for version in ["3.4.23", "3.5.16"] {
-        for (fault, expected) in LAB {
-            let found = diagnose(&read(&format!("../{version}"), fault));
+        for (fault, expected) in LAB_FAULTS {
+            let found = diagnose(&read_captured(&format!("../{version}"), fault));
             let found = cause(&found);
             if !expected.split(' ').any(|id| id == found) {
-                wrong.push(format!("{version}/{fault}: {found} instead of {expected}"));
+                mismatches.push(format!("{version}/{fault}: {found} instead of {expected}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
-/// What capnslog sends to journald where systemd is the parent: the message alone, without time,
+/// Converts a log to what capnslog sends to journald under systemd: the message alone, without time,
 /// level and package (coreos/pkg capnslog/journald_formatter.go; seen with etcd 3.4.23 under a real
 /// journald). raft's lines and a crash go through stderr as they are.
-fn as_journald_has_it(log: &str, before: &str) -> String {
+fn to_journald_format(log: &str, prefix: &str) -> String {
     log.lines()
         .map(|line| {
             let message = line
@@ -205,49 +206,49 @@ fn as_journald_has_it(log: &str, before: &str) -> String {
                         .filter(|(package, _)| !package.contains(' '))
                         .map_or(body, |(_, message)| message)
                 });
-            format!("{before}{message}\n")
+            format!("{prefix}{message}\n")
         })
         .collect()
 }
 
 #[test]
-fn what_3_4_writes_under_systemd_has_the_same_cause() {
-    let mut wrong = Vec::new();
+fn a_3_4_log_has_the_same_cause_in_journald_format() {
+    let mut mismatches = Vec::new();
     for (case, ..) in CASES {
-        let path = captured().join(format!("3.4.23-capnslog/{case}.log"));
+        let path = captured_directory().join(format!("3.4.23-capnslog/{case}.log"));
         let Ok(log) = fs::read_to_string(path) else {
             continue;
         };
         let expected = diagnose(&log);
         // `journalctl -o cat`, its usual form, and `-o short-iso`.
-        for before in [
+        for prefix in [
             "",
             "Nov 25 04:27:09 node-1 etcd[9]: ",
             "2026-11-25T04:27:09+0000 node-1 etcd[9]: ",
         ] {
-            let found = diagnose(&as_journald_has_it(&log, before));
+            let found = diagnose(&to_journald_format(&log, prefix));
             if (cause(&found), found.verdict) != (cause(&expected), expected.verdict) {
-                wrong.push(format!("{case} behind {before:?}: {}", cause(&found)));
+                mismatches.push(format!("{case} behind {prefix:?}: {}", cause(&found)));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
 fn a_healthy_members_log_yields_no_finding() {
-    for writer in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
+    for release in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
         for (case, ..) in CASES.iter().filter(|(_, cause, ..)| cause.is_empty()) {
-            let found = diagnose(&read(writer, case));
+            let found = diagnose(&read_captured(release, case));
             let current = [found.cause.as_slice(), &found.echoes, &found.others].concat();
-            assert!(current.is_empty(), "{writer}/{case}: {current:?}");
+            assert!(current.is_empty(), "{release}/{case}: {current:?}");
         }
     }
 }
 
 #[test]
 fn a_crash_loop_is_judged_by_its_last_start() {
-    let found = diagnose(&read("3.4.23-capnslog", "db-multiref-m1"));
+    let found = diagnose(&read_captured("3.4.23-capnslog", "db-multiref-m1"));
     assert_eq!(
         (found.window.stats.starts, found.window.stats.crashes),
         (3, 3)
@@ -289,7 +290,7 @@ fn a_crash_loop_is_judged_by_its_last_start() {
 
 #[test]
 fn a_log_cut_in_the_middle_of_the_next_start_is_about_the_crash_before() {
-    let whole = read("3.5.1-zap", "db-multiref-m1");
+    let whole = read_captured("3.5.1-zap", "db-multiref-m1");
     let cut = whole
         .rfind("\"msg\":\"opened backend db\"")
         .or_else(|| whole.rfind("starting an etcd server"))
@@ -301,73 +302,73 @@ fn a_log_cut_in_the_middle_of_the_next_start_is_about_the_crash_before() {
 }
 
 #[test]
-fn what_a_member_survived_is_history() {
-    for writer in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
-        let next_day = read(writer, "healthy1-m1")
+fn a_crash_before_a_healthy_run_is_an_earlier_finding() {
+    for release in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
+        let next_day = read_captured(release, "healthy1-m1")
             .replace("-11-22", "-11-23")
             .replace("/11/22", "/11/23");
-        let log = read(writer, "db-multiref-m1") + "\n" + &next_day;
+        let log = read_captured(release, "db-multiref-m1") + "\n" + &next_day;
         let found = diagnose(&log);
         assert_eq!(
             (cause(&found), found.verdict, found.state),
             ("", Sound, Serving),
-            "{writer}"
+            "{release}"
         );
         assert!(
             found
                 .earlier
                 .iter()
                 .any(|finding| finding.id == "db-multiref"),
-            "{writer}"
+            "{release}"
         );
     }
 }
 
 #[test]
-fn cluster_and_member_ids_are_told() {
-    for writer in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
-        let survivor = diagnose(&read(writer, "clusterid-m1"));
-        let stray = diagnose(&read(writer, "clusterid-m3"));
-        let (ours, theirs) = (
+fn cluster_and_member_ids_are_extracted() {
+    for release in ["3.4.23-capnslog", "3.4.23-zap", "3.5.1-zap", "3.5.30-zap"] {
+        let survivor = diagnose(&read_captured(release, "clusterid-m1"));
+        let stray = diagnose(&read_captured(release, "clusterid-m3"));
+        let (survivor_cluster, stray_cluster) = (
             survivor.identity.cluster_id.unwrap(),
             stray.identity.cluster_id.unwrap(),
         );
-        assert_ne!(ours, theirs, "{writer}");
+        assert_ne!(survivor_cluster, stray_cluster, "{release}");
         assert_eq!(
             survivor.identity.foreign_cluster_ids,
-            std::slice::from_ref(&theirs),
-            "{writer}"
+            std::slice::from_ref(&stray_cluster),
+            "{release}"
         );
         assert_eq!(
             stray.identity.foreign_cluster_ids,
-            std::slice::from_ref(&ours),
-            "{writer}"
+            std::slice::from_ref(&survivor_cluster),
+            "{release}"
         );
         let cause = stray.cause.unwrap().cause;
         assert_eq!(
             cause,
             format!(
-                "this member of cluster {theirs} receives requests from a member of cluster {ours}"
+                "this member of cluster {stray_cluster} receives requests from a member of cluster {survivor_cluster}"
             )
         );
 
-        let removed = diagnose(&read(writer, "removed-m3"));
-        let told = diagnose(&read(writer, "removed-m1"));
-        assert!(removed.identity.member_id.is_some(), "{writer}");
+        let removed = diagnose(&read_captured(release, "removed-m3"));
+        let peer = diagnose(&read_captured(release, "removed-m1"));
+        assert!(removed.identity.member_id.is_some(), "{release}");
         assert_eq!(
             removed.identity.removed_member_id, removed.identity.member_id,
-            "{writer}"
+            "{release}"
         );
         assert_eq!(
-            told.identity.removed_member_id, removed.identity.member_id,
-            "{writer}"
+            peer.identity.removed_member_id, removed.identity.member_id,
+            "{release}"
         );
     }
 }
 
 #[test]
-fn fifty_signatures_of_a_crash_loop_are_one_cause_and_its_echoes() {
-    let mut life = String::from(
+fn a_noisy_crash_loop_has_one_cause_and_its_symptoms() {
+    let mut one_run = String::from(
         "2026-11-22 07:32:20.000001 I | etcdmain: etcd Version: 3.4.23\n\
          2026-11-22 07:32:20.000002 I | embed: name = node-3\n",
     );
@@ -384,11 +385,11 @@ fn fifty_signatures_of_a_crash_loop_are_one_cause_and_its_echoes() {
             "W | etcdserver: timed out waiting for read index response (local node might have slow network)",
             "W | etcdserver: etcdserver: no leader",
         ] {
-            life.push_str(&format!("2026-11-22 07:32:2{second}.000003 {line}\n"));
+            one_run.push_str(&format!("2026-11-22 07:32:2{second}.000003 {line}\n"));
         }
     }
-    life.push_str("panic: freepages: failed to get all reachable pages (page 63: multiple references)\n\ngoroutine 106 [running]:\ngo.etcd.io/bbolt.(*DB).freepages.func2(0xc00013c240)\n\t/build/bbolt/db.go:1003 +0xed\n");
-    let found = diagnose(&life.repeat(5));
+    one_run.push_str("panic: freepages: failed to get all reachable pages (page 63: multiple references)\n\ngoroutine 106 [running]:\ngo.etcd.io/bbolt.(*DB).freepages.func2(0xc00013c240)\n\t/build/bbolt/db.go:1003 +0xed\n");
+    let found = diagnose(&one_run.repeat(5));
     assert_eq!(cause(&found), "db-multiref");
     assert_eq!(found.window.stats.crashes, 5);
     let echoes: Vec<&str> = found.echoes.iter().map(|echo| echo.id.as_str()).collect();
@@ -403,7 +404,7 @@ fn fifty_signatures_of_a_crash_loop_are_one_cause_and_its_echoes() {
     ] {
         assert!(echoes.contains(&echo), "{echo} is not in {echoes:?}");
     }
-    // A stray member in the list is not the database's doing and keeps its own place.
+    // A stray member in the list is not caused by the database, so it may be an independent finding.
     assert!(
         found
             .others
@@ -415,7 +416,7 @@ fn fifty_signatures_of_a_crash_loop_are_one_cause_and_its_echoes() {
 }
 
 #[test]
-fn the_error_decides_not_zaps_message() {
+fn the_error_field_takes_precedence_over_the_zap_message() {
     let fatal = |error: &str| {
         format!(
             "{{\"level\":\"fatal\",\"ts\":\"2026-11-22T07:32:27.1Z\",\"caller\":\"etcdmain/etcd.go:204\",\"msg\":\"discovery failed\",\"error\":\"{error}\"}}\n"
@@ -446,7 +447,7 @@ fn the_error_decides_not_zaps_message() {
 }
 
 #[test]
-fn an_unknown_end_is_said_to_be_unknown() {
+fn an_unrecognized_panic_is_reported_as_unlisted_fatal() {
     let log = "2026-11-22 07:32:20.000001 I | etcdmain: etcd Version: 3.4.23\npanic: the moon is full\n\ngoroutine 1 [running]:\n";
     let found = diagnose(log);
     assert_eq!(
@@ -457,8 +458,8 @@ fn an_unknown_end_is_said_to_be_unknown() {
 }
 
 #[test]
-fn a_killed_member_and_a_stopped_one_are_told_apart() {
-    let start = read("3.4.23-capnslog", "healthy1-m1");
+fn a_kill_is_distinguished_from_a_clean_shutdown() {
+    let start = read_captured("3.4.23-capnslog", "healthy1-m1");
     let killed = diagnose(&format!("{start}\nKilled\n"));
     assert_eq!(
         (cause(&killed), killed.exit.as_ref().unwrap().code),
@@ -476,8 +477,8 @@ fn a_killed_member_and_a_stopped_one_are_told_apart() {
 
 #[test]
 fn a_removed_members_exit_code_follows_its_release() {
-    let code = |writer| {
-        diagnose(&read(writer, "removed-m3"))
+    let code = |release| {
+        diagnose(&read_captured(release, "removed-m3"))
             .exit
             .and_then(|exit| exit.code)
     };
@@ -493,18 +494,18 @@ fn trouble_with_a_peer_is_over_once_it_is_connected() {
     let back = "2026-11-22 07:32:22.0 I | rafthttp: peer 8afc4a90eb9c3bcb became active\n";
     assert_eq!(cause(&diagnose(&[down, other].concat())), "peer-unhealthy");
     assert_eq!(cause(&diagnose(&[down, other, back].concat())), "");
-    // The prober tells some seconds late what it saw; after that it is new.
+    // The prober reports a few seconds late. A later report is a new failure.
     let late = down.replace("07:32:20", "07:32:26");
     assert_eq!(cause(&diagnose(&[back, &late].concat())), "");
     let again = down.replace("07:32:20", "07:32:40");
     assert_eq!(cause(&diagnose(&[back, &again].concat())), "peer-unhealthy");
-    // It repeats as long as it lasts: minutes of silence mean that it is over.
+    // The message repeats while the problem lasts, so minutes of silence resolve it.
     let later = "2026-11-22 07:40:00.0 I | mvcc: finished scheduled compaction at 5 (took 1ms)\n";
     assert_eq!(cause(&diagnose(&[down, later].concat())), "");
 }
 
 #[test]
-fn leader_changes_count_only_when_they_come_thick() {
+fn only_frequent_leader_changes_are_a_finding() {
     let change = |minute: u32| {
         format!(
             "raft2026/11/22 07:{minute:02}:00 INFO: raft.node: 50a7 lost leader 1da2 at term 7\nraft2026/11/22 07:{minute:02}:01 INFO: raft.node: 50a7 elected leader 8afc at term 8\n"
@@ -516,9 +517,9 @@ fn leader_changes_count_only_when_they_come_thick() {
 }
 
 #[test]
-fn what_is_no_log_is_refused_with_a_way_out() {
+fn input_that_is_not_a_log_is_refused_with_a_hint() {
     use base::error::Explain as _;
-    let refuse = |bytes: &[u8]| the_catalogue().scan_reader(bytes).unwrap_err();
+    let refuse = |bytes: &[u8]| load_catalogue().scan_reader(bytes).unwrap_err();
     assert!(matches!(refuse(b""), LogError::Empty));
     assert!(matches!(
         refuse(b"Dear reader,\nthis is a letter.\n"),
@@ -538,7 +539,7 @@ fn what_is_no_log_is_refused_with_a_way_out() {
             "{error}"
         );
     }
-    let clean = the_catalogue()
+    let clean = load_catalogue()
         .scan(["{\"level\":\"info\",\"ts\":1795332763.65,\"msg\":\"x\"}"])
         .unwrap();
     assert_eq!(
@@ -564,23 +565,23 @@ fn the_report_reads_well() {
 #[test]
 fn a_sound_log_is_reported_in_a_line_or_two() {
     insta::assert_snapshot!(report_text(
-        &diagnose(&read("3.5.30-zap", "healthy1-m1")),
+        &diagnose(&read_captured("3.5.30-zap", "healthy1-m1")),
         "m1.log"
     ));
 }
 
 #[test]
 fn explain_tells_all_there_is_about_a_signature() {
-    insta::assert_snapshot!(explain(the_catalogue(), "cluster-id-mismatch").unwrap());
-    assert_eq!(explain(the_catalogue(), "no-such-signature"), None);
-    let list = explain_list(the_catalogue());
-    for signature in the_catalogue().signatures() {
+    insta::assert_snapshot!(explain(load_catalogue(), "cluster-id-mismatch").unwrap());
+    assert_eq!(explain(load_catalogue(), "no-such-signature"), None);
+    let list = explain_list(load_catalogue());
+    for signature in load_catalogue().signatures() {
         assert!(
             list.contains(&format!("\n  {} ", signature.id)),
             "{}",
             signature.id
         );
-        let text = explain(the_catalogue(), &signature.id).unwrap();
+        let text = explain(load_catalogue(), &signature.id).unwrap();
         assert!(
             text.contains("What to do") && text.contains("References"),
             "{text}"
@@ -590,10 +591,10 @@ fn explain_tells_all_there_is_about_a_signature() {
 
 #[test]
 fn the_pages_name_every_signature_once() {
-    let pages = catalogue_markdown(the_catalogue());
+    let pages = catalogue_markdown(load_catalogue());
     assert_eq!(pages.len(), 13);
     let (index, groups) = pages.split_first().unwrap();
-    for signature in the_catalogue().signatures() {
+    for signature in load_catalogue().signatures() {
         let heading = format!("\n## {}\n", signature.id);
         assert_eq!(
             groups

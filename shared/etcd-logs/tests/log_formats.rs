@@ -164,7 +164,7 @@ fn lines_that_only_look_wrapped_stay_whole() {
 }
 
 #[test]
-fn split_lines_are_put_together() {
+fn split_lines_are_rejoined() {
     let catalogue = catalogue().unwrap();
     let whole = format!(
         "{{\"level\":\"fatal\",\"ts\":\"2026-11-22T07:32:27.1Z\",\"msg\":\"discovery failed\",\"error\":\"error validating peerURLs {}: member count is unequal\"}}",
@@ -210,7 +210,7 @@ proptest! {
 
     /// Whatever the bytes, a line is read, shown and diagnosed.
     #[test]
-    fn any_bytes_are_a_line(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_parse_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         let line = parse_line(&bytes);
         let nul = line.message.contains(char::from(0));
         prop_assert!(!nul || bytes.contains(&0));
@@ -219,7 +219,7 @@ proptest! {
 
     /// Real lines with any damage are read too.
     #[test]
-    fn any_damage_to_a_line_is_survived(cut in 0usize..300, at in 0usize..300, byte in any::<u8>(), which in 0usize..8) {
+    fn a_corrupted_line_gives_a_printable_report(cut in 0usize..300, offset in 0usize..300, byte in any::<u8>(), line_index in 0usize..8) {
         let lines = [
             r#"{"log":"{\"level\":\"warn\",\"ts\":\"2026-11-22T07:32:27.1Z\",\"msg\":\"x\",\"error\":\"page 7: multiple references\"}\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}"#,
             "2026-11-22T07:32:27.123456789Z stderr F 2021-07-30 06:56:50.766417 E | rafthttp: request cluster ID mismatch (got 1 want 2)",
@@ -230,8 +230,8 @@ proptest! {
             "2026-11-22 07:32:27.1 W | etcdserver: another etcd process is using \"/a\\\"b\" and holds the file lock, or loading backend file is taking >10 seconds",
             "[pod/etcd/etcd] \u{b5}\u{b5} took 3\u{b5}s 2026-11-22 07:32:27.1 W | wal: sync duration of 1\u{b5}s, expected less than 1s",
         ];
-        let mut bytes = lines[which].as_bytes().to_vec();
-        if let Some(slot) = bytes.get_mut(at) {
+        let mut bytes = lines[line_index].as_bytes().to_vec();
+        if let Some(slot) = bytes.get_mut(offset) {
             *slot = byte;
         }
         bytes.truncate(cut.max(1));

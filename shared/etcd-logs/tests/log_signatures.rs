@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Every signature of the catalogue against lines that were written apart from its patterns, or
+//! Tests every signature (known problem) against lines that were written independently of its patterns, or
 //! taken from real runs: `data/signature-lines.tsv`.
 #![allow(clippy::unwrap_used)] // helpers of tests, not only test functions
 
@@ -39,7 +39,7 @@ fn samples() -> Vec<Sample> {
         .collect()
 }
 
-fn the_catalogue() -> &'static Catalogue {
+fn load_catalogue() -> &'static Catalogue {
     catalogue().unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -60,7 +60,7 @@ fn covers(range: VersionRange, minor: [u16; 2]) -> bool {
 
 fn ids(line: &[u8]) -> BTreeSet<String> {
     let line = parse_line(line);
-    the_catalogue()
+    load_catalogue()
         .texts_in(&line)
         .into_iter()
         .map(|(s, _)| s.id.clone())
@@ -69,7 +69,7 @@ fn ids(line: &[u8]) -> BTreeSet<String> {
 
 #[test]
 fn the_catalogue_is_complete_and_consistent() {
-    let catalogue = the_catalogue();
+    let catalogue = load_catalogue();
     assert_eq!(catalogue.signatures().len(), 159);
     // 261 texts of the sources, and those that real runs and releases showed beside them.
     let texts: usize = catalogue.signatures().iter().map(|s| s.texts.len()).sum();
@@ -127,36 +127,36 @@ fn the_catalogue_is_complete_and_consistent() {
 
 #[test]
 fn every_positive_line_matches_in_the_format_it_is_listed_under() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for sample in samples().iter().filter(|sample| sample.must_match) {
         let line = parse_line(sample.line.as_bytes());
         if format_name(line.format) != sample.format {
-            wrong.push(format!(
+            mismatches.push(format!(
                 "{} is read as {:?}: {}",
                 sample.id, line.format, sample.line
             ));
         }
         if !ids(sample.line.as_bytes()).contains(sample.id) {
-            wrong.push(format!("{} does not match {}", sample.id, sample.line));
+            mismatches.push(format!("{} does not match {}", sample.id, sample.line));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
 fn no_near_miss_matches() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for sample in samples().iter().filter(|sample| !sample.must_match) {
         if ids(sample.line.as_bytes()).contains(sample.id) {
-            wrong.push(format!("{} matches {}", sample.id, sample.line));
+            mismatches.push(format!("{} matches {}", sample.id, sample.line));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
 fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss() {
-    let mut seen: BTreeMap<(String, usize), BTreeSet<String>> = BTreeMap::new();
+    let mut formats_by_text: BTreeMap<(String, usize), BTreeSet<String>> = BTreeMap::new();
     let mut misses = BTreeSet::new();
     for sample in samples() {
         if !sample.must_match {
@@ -164,36 +164,36 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
             continue;
         }
         let line = parse_line(sample.line.as_bytes());
-        for (signature, text) in the_catalogue().texts_in(&line) {
+        for (signature, text) in load_catalogue().texts_in(&line) {
             if signature.id == sample.id {
-                let formats = seen.entry((signature.id.clone(), text)).or_default();
+                let formats = formats_by_text.entry((signature.id.clone(), text)).or_default();
                 formats.insert(sample.format.to_owned());
             }
         }
     }
     let mut missing = Vec::new();
-    for signature in the_catalogue().signatures() {
+    for signature in load_catalogue().signatures() {
         if !signature.texts.is_empty() && !misses.contains(signature.id.as_str()) {
             missing.push(format!("{} has no near miss", signature.id));
         }
         for (number, text) in signature.texts.iter().enumerate() {
-            let formats = seen
+            let formats = formats_by_text
                 .remove(&(signature.id.clone(), number))
                 .unwrap_or_default();
-            let any = |names: &[&str]| names.iter().any(|name| formats.contains(*name));
-            let may = |version| text.versions.is_none_or(|range| covers(range, version));
+            let has_any_format = |names: &[&str]| names.iter().any(|name| formats.contains(*name));
+            let may_occur_in = |version| text.versions.is_none_or(|range| covers(range, version));
             // A Go crash is the same in every format.
-            let old = any(&["capnslog", "go-log", "go-panic"]);
-            let new = any(&["zap-json", "zap-console", "go-panic"]);
+            let old = has_any_format(&["capnslog", "go-log", "go-panic"]);
+            let new = has_any_format(&["zap-json", "zap-console", "go-panic"]);
             let complete = match text.kind {
-                TextKind::Capnslog => any(&["capnslog"]),
-                TextKind::ZapMsg => any(&["zap-json"]),
-                TextKind::Plain => any(&["go-panic", "plain"]),
+                TextKind::Capnslog => has_any_format(&["capnslog"]),
+                TextKind::ZapMsg => has_any_format(&["zap-json"]),
+                TextKind::Plain => has_any_format(&["go-panic", "plain"]),
                 // "Killed" and the lines of a crash stand on their own.
                 TextKind::Any | TextKind::Os => {
-                    // What came with 3.6 only is in the new format, too.
-                    let newer = may([3, 5]) || may([3, 6]);
-                    (old || !may([3, 4])) && (new || !newer)
+                    // A text that was added in 3.6 also needs a zap sample.
+                    let newer = may_occur_in([3, 5]) || may_occur_in([3, 6]);
+                    (old || !may_occur_in([3, 4])) && (new || !newer)
                 }
             };
             if !complete {
@@ -210,7 +210,7 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
 
 #[test]
 fn every_positive_line_matches_inside_every_wrapper() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for sample in samples().iter().filter(|sample| sample.must_match) {
         let line = &sample.line;
         let json = serde_json::to_string(&format!("{line}\n")).unwrap();
@@ -226,21 +226,21 @@ fn every_positive_line_matches_inside_every_wrapper() {
             format!("etcd-1  | {line}"),
         ] {
             if !ids(wrapped.as_bytes()).contains(sample.id) {
-                wrong.push(format!("{} does not match {wrapped}", sample.id));
+                mismatches.push(format!("{} does not match {wrapped}", sample.id));
             }
         }
     }
     assert!(
-        wrong.is_empty(),
+        mismatches.is_empty(),
         "{} wrong:\n{}",
-        wrong.len(),
-        wrong.join("\n")
+        mismatches.len(),
+        mismatches.join("\n")
     );
 }
 
 /// zap's console encoder (zapcore/console_encoder.go): time, level, logger, caller and message with
 /// tabs between, the other fields as one JSON object behind.
-fn on_the_console(json: &str) -> String {
+fn to_zap_console(json: &str) -> String {
     let mut fields: serde_json::Map<String, serde_json::Value> =
         serde_json::from_str(json).unwrap();
     let mut columns: Vec<String> = ["ts", "level", "logger", "caller", "msg"]
@@ -255,27 +255,27 @@ fn on_the_console(json: &str) -> String {
 
 #[test]
 fn every_line_in_zaps_json_matches_in_its_console_format_too() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     let zap = |sample: &&Sample| sample.must_match && sample.format == "zap-json";
     for sample in samples().iter().filter(zap) {
-        let console = on_the_console(&sample.line);
+        let console = to_zap_console(&sample.line);
         let line = parse_line(console.as_bytes());
         if format_name(line.format) != "zap-console" {
-            wrong.push(format!("read as {:?}: {console:?}", line.format));
+            mismatches.push(format!("read as {:?}: {console:?}", line.format));
         } else if !ids(console.as_bytes()).contains(sample.id) {
-            wrong.push(format!("{} does not match {console:?}", sample.id));
+            mismatches.push(format!("{} does not match {console:?}", sample.id));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 /// The scanner dismisses most lines by their bytes alone; it must not dismiss one that matters.
 #[test]
 fn the_scanner_finds_in_a_whole_log_what_it_finds_in_a_line() {
-    let catalogue = the_catalogue();
+    let catalogue = load_catalogue();
     let filler =
         "2026-11-22 07:32:26.000001 I | mvcc: finished scheduled compaction at 5 (took 1ms)\n";
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for sample in samples().iter().filter(|sample| sample.must_match) {
         let alone = parse_line(sample.line.as_bytes());
         let raw = catalogue.texts_in(&alone);
@@ -298,11 +298,11 @@ fn the_scanner_finds_in_a_whole_log_what_it_finds_in_a_line() {
             reasons
         };
         if found != expected {
-            wrong.push(format!(
+            mismatches.push(format!(
                 "{found:?} instead of {expected:?}: {}",
                 sample.line
             ));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }

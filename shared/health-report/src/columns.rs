@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The columns and cells of the member table.
+
 use base::human::human_bytes;
 use cli::output::Style;
 use diagnosis::model::{
@@ -10,7 +12,7 @@ use diagnosis::view::process_state;
 /// Shown where a value is not known.
 const UNKNOWN: &str = "<unknown>";
 
-/// Headers of the narrow table.
+/// The headers of the default table.
 pub(crate) const NARROW: &[&str] = &[
     "MEMBER",
     "STATUS",
@@ -24,7 +26,7 @@ pub(crate) const NARROW: &[&str] = &[
 /// The columns to omit on a narrow terminal, in that order.
 pub(crate) const SPARE: &[&str] = &["RAFT INDEX", "VERSION", "DB SIZE"];
 
-/// What `-o wide` adds.
+/// The headers that `-o wide` adds.
 pub(crate) const WIDE: &[&str] = &[
     "ID", "TERM", "APPLIED", "REVISION", "IN USE", "HASHKV", "READ", "NODE", "PROCESS", "RESTARTS",
 ];
@@ -37,32 +39,32 @@ pub fn rows(assessment: &Assessment, wide: bool) -> Vec<Vec<String>> {
         .iter()
         .zip(&assessment.members);
     members
-        .map(|(seen, assessed)| {
-            let mut row = default_cells(seen, assessed);
+        .map(|(observed, assessed)| {
+            let mut row = default_cells(observed, assessed);
             if wide {
-                row.extend(wide_cells(seen));
+                row.extend(wide_cells(observed));
             }
             row
         })
         .collect()
 }
 
-fn default_cells(seen: &MemberObservation, assessed: &MemberAssessment) -> Vec<String> {
-    let status = seen.status.value();
+fn default_cells(observed: &MemberObservation, assessed: &MemberAssessment) -> Vec<String> {
+    let status = observed.status.value();
     vec![
-        seen.label.clone(),
-        status_word(seen, assessed),
-        role(seen),
+        observed.label.clone(),
+        status_word(observed, assessed),
+        role(observed),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| s.version.clone()),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| human_bytes(s.db_size_bytes)),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| s.raft_index.to_string()),
-        seen.endpoint.clone().unwrap_or_else(|| UNKNOWN.to_owned()),
+        observed.endpoint.clone().unwrap_or_else(|| UNKNOWN.to_owned()),
     ]
 }
 
 /// The status in a word or two, readable without colour.
-pub(crate) fn status_word(seen: &MemberObservation, assessed: &MemberAssessment) -> String {
-    match (&assessed.health, process_state(seen)) {
+pub(crate) fn status_word(observed: &MemberObservation, assessed: &MemberAssessment) -> String {
+    match (&assessed.health, process_state(observed)) {
         (MemberHealth::Healthy, _) => Style::Good.paint("healthy"),
         (MemberHealth::Unknown { .. }, _) => Style::Warning.paint("UNKNOWN"),
         (_, Some(ProcessState::Restarting)) => Style::Bad.paint("CRASH LOOP"),
@@ -73,9 +75,9 @@ pub(crate) fn status_word(seen: &MemberObservation, assessed: &MemberAssessment)
     }
 }
 
-fn role(seen: &MemberObservation) -> String {
-    let Some(listed) = &seen.listed else {
-        let is_unknown = seen.cannot_serve_login() && seen.member_list.value().is_none();
+fn role(observed: &MemberObservation) -> String {
+    let Some(listed) = &observed.listed else {
+        let is_unknown = observed.cannot_serve_login() && observed.member_list.value().is_none();
         return if is_unknown {
             "<unknown>"
         } else {
@@ -83,8 +85,8 @@ fn role(seen: &MemberObservation) -> String {
         }
         .to_owned();
     };
-    let leads = seen.status.value().is_some_and(|s| s.leader == listed.id);
-    match (leads, listed.is_learner, listed.is_started()) {
+    let is_leader = observed.status.value().is_some_and(|s| s.leader == listed.id);
+    match (is_leader, listed.is_learner, listed.is_started()) {
         (_, true, true) => "learner",
         (_, true, false) => "learner, unstarted",
         (_, false, false) => "voter, unstarted",
@@ -94,24 +96,24 @@ fn role(seen: &MemberObservation) -> String {
     .to_owned()
 }
 
-fn wide_cells(seen: &MemberObservation) -> Vec<String> {
-    let status = seen.status.value();
+fn wide_cells(observed: &MemberObservation) -> Vec<String> {
+    let status = observed.status.value();
     let unknown = || UNKNOWN.to_owned();
-    let process = seen.process.as_ref();
+    let process = observed.process.as_ref();
     vec![
-        seen.id().map_or_else(unknown, |id| id.to_string()),
+        observed.id().map_or_else(unknown, |id| id.to_string()),
         status.map_or_else(unknown, |s| s.raft_term.to_string()),
         status.map_or_else(unknown, |s| s.raft_applied_index.to_string()),
         status.map_or_else(unknown, |s| s.header.revision.to_string()),
         status.map_or_else(unknown, |s| human_bytes(s.db_size_in_use_bytes)),
-        seen.hash_kv
+        observed.hash_kv
             .value()
             .map_or_else(unknown, |h| format!("{:08x}", h.hash)),
-        seen.linearizable_read
+        observed.linearizable_read
             .took_ms()
-            .or_else(|| seen.serializable_read.took_ms())
+            .or_else(|| observed.serializable_read.took_ms())
             .map_or_else(unknown, |ms| format!("{ms:.1} ms")),
-        seen.node
+        observed.node
             .as_ref()
             .map_or_else(|| "<none>".to_owned(), |node| node.name.clone()),
         process.map_or_else(unknown, |p| p.state_text.clone()),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Renders an assessment in the formats of `kubectl get componentstatus`.
+
 use diagnosis::model::{Assessment, MemberAssessment, MemberHealth};
 use serde_json::{Value, json};
 
@@ -13,7 +15,7 @@ pub(crate) fn component_status_table(assessment: &Assessment, headers: bool) -> 
         .members
         .iter()
         .map(|member| {
-            let condition = Condition::of(assessment, member);
+            let condition = Condition::for_member(assessment, member);
             let status = match condition.status {
                 "True" => "Healthy",
                 "False" => "Unhealthy",
@@ -36,20 +38,20 @@ pub(crate) fn component_status_list(assessment: &Assessment) -> Value {
         .members
         .iter()
         .map(|member| {
-            let condition = Condition::of(assessment, member);
-            let mut written = json!({
+            let condition = Condition::for_member(assessment, member);
+            let mut condition_json = json!({
                 "type": "Healthy",
                 "status": condition.status,
                 "message": condition.message,
             });
             if !condition.error.is_empty() {
-                written["error"] = json!(condition.error);
+                condition_json["error"] = json!(condition.error);
             }
             json!({
                 "apiVersion": "v1",
                 "kind": "ComponentStatus",
                 "metadata": { "name": name(member) },
-                "conditions": [written],
+                "conditions": [condition_json],
             })
         })
         .collect();
@@ -72,14 +74,14 @@ struct Condition {
 }
 
 impl Condition {
-    fn of(assessment: &Assessment, member: &MemberAssessment) -> Self {
+    fn for_member(assessment: &Assessment, member: &MemberAssessment) -> Self {
         let reason = member.health.reason().unwrap_or_default();
         // Use the member's first finding, or else the reason why it is unhealthy.
         let finding = assessment.findings.iter().find(|finding| {
             matches!(&finding.subject, diagnosis::model::Subject::Member { id, name }
                 if *id == member.id && *name == member.label)
         });
-        let why = finding.map_or_else(
+        let explanation = finding.map_or_else(
             || reason.to_owned(),
             |finding| format!("{}: {}", finding.title, finding.cause),
         );
@@ -92,12 +94,12 @@ impl Condition {
             MemberHealth::Unhealthy { .. } => Self {
                 status: "False",
                 message: "{\"health\":\"false\"}".to_owned(),
-                error: why,
+                error: explanation,
             },
             MemberHealth::Unknown { .. } => Self {
                 status: "Unknown",
                 message: String::new(),
-                error: why,
+                error: explanation,
             },
         }
     }
@@ -110,8 +112,8 @@ mod tests {
     use diagnosis::rules::assess;
     use diagnosis::testing::{at, cluster, silence};
 
-    /// One that answers, one that is down, one of which nothing is known.
-    fn seen() -> Assessment {
+    /// Assesses a cluster with one healthy, one unhealthy and one unknown member.
+    fn mixed_assessment() -> Assessment {
         let mut observation = cluster(3);
         silence(at(&mut observation, 2), ProbeErrorKind::Refused);
         let lost = at(&mut observation, 3);
@@ -124,7 +126,7 @@ mod tests {
 
     #[test]
     fn the_table_has_the_columns_and_words_of_kubectl() {
-        let table = component_status_table(&seen(), true);
+        let table = component_status_table(&mixed_assessment(), true);
         let lines: Vec<Vec<&str>> = table
             .lines()
             .map(|line| line.split_whitespace().collect())
@@ -137,17 +139,17 @@ mod tests {
         );
         assert!(lines[2].len() > 3, "it says why: {table}");
         assert_eq!(lines[3][..2], ["etcd-cp3", "Unknown"]);
-        let bare = component_status_table(&seen(), false);
-        assert!(bare.starts_with("etcd-n1 "), "{bare}");
+        let without_headers = component_status_table(&mixed_assessment(), false);
+        assert!(without_headers.starts_with("etcd-n1 "), "{without_headers}");
     }
 
     #[test]
-    fn the_list_is_read_as_kubectls_own() {
-        let list = component_status_list(&seen());
+    fn the_list_parses_as_kubernetes_component_statuses() {
+        let list = component_status_list(&mixed_assessment());
         assert_eq!(list["kind"], "List");
-        let read: Vec<k8s_openapi::api::core::v1::ComponentStatus> =
+        let parsed: Vec<k8s_openapi::api::core::v1::ComponentStatus> =
             serde_json::from_value(list["items"].clone()).unwrap();
-        let said: Vec<(String, String, bool)> = read
+        let conditions: Vec<(String, String, bool)> = parsed
             .into_iter()
             .map(|item| {
                 let condition = item.conditions.unwrap().remove(0);
@@ -156,14 +158,14 @@ mod tests {
                 (item.metadata.name.unwrap(), condition.status, has_error)
             })
             .collect();
-        let of =
+        let expected =
             |name: &str, status: &str, has_error| (name.to_owned(), status.to_owned(), has_error);
         assert_eq!(
-            said,
+            conditions,
             [
-                of("etcd-n1", "True", false),
-                of("etcd-n2", "False", true),
-                of("etcd-cp3", "Unknown", true),
+                expected("etcd-n1", "True", false),
+                expected("etcd-n2", "False", true),
+                expected("etcd-cp3", "Unknown", true),
             ]
         );
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The result for one kubeconfig context, as the multi-cluster report and the metrics show it.
+
 use base::error::ShownError;
 use base::wrap::one_line;
 use cli::invocation::with_invoked_names;
@@ -44,7 +46,7 @@ pub(crate) const VERDICTS: [(Option<Verdict>, &str); 6] = [
 impl ContextReport {
     /// Records a check that has just ended. `command` checks this context alone.
     pub fn new(context: String, command: String, outcome: Outcome) -> Self {
-        // Done now, so that hundreds of reports do not keep their members' logs in memory.
+        // Redact now, so that hundreds of reports do not keep their members' logs in memory.
         let outcome = match outcome {
             Outcome::Assessed(report) => Outcome::Assessed(Box::new(redacted(*report))),
             other => other,

@@ -40,7 +40,7 @@ impl FleetReport {
             OutputFormat::Json => pretty_json(&self.document()),
             OutputFormat::Yaml => serde_saphyr::to_string(&self.document()).unwrap_or_default(),
             OutputFormat::Prometheus => metrics::encode(&self.0),
-            _ if options.plain => self.sentences(!options.no_headers),
+            _ if options.plain => self.plain_text(!options.no_headers),
             _ => self.table(options),
         }
     }
@@ -92,7 +92,7 @@ impl FleetReport {
         out
     }
 
-    fn sentences(&self, with_summary: bool) -> String {
+    fn plain_text(&self, with_summary: bool) -> String {
         let mut out = String::new();
         if with_summary {
             let _ = writeln!(out, "{}.", self.summary());

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Selects the renderer for an output format.
+
 use diagnosis::model::Assessment;
 
 use super::component_status::{component_status_list, component_status_table};
@@ -24,15 +26,15 @@ pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
         OutputFormat::Yaml => serde_saphyr::to_string(&to_json(assessment)).unwrap_or_default(),
         OutputFormat::ComponentStatus => component_status_table(assessment, !options.no_headers),
         OutputFormat::ComponentStatusJson => pretty_json(&component_status_list(assessment)),
-        OutputFormat::Name => names(assessment),
+        OutputFormat::Name => member_names(assessment),
     }
 }
 
-/// Lists the members for scripts, without silent addresses that match no listed member.
-fn names(assessment: &Assessment) -> String {
-    let seen = &assessment.observation;
-    let has_list = seen.listed().next().is_some();
-    let members = seen.members.iter();
+/// Lists the members for scripts, without unresponsive addresses that match no listed member.
+fn member_names(assessment: &Assessment) -> String {
+    let observation = &assessment.observation;
+    let has_list = observation.listed().next().is_some();
+    let members = observation.members.iter();
     members
         .filter(|member| !has_list || member.id().is_some() || member.process.is_some())
         .map(|member| format!("member/{}\n", member.label))

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Serializes an assessment without its secrets and log lines.
+
 use diagnosis::model::{Assessment, EtcdConfig, Probe};
 use etcd_logs::shown_setting;
 use serde_json::Value;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The `--plain` health report, which has sentences instead of tables.
+
 use std::fmt::Write as _;
 
 use cli::invocation::with_invoked_names;

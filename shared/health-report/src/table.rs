@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Formats tables in the style of kubectl.
+
 use tabled::builder::Builder;
 use tabled::settings::object::{Columns, Object as _};
 use tabled::settings::{Padding, Style};
@@ -36,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_looks_like_kubectl() {
+    fn columns_are_three_spaces_apart_without_trailing_blanks() {
         let rows = [
             vec!["a".to_owned(), "x y".to_owned()],
             vec!["long-name".to_owned(), String::new()],

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The default health report for a terminal.
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
@@ -13,19 +15,19 @@ use diagnosis::script::indented;
 use super::table::table;
 use super::{ReportOptions, columns};
 
-/// What precedes a line of evidence.
+/// The prefix of a line of evidence.
 const GUTTER: &str = "   | ";
 
 /// Renders the verdict, the members and then the findings, most severe first.
 pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
-    let room = Room::of(options.columns);
+    let text_width = Room::of(options.columns);
     let mut out = String::new();
     if headers {
-        out.push_str(&verdict_header(assessment, room));
+        out.push_str(&verdict_header(assessment, text_width));
         out.push('\n');
     }
-    out.push_str(&member_table(assessment, wide, headers, room));
+    out.push_str(&member_table(assessment, wide, headers, text_width));
     // Informational findings must not push important ones off the screen.
     let (notable, minor): (Vec<_>, Vec<_>) = assessment
         .findings
@@ -34,15 +36,15 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
     for (index, group) in grouped(notable).iter().enumerate() {
         let finding = group.merged();
         out.push('\n');
-        out.push_str(&title(index + 1, &group.subject(), &finding, room));
-        out.push_str(&body(&finding, options));
+        out.push_str(&title(index + 1, &group.subject(), &finding, text_width));
+        out.push_str(&finding_body(&finding, options));
     }
     let skipped: Vec<_> = skipped(assessment).filter(|_| headers).collect();
     if !skipped.is_empty() || !assessment.findings.is_empty() {
         out.push('\n');
     }
     for sentence in &skipped {
-        write_dim(&mut out, sentence, room);
+        write_dim(&mut out, sentence, text_width);
     }
     let Some(top) = assessment.findings.first() else {
         return out;
@@ -52,7 +54,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         write_dim(
             &mut out,
             &format!("Informational findings: {}", Vec::from_iter(ids).join(", ")),
-            room,
+            text_width,
         );
     }
     let more = if wide {
@@ -63,7 +65,7 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
     write_dim(
         &mut out,
         &format!("{more}For background on a finding, run:"),
-        room,
+        text_width,
     );
     let explain = format!("  kubectl etcd-health explain {}", top.id);
     let _ = writeln!(out, "{}", Style::Dim.paint(with_invoked_names(&explain)));
@@ -72,26 +74,26 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
 
 /// Renders the member table. A narrow terminal omits the least important columns, except with `-o
 /// wide`.
-fn member_table(assessment: &Assessment, wide: bool, headers: bool, room: Room) -> String {
+fn member_table(assessment: &Assessment, wide: bool, headers: bool, text_width: Room) -> String {
     let mut names = columns::NARROW.to_vec();
     if wide {
         names.extend(columns::WIDE);
     }
     let mut rows = columns::rows(assessment, wide);
-    let mut spare = columns::SPARE.iter();
+    let mut optional_headers = columns::SPARE.iter();
     loop {
         let table = table(headers.then_some(names.as_slice()), &rows);
         let fits = table
             .lines()
             .map(|line| anstream::adapter::strip_str(line).to_string())
-            .all(|line| room.takes(line.chars().count()));
-        let next = spare.next().filter(|_| !fits && !wide);
-        let Some(at) = next.and_then(|name| names.iter().position(|n| n == name)) else {
+            .all(|line| text_width.takes(line.chars().count()));
+        let next = optional_headers.next().filter(|_| !fits && !wide);
+        let Some(column) = next.and_then(|name| names.iter().position(|n| n == name)) else {
             return table;
         };
-        names.remove(at);
+        names.remove(column);
         for row in &mut rows {
-            row.remove(at);
+            row.remove(column);
         }
     }
 }
@@ -104,32 +106,32 @@ pub(super) fn verdict_style(verdict: Verdict) -> Style {
     }
 }
 
-fn verdict_header(assessment: &Assessment, room: Room) -> String {
+fn verdict_header(assessment: &Assessment, text_width: Room) -> String {
     let verdict = assessment.verdict;
     let style = verdict_style(verdict);
     let word = verdict.to_string().to_uppercase();
     let indent = word.chars().count() + 2;
-    let summary = room.lines(&assessment.summary, indent);
+    let summary = text_width.lines(&assessment.summary, indent);
     let summary = summary.join(&format!("\n{:indent$}", ""));
     let mut out = format!("{}  {summary}\n", style.paint(word));
-    write_dim(&mut out, &reached(assessment), room);
+    write_dim(&mut out, &reached(assessment), text_width);
     for note in notes(assessment) {
-        write_dim(&mut out, &format!("note: {note}"), room);
+        write_dim(&mut out, &format!("note: {note}"), text_width);
     }
     out
 }
 
-/// Which cluster it is and how it was reached.
+/// Describes which cluster was checked and how it was reached.
 pub(super) fn reached(assessment: &Assessment) -> String {
-    let seen = &assessment.observation;
-    let cluster = seen.cluster_id.map(|id| format!(" cluster {id}"));
+    let observation = &assessment.observation;
+    let cluster = observation.cluster_id.map(|id| format!(" cluster {id}"));
     let mut facts = vec![format!(
         "Checked{} via {} ({})",
         cluster.unwrap_or_default(),
-        seen.access.via,
-        seen.access.source
+        observation.access.via,
+        observation.access.source
     )];
-    if let Some(kubernetes) = &seen.kubernetes {
+    if let Some(kubernetes) = &observation.kubernetes {
         let context = kubernetes
             .context
             .as_deref()
@@ -146,8 +148,8 @@ pub(super) fn reached(assessment: &Assessment) -> String {
 
 /// Returns notes about the source of the member list and the access method.
 pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '_ {
-    let seen = &assessment.observation;
-    let list = match &seen.list_source {
+    let observation = &assessment.observation;
+    let list = match &observation.list_source {
         ListSource::Linearizable { .. } => None,
         ListSource::Serializable { member } => Some(format!(
             "the member list was read from {member} without quorum and may be out of date"
@@ -163,7 +165,7 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
         ),
         ListSource::None => Some("no member list is available".to_owned()),
     };
-    list.into_iter().chain(seen.access.notes.iter().cloned())
+    list.into_iter().chain(observation.access.notes.iter().cloned())
 }
 
 /// One sentence for each group of checks that could not run.
@@ -179,14 +181,14 @@ pub(super) fn skipped(assessment: &Assessment) -> impl Iterator<Item = String> +
 }
 
 /// Writes secondary text, wrapped with a hanging indent.
-fn write_dim(out: &mut String, text: &str, room: Room) {
-    for (number, line) in room.lines(text, 2).iter().enumerate() {
+fn write_dim(out: &mut String, text: &str, text_width: Room) {
+    for (number, line) in text_width.lines(text, 2).iter().enumerate() {
         let indentation = if number == 0 { "" } else { "  " };
         let _ = writeln!(out, "{indentation}{}", Style::Dim.paint(line));
     }
 }
 
-fn title(number: usize, subject: &str, finding: &Finding, room: Room) -> String {
+fn title(number: usize, subject: &str, finding: &Finding, text_width: Room) -> String {
     let style = match finding.severity {
         Severity::Critical | Severity::Degraded => Style::Bad,
         Severity::Warning => Style::Warning,
@@ -195,62 +197,62 @@ fn title(number: usize, subject: &str, finding: &Finding, room: Room) -> String 
     let severity = finding.severity.to_string().to_uppercase();
     let title = format!("{subject}: {}", finding.title);
     let id = &finding.id;
-    let whole = format!("{number}. {severity}  {title}  [{id}]");
+    let single_line = format!("{number}. {severity}  {title}  [{id}]");
     let severity = style.paint(severity);
-    if room.takes(whole.chars().count()) {
+    if text_width.takes(single_line.chars().count()) {
         format!(
             "{number}. {severity}  {}  [{id}]\n",
             Style::Heading.paint(title)
         )
     } else {
         let mut out = format!("{number}. {severity}  [{id}]\n");
-        for line in room.lines(&title, 3) {
+        for line in text_width.lines(&title, 3) {
             let _ = writeln!(out, "   {}", Style::Heading.paint(line));
         }
         out
     }
 }
 
-fn body(finding: &Finding, options: ReportOptions) -> String {
-    let room = Room::of(options.columns);
+fn finding_body(finding: &Finding, options: ReportOptions) -> String {
+    let text_width = Room::of(options.columns);
     let mut out = String::new();
     if finding.cause != finding.title {
-        labelled(&mut out, "cause", &finding.cause, room);
+        write_labelled(&mut out, "cause", &finding.cause, text_width);
     }
-    for line in evidence(
+    for line in evidence_lines(
         finding,
         options.evidence_limit().unwrap_or(usize::MAX),
-        room,
+        text_width,
     ) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(GUTTER));
     }
-    labelled(
+    write_labelled(
         &mut out,
         "fix",
         &with_invoked_names(&finding.remedy.text),
-        room,
+        text_width,
     );
     if finding.remedy.choices.is_empty() {
-        commands(&mut out, 3, &finding.remedy.commands);
+        write_commands(&mut out, 3, &finding.remedy.commands);
     }
     for (heading, choice) in Choice::headed(&finding.remedy.choices) {
-        labelled(
+        write_labelled(
             &mut out,
             &heading,
             &with_invoked_names(&choice.text()),
-            room,
+            text_width,
         );
-        commands(&mut out, 5, &choice.commands);
+        write_commands(&mut out, 5, &choice.commands);
     }
     if options.is_wide() {
-        labelled(&mut out, "related", &finding.echoes.join(", "), room);
-        labelled(&mut out, "see also", &finding.reference, room);
+        write_labelled(&mut out, "related", &finding.echoes.join(", "), text_width);
+        write_labelled(&mut out, "see also", &finding.reference, text_width);
     }
     out
 }
 
 /// Writes the commands without wrapping them, so that they can be copied.
-fn commands(out: &mut String, indentation: usize, commands: &[String]) {
+fn write_commands(out: &mut String, indentation: usize, commands: &[String]) {
     for command in commands {
         let _ = writeln!(
             out,
@@ -263,7 +265,7 @@ fn commands(out: &mut String, indentation: usize, commands: &[String]) {
 
 /// The evidence that fits in `limit` lines. Entries are kept whole, because people search for the exact
 /// message. Only the first is cut if it is too long by itself.
-fn evidence(finding: &Finding, limit: usize, room: Room) -> Vec<String> {
+fn evidence_lines(finding: &Finding, limit: usize, text_width: Room) -> Vec<String> {
     let mut shown = Vec::new();
     for Evidence { source, text } in finding.evidence.iter().take(limit) {
         let names_source = source.rsplit(' ').next() == text.split(' ').next();
@@ -273,7 +275,7 @@ fn evidence(finding: &Finding, limit: usize, room: Room) -> Vec<String> {
             one_line(&format!("{source}: {text}"))
         };
         // Leaves space for the indentation and the ellipsis.
-        let mut lines = room.lines(&text, GUTTER.len() + 3);
+        let mut lines = text_width.lines(&text, GUTTER.len() + 3);
         lines
             .iter_mut()
             .skip(1)
@@ -289,10 +291,10 @@ fn evidence(finding: &Finding, limit: usize, room: Room) -> Vec<String> {
     shown
 }
 
-fn labelled(out: &mut String, label: &str, text: &str, room: Room) {
+fn write_labelled(out: &mut String, label: &str, text: &str, text_width: Room) {
     let mut prefix = format!("   {label}: ");
     let width = prefix.len();
-    for line in room.lines(text, width) {
+    for line in text_width.lines(text, width) {
         let _ = writeln!(out, "{:width$}{line}", std::mem::take(&mut prefix));
     }
 }

@@ -44,10 +44,10 @@ fn findings() {
         ("corrupt-wal", crashed("wal-record")),
         ("disk-full", crashed("disk-full")),
         ("kubeadm-not-ready", serde_json::from_str(kubeadm).unwrap()),
-        ("stopped", with(cluster(3), 2, stop)),
-        ("unreachable", with(cluster(3), 2, disconnect)),
-        ("diverged", with(cluster(3), 2, diverge)),
-        ("certificate-expiring", with(cluster(3), 2, age_certificate)),
+        ("stopped", with_member_changed(cluster(3), 2, stop)),
+        ("unreachable", with_member_changed(cluster(3), 2, disconnect)),
+        ("diverged", with_member_changed(cluster(3), 2, diverge)),
+        ("certificate-expiring", with_member_changed(cluster(3), 2, age_certificate)),
         ("nospace", with_alarm(cluster(3), AlarmKind::NoSpace)),
         ("quorum-lost", quorum_lost()),
     ] {
@@ -120,20 +120,20 @@ fn refusals() {
     let incident = || crashed("multiref");
     for (id, observation) in [
         ("target-healthy", cluster(3)),
-        ("single-member", with(cluster(1), 1, stop)),
+        ("single-member", with_member_changed(cluster(1), 1, stop)),
         ("quorum-lost", quorum_lost()),
-        ("quorum-would-be-lost", with(cluster(3), 3, stop)),
+        ("quorum-would-be-lost", with_member_changed(cluster(3), 3, stop)),
         ("nospace", with_alarm(incident(), AlarmKind::NoSpace)),
         (
             "corrupt-survivor",
             with_alarm(incident(), AlarmKind::Corrupt),
         ),
-        ("hash-unequal", with(incident(), 3, diverge)),
-        ("hash-unknown", with(incident(), 3, time_out_hash)),
+        ("hash-unequal", with_member_changed(incident(), 3, diverge)),
+        ("hash-unknown", with_member_changed(incident(), 3, time_out_hash)),
         ("unstarted-member", with_unstarted_learner(incident())),
         (
             "survivor-force-new-cluster",
-            with(incident(), 1, force_new_cluster),
+            with_member_changed(incident(), 1, force_new_cluster),
         ),
     ] {
         // etcd-n2, or the only member.
@@ -153,7 +153,7 @@ fn refusals() {
     }
 }
 
-fn with(
+fn with_member_changed(
     mut observation: Observation,
     member: usize,
     change: impl Fn(&mut MemberObservation),
@@ -169,7 +169,7 @@ fn crashed(fault: &str) -> Observation {
         env!("CARGO_MANIFEST_DIR")
     );
     let log = std::fs::read_to_string(path).unwrap();
-    with(cluster(3), 2, |member| {
+    with_member_changed(cluster(3), 2, |member| {
         crash_loop(member, &log.lines().collect::<Vec<_>>());
         fail(member, ProbeErrorKind::Refused, "refused the connection");
     })
@@ -255,7 +255,7 @@ fn with_unstarted_learner(mut observation: Observation) -> Observation {
 }
 
 fn quorum_lost() -> Observation {
-    let mut observation = with(with(crashed("multiref"), 3, stop), 1, isolate);
+    let mut observation = with_member_changed(with_member_changed(crashed("multiref"), 3, stop), 1, isolate);
     observation.list_source = ListSource::Serializable {
         member: "etcd-n1".to_owned(),
     };

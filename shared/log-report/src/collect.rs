@@ -112,11 +112,14 @@ fn cause(error: &LogError) -> String {
 struct Collector<'a> {
     name: String,
     has_several_inputs: bool,
+    /// Whether the argument is a directory or an archive.
     is_bundle: bool,
     logs: SavedLogs<'static>,
+    /// The logs of whole nodes, which are used only if etcd has no log of its own.
     system_logs: SavedLogs<'static>,
     /// etcdctl's output, by the directory that it was saved in.
     outputs: &'a mut BTreeMap<String, EtcdctlOutput>,
+    /// The files that could not be read, each with the reason.
     unread: &'a mut Vec<String>,
     /// The number of files that had something about etcd.
     files: usize,
@@ -138,7 +141,7 @@ impl Collector<'_> {
         }
     }
 
-    fn note_unread(&mut self, path: &str, reason: &str) {
+    fn record_unreadable_file(&mut self, path: &str, reason: &str) {
         if self.unread.len() < MAX_UNREAD {
             self.unread
                 .push(sanitize(&format!("{}: {reason}", self.display_name(path))));
@@ -223,7 +226,7 @@ impl Visitor for Collector<'_> {
         let full_path = self.full_path(path);
         let kind = kind_of(path, &full_path);
         if kind == Kind::Unknown && path.ends_with(".zip") {
-            return self.note_unread(path, "a zip file inside an archive must be extracted first");
+            return self.record_unreadable_file(path, "a zip file inside an archive must be extracted first");
         }
         if !self.wants(path) || kind == Kind::Unknown && !is_about_etcd(contents.start()) {
             return;
@@ -234,11 +237,11 @@ impl Visitor for Collector<'_> {
             Err(LogError::NotText { .. }) if kind == Kind::Unknown => {}
             Err(_) if kind == Kind::SystemLog => {}
             Err(error @ LogError::TooManyMembers) => self.error = Some(error),
-            Err(error) => self.note_unread(path, &cause(&error)),
+            Err(error) => self.record_unreadable_file(path, &cause(&error)),
         }
     }
 
     fn unreadable(&mut self, path: &str, error: &io::Error) {
-        self.note_unread(path, &error.to_string());
+        self.record_unreadable_file(path, &error.to_string());
     }
 }

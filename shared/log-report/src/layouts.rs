@@ -19,7 +19,7 @@ looked for files that start with etcd's log lines or etcdctl's output, for syste
   sosreport    sos_commands/etcd/, var/log/pods/*/etcd/";
 
 /// Collectors put other programs' output here. It can quote etcd, or come from an application's own etcd.
-const OTHER_PROGRAMS: &[&str] = &[
+const UNRELATED_DIRECTORIES: &[&str] = &[
     "podlogs",
     "containerlogs",
     "podinspect",
@@ -40,7 +40,7 @@ const OTHER_PROGRAMS: &[&str] = &[
     "sys",
     ".git",
 ];
-const OTHER_FORMATS: &[&str] = &[
+const UNRELATED_EXTENSIONS: &[&str] = &[
     ".yaml", ".yml", ".md", ".html", ".go", ".sh", ".py", ".pem", ".key", ".crt", ".wal", ".snap",
     ".db", ".journal",
 ];
@@ -69,7 +69,7 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
     let Some((name, directories)) = parts.split_last() else {
         return Kind::Unrelated;
     };
-    let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    let name_starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let is_etcdctl = || {
         let letters = name.replace(['_', '-'], "");
         ETCDCTL_COMMANDS
@@ -78,16 +78,16 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
     };
     match directories {
         // macOS stores file attributes in entries that start with "._".
-        _ if starts(&["._"]) || OTHER_FORMATS.iter().any(|suffix| name.ends_with(suffix)) => {
+        _ if name_starts_with(&["._"]) || UNRELATED_EXTENSIONS.iter().any(|suffix| name.ends_with(suffix)) => {
             Kind::Unrelated
         }
         [.., "etcd" | "etcd_info"] if is_etcdctl() => Kind::Etcdctl,
-        [.., "podlogs"] if starts(&["kube-system-etcd-"]) => Kind::Log(
+        [.., "podlogs"] if name_starts_with(&["kube-system-etcd-"]) => Kind::Log(
             name.trim_end_matches("-previous")
                 .strip_prefix("kube-system-"),
         ),
         [.., "containerlogs"] if *name == "etcd" => Kind::Log(None),
-        [.., "journald"] if starts(&["k3s", "rke2-server", "etcd"]) => Kind::Log(None),
+        [.., "journald"] if name_starts_with(&["k3s", "rke2-server", "etcd"]) => Kind::Log(None),
         [.., "openshift-etcd", "pods", pod, "etcd", "etcd", "logs"]
         | [
             ..,
@@ -99,7 +99,7 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
             "logs",
             "rotated",
         ] => Kind::Log(Some(pod)),
-        [node @ .., "service-logs"] if starts(&["etcd.log"]) => Kind::Log(node.last().copied()),
+        [node @ .., "service-logs"] if name_starts_with(&["etcd.log"]) => Kind::Log(node.last().copied()),
         // The kubelet names the directory NAMESPACE_POD_UID.
         [.., pod, "etcd"]
             if pod.starts_with("kube-system_") || pod.starts_with("openshift-etcd_") =>
@@ -113,22 +113,22 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
         }
         // sos saves the end of a large file under its path with dots for slashes, and links to that.
         [.., "sos_strings", _]
-            if starts(&["var.log.pods.kube-system_", "var.log.pods.openshift-etcd_"])
+            if name_starts_with(&["var.log.pods.kube-system_", "var.log.pods.openshift-etcd_"])
                 && name.contains(".etcd.") =>
         {
             Kind::Log(name.split('_').nth(1))
         }
         [.., "sos_commands" | "sos_strings", "logs"] => Kind::SystemLog,
-        _ if starts(&["syslog", "messages", "dmesg.log"]) => Kind::SystemLog,
-        _ if starts(&["crictl_logs", "podman_logs", "docker_logs"]) => Kind::Unknown,
+        _ if name_starts_with(&["syslog", "messages", "dmesg.log"]) => Kind::SystemLog,
+        _ if name_starts_with(&["crictl_logs", "podman_logs", "docker_logs"]) => Kind::Unknown,
         [.., "log", "pods", _, _] => Kind::Unrelated,
         _ if directories
             .iter()
-            .any(|directory| OTHER_PROGRAMS.contains(directory)) =>
+            .any(|directory| UNRELATED_DIRECTORIES.contains(directory)) =>
         {
             Kind::Unrelated
         }
-        _ if starts(&["etcd", "k3s", "rke2-server"]) && name.contains(".log") => Kind::Log(None),
+        _ if name_starts_with(&["etcd", "k3s", "rke2-server"]) && name.contains(".log") => Kind::Log(None),
         _ => Kind::Unknown,
     }
 }
@@ -159,11 +159,11 @@ pub(crate) fn is_about_etcd(start: &[u8]) -> bool {
         "Starting rke2 v",
     ];
     // Without its zero bytes, UTF-16 has the same markers.
-    let narrowed: Vec<u8>;
+    let without_zeros: Vec<u8>;
     let text = match start {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
-            narrowed = start.iter().copied().filter(|byte| *byte != 0).collect();
-            &narrowed
+            without_zeros = start.iter().copied().filter(|byte| *byte != 0).collect();
+            &without_zeros
         }
         _ => start,
     };

@@ -12,7 +12,7 @@ use etcd_logs::{
 };
 use serde::Serialize;
 
-/// What `logs` prints.
+/// The output of the `logs` command.
 #[derive(Debug, Serialize)]
 pub struct Report {
     /// The worst member, with the verdict of the whole input. Its fields are at the top level of the

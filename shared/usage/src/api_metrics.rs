@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use crate::report::{Object, Rates, Report, Resource, Source, Space};
 use crate::tally::LISTED_OBJECTS;
 
+/// The figures in one `/metrics` response. The maps are keyed by resource.
 #[derive(Default)]
 struct Scrape {
-    started: Option<f64>,
+    process_start_time: Option<f64>,
     file_bytes: Option<u64>,
     objects: BTreeMap<String, u64>,
     bytes: BTreeMap<String, u64>,
@@ -43,7 +44,7 @@ impl Scrape {
                 Vec::from_iter(parts.into_iter().flatten()).join(".")
             };
             match name {
-                "process_start_time_seconds" => scrape.started = Some(value),
+                "process_start_time_seconds" => scrape.process_start_time = Some(value),
                 "apiserver_storage_size_bytes"
                 | "apiserver_storage_db_total_size_in_bytes"
                 | "etcd_db_total_size_in_bytes" => {
@@ -71,7 +72,7 @@ impl Scrape {
 pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> Option<Report> {
     let (before, now) = (Scrape::parse(before), Scrape::parse(now));
     let has_rates =
-        now.started.is_some() && now.started == before.started && !now.writes.is_empty();
+        now.process_start_time.is_some() && now.process_start_time == before.process_start_time && !now.writes.is_empty();
     let mut report = Report {
         source: Source::ApiServer,
         source_name: server.to_owned(),
@@ -80,7 +81,7 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
         sample_seconds: has_rates.then_some(seconds),
         ..Report::default()
     };
-    for (name, objects) in now.objects.iter().filter(|it| *it.1 > 0) {
+    for (name, objects) in now.objects.iter().filter(|(_, count)| **count > 0) {
         let current_bytes = now.bytes.get(name).copied();
         let total = Space {
             name: name.clone(),
@@ -103,7 +104,7 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
             name,
         )
     });
-    let writes = std::collections::BTreeSet::from_iter(writes.filter(|it| has_rates && it.0 > 0));
+    let writes = std::collections::BTreeSet::from_iter(writes.filter(|(count, _)| has_rates && *count > 0));
     for (count, name) in writes.into_iter().rev().take(LISTED_OBJECTS) {
         report.most_written.push(Object {
             resource: Some(name.clone()),
@@ -115,7 +116,7 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
             ..Object::default()
         });
     }
-    let sizes = match report.current_bytes {
+    let size_note = match report.current_bytes {
         Some(_) => "Sizes are estimates.",
         None => "Sizes need Kubernetes 1.34.",
     };
@@ -123,7 +124,7 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
         true => "Rates cover one API server.",
         false => "Rates need two samples of the same API server's counters.",
     };
-    report.notes.push(format!("The metrics can be minutes old, and show no namespaces, objects, writers, history, free pages or quota. {sizes} {rates}"));
+    report.notes.push(format!("The metrics can be minutes old, and show no namespaces, objects, writers, history, free pages or quota. {size_note} {rates}"));
     report.conclude(&[], true);
     (!report.resources.is_empty()).then_some(report)
 }

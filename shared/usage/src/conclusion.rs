@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides what is unusual. The thresholds are our own, and `docs/reference/top.md` lists them.
+//! Decides why a database is large: accumulated objects, rewrites, missing compaction or free pages.
+//!
+//! The thresholds are our own, and `docs/reference/top.md` lists them. History means the old revisions
+//! that a compaction discards.
 
 use std::cmp::Reverse;
 
@@ -13,42 +16,45 @@ use crate::report::{Cause, Conclusion, Object, Rates, Report, Resource, Source, 
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 /// An API server keeps up to ten minutes of history.
 const HISTORY_SECONDS: f64 = 600.0;
+/// Growth is reported if it would fill the quota within this time.
 const FORECAST_SECONDS: f64 = 4.0 * 3600.0;
 const STALE_HISTORY_SECONDS: u64 = 1800;
 const MANY_OBJECTS: u64 = 10_000;
-/// Fewer writes in a sample do not show a rate.
+/// Fewer than three writes in a sample do not show a rate. Counts are recomputed from rates, so this
+/// and the next threshold allow for rounding.
 const MIN_WRITES: f64 = 2.5;
 const MIN_NEW_OBJECTS: f64 = 9.5;
-const DEFRAG: &str = "kubectl etcd-replace defrag";
+const DEFRAG_COMMAND: &str = "kubectl etcd-replace defrag";
 
 /// A conclusion, and the bytes that it accounts for.
-type Weighted = (u64, Conclusion);
+type WeightedConclusion = (u64, Conclusion);
 
 impl Report {
+    /// Sets the conclusions, largest cause first. `most_history` has the objects with the most history.
     pub(crate) fn conclude(&mut self, most_history: &[Object], with_kubectl: bool) {
         let rewrites = self
             .rewritten_object(most_history)
             .or_else(|| self.rewritten_resource());
-        let found = [
+        let conclusions = [
             self.accumulation(),
             self.no_compaction(most_history),
             rewrites,
             self.free_pages(),
             self.deleted_history(),
         ];
-        let mut found = Vec::from_iter(found.into_iter().flatten());
-        found.sort_by_key(|(bytes, _)| Reverse(*bytes));
-        let mut found = found.into_iter().map(|(_, mut conclusion)| {
+        let mut conclusions = Vec::from_iter(conclusions.into_iter().flatten());
+        conclusions.sort_by_key(|(bytes, _)| Reverse(*bytes));
+        let mut conclusions = conclusions.into_iter().map(|(_, mut conclusion)| {
             if !with_kubectl {
-                conclusion.commands.retain(|it| it == DEFRAG);
+                conclusion.commands.retain(|command| command == DEFRAG_COMMAND);
                 conclusion.delete.clear();
             }
             conclusion
         });
-        self.conclusion = found.next().unwrap_or_else(|| self.nothing_unusual());
-        self.other_conclusions = found.collect();
+        self.conclusion = conclusions.next().unwrap_or_else(|| self.nothing_unusual());
+        self.other_conclusions = conclusions.collect();
         if self.has_alarm && self.conclusion.kind != Cause::FreePages {
-            self.conclusion.commands.push(DEFRAG.to_owned());
+            self.conclusion.commands.push(DEFRAG_COMMAND.to_owned());
         }
     }
 
@@ -66,13 +72,13 @@ impl Report {
         self.quota_bytes.is_some() && self.file_bytes >= Some(self.quota() / 5 * 4)
     }
 
-    /// Less than this is not worth a conclusion, whatever its share.
+    /// Returns the smallest size that is worth a conclusion, whatever its share.
     fn notable_bytes(&self) -> u64 {
         (self.quota() / 10).clamp(1, 32 << 20)
     }
 
     /// The bytes per second that stay after a compaction.
-    fn growth(&self, space: &Space) -> f64 {
+    fn growth_per_second(&self, space: &Space) -> f64 {
         let rates = space.rates.unwrap_or_default();
         let objects =
             rates.new_objects_per_second.unwrap_or(0.0) * self.sample_seconds.unwrap_or(0.0);
@@ -86,33 +92,34 @@ impl Report {
     }
 
     /// The history that these writes would keep in the database.
-    fn expected_history(&self, rates: Option<Rates>) -> u64 {
+    fn expected_history_bytes(&self, rates: Option<Rates>) -> u64 {
         let rates = rates
             .filter(|it| it.writes_per_second * self.sample_seconds.unwrap_or(0.0) >= MIN_WRITES);
         let rewritten = rates.and_then(|it| Some(it.bytes_per_second? - it.new_bytes_per_second?));
         (rewritten.unwrap_or(0.0) * HISTORY_SECONDS) as u64
     }
 
-    fn accumulation(&self) -> Option<Weighted> {
+    /// Finds a resource whose current objects take too much space or grow too fast.
+    fn accumulation(&self) -> Option<WeightedConclusion> {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
-        let weight = |it: &Space| {
-            it.current_bytes
+        let weight = |group: &Space| {
+            group.current_bytes
                 .unwrap_or(0)
-                .saturating_add((self.growth(it) * HISTORY_SECONDS) as u64)
+                .saturating_add((self.growth_per_second(group) * HISTORY_SECONDS) as u64)
         };
-        let is_culprit = |it: &Space| {
-            let Some(bytes) = it.current_bytes else {
-                return it.objects >= 10 * MANY_OBJECTS;
+        let is_culprit = |group: &Space| {
+            let Some(bytes) = group.current_bytes else {
+                return group.objects >= 10 * MANY_OBJECTS;
             };
             let is_large =
-                bytes >= quota / 10 || it.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
+                bytes >= quota / 10 || group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
             is_large && bytes >= current / 2
                 || bytes >= quota / 4
-                || self.growth(it) * FORECAST_SECONDS
+                || self.growth_per_second(group) * FORECAST_SECONDS
                     > quota.saturating_sub(self.used_bytes()) as f64
         };
-        let culprits = self.resources.iter().filter(|it| is_culprit(&it.total));
-        let Some(resource) = culprits.max_by_key(|it| (weight(&it.total), it.total.objects)) else {
+        let culprits = self.resources.iter().filter(|resource| is_culprit(&resource.total));
+        let Some(resource) = culprits.max_by_key(|culprit| (weight(&culprit.total), culprit.total.objects)) else {
             let text = format!(
                 "Current values take {}, but no single resource stands out. The cluster may need a larger quota.",
                 size(current)
@@ -120,7 +127,7 @@ impl Report {
             let is_full = self.is_nearly_full() && current >= quota / 4;
             return is_full.then(|| (current, conclusion(Cause::Accumulation, &text, None)));
         };
-        let (space, namespace) = narrow(resource, &weight);
+        let (space, namespace) = dominant_namespace(resource, &weight);
         let mut text = format!(
             "etcd holds {} {}",
             space.objects,
@@ -131,103 +138,105 @@ impl Report {
                 .current_bytes
                 .map(|bytes| format!(" ({})", size(bytes))),
         );
-        if self.growth(space) > 0.0 {
+        if self.growth_per_second(space) > 0.0 {
             text += &format!(
                 ", and new ones add {} a second",
-                size(self.growth(space) as u64)
+                size(self.growth_per_second(space) as u64)
             );
         }
-        text += &format!(".{}", writer(space.creator.as_deref()));
+        text += &format!(".{}", writer_sentence(space.creator.as_deref()));
         text.extend(
             space
                 .owner
                 .as_ref()
-                .map(|it| format!(" Most belong to {it}.")),
+                .map(|owner| format!(" Most belong to {owner}.")),
         );
-        let mut found = conclusion(Cause::Accumulation, &text, list(resource, namespace));
+        let mut result = conclusion(Cause::Accumulation, &text, list_command(resource, namespace));
         let name = &resource.total.name;
         // The metrics do not show whether a resource has namespaces.
         if resource.is_kubernetes && self.source != Source::ApiServer {
-            let parts = resource.namespaces.iter().filter(|it| match namespace {
-                Some(namespace) => it.name == namespace,
-                None => it.creator == space.creator && weight(it) >= weight(space) / 100,
+            let namespaces = resource.namespaces.iter().filter(|group| match namespace {
+                Some(namespace) => group.name == namespace,
+                None => group.creator == space.creator && weight(group) >= weight(space) / 100,
             });
-            found.delete.extend(
-                parts
+            result.delete.extend(
+                namespaces
                     .take(3)
-                    .filter_map(|it| kubectl::delete(name, Some(&it.name), it)),
+                    .filter_map(|group| kubectl::delete(name, Some(&group.name), group)),
             );
             if resource.namespaces.is_empty() {
-                found.delete.extend(kubectl::delete(name, None, space));
+                result.delete.extend(kubectl::delete(name, None, space));
             }
         }
-        Some((weight(&resource.total), found))
+        Some((weight(&resource.total), result))
     }
 
-    fn rewritten_object(&self, most_history: &[Object]) -> Option<Weighted> {
+    /// Finds one object whose updates produce a large history.
+    fn rewritten_object(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let limit = (self.quota() / 10).clamp(1, 100 << 20);
-        let now = self
+        let rewritten_in_sample = self
             .most_written
             .iter()
-            .find(|it| !it.name.ends_with('*') && self.expected_history(it.rates) >= limit);
+            .find(|candidate| !candidate.name.ends_with('*') && self.expected_history_bytes(candidate.rates) >= limit);
         let limit = self.notable_bytes().max(self.used_bytes() / 4);
-        let earlier = most_history
+        let rewritten_earlier = most_history
             .first()
-            .filter(|it| it.history_bytes >= Some(limit));
-        let object = now.or(earlier)?;
+            .filter(|candidate| candidate.history_bytes >= Some(limit));
+        let object = rewritten_in_sample.or(rewritten_earlier)?;
         let history = object.history_bytes.unwrap_or(0);
-        let what = match object.rates {
-            Some(rates) => format!("is rewritten {}", frequency(rates)),
+        let activity = match object.rates {
+            Some(rates) => format!("is rewritten {}", describe_write_rate(rates)),
             None => format!(
                 "has about {} of history in {}",
                 size(history),
                 counted(object.old_revisions.unwrap_or(0), "old revision")
             ),
         };
-        let who = match (&object.writer, object.rates) {
+        let writer_text = match (&object.writer, object.rates) {
             (Some(name), None) => format!(" Its last writer was {name}."),
-            (name, _) => writer(name.as_deref()),
+            (name, _) => writer_sentence(name.as_deref()),
         };
-        let text = format!("The object {} {what}.{}", object.label(), who);
+        let text = format!("The object {} {activity}.{}", object.label(), writer_text);
         Some((
-            history.max(self.expected_history(object.rates)),
+            history.max(self.expected_history_bytes(object.rates)),
             conclusion(Cause::Rewrites, &text, kubectl::managers(object)),
         ))
     }
 
-    fn rewritten_resource(&self) -> Option<Weighted> {
-        let weight = |it: &Space| {
-            it.history_bytes
+    /// Finds a resource whose updates together produce a large history.
+    fn rewritten_resource(&self) -> Option<WeightedConclusion> {
+        let weight = |group: &Space| {
+            group.history_bytes
                 .unwrap_or(0)
-                .max(self.expected_history(it.rates))
+                .max(self.expected_history_bytes(group.rates))
         };
-        let resource = self.resources.iter().max_by_key(|it| weight(&it.total))?;
+        let resource = self.resources.iter().max_by_key(|resource| weight(&resource.total))?;
         let bytes = weight(&resource.total);
-        let is_most =
+        let dominates_database =
             bytes >= self.notable_bytes() && resource.total.history_bytes? >= self.used_bytes() / 2;
-        if !is_most && bytes < (self.quota() / 10).max(resource.total.current_bytes?) {
+        if !dominates_database && bytes < (self.quota() / 10).max(resource.total.current_bytes?) {
             return None;
         }
-        let (space, namespace) = narrow(resource, &weight);
-        let what = match space
+        let (space, namespace) = dominant_namespace(resource, &weight);
+        let activity = match space
             .rates
-            .filter(|_| self.expected_history(space.rates) > bytes / 10)
+            .filter(|_| self.expected_history_bytes(space.rates) > bytes / 10)
         {
-            Some(rates) => format!("are written {}", frequency(rates)),
+            Some(rates) => format!("are written {}", describe_write_rate(rates)),
             None => format!("have about {} of history", size(space.history_bytes?)),
         };
         let text = format!(
-            "The {} {what}.{}",
+            "The {} {activity}.{}",
             describe(resource, namespace),
-            writer(space.writer.as_deref())
+            writer_sentence(space.writer.as_deref())
         );
         Some((
             bytes,
-            conclusion(Cause::Rewrites, &text, list(resource, namespace)),
+            conclusion(Cause::Rewrites, &text, list_command(resource, namespace)),
         ))
     }
 
-    fn no_compaction(&self, most_history: &[Object]) -> Option<Weighted> {
+    fn no_compaction(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let history = self.history_bytes?;
         let is_large = history >= self.notable_bytes().max(self.current_bytes?);
         let (text, command) = match self.history_seconds {
@@ -260,7 +269,7 @@ impl Report {
         ))
     }
 
-    fn free_pages(&self) -> Option<Weighted> {
+    fn free_pages(&self) -> Option<WeightedConclusion> {
         let (file, free) = self.file_bytes.zip(self.free_bytes)?;
         // These are the conditions under which health advises a defragmentation.
         let applies = file >= 100_000_000 && free > file / 100 * 45
@@ -273,13 +282,13 @@ impl Report {
         applies.then(|| {
             (
                 free,
-                conclusion(Cause::FreePages, &text, Some(DEFRAG.to_owned())),
+                conclusion(Cause::FreePages, &text, Some(DEFRAG_COMMAND.to_owned())),
             )
         })
     }
 
     /// A member does not list deleted keys, so their history shows only as space that nothing explains.
-    fn deleted_history(&self) -> Option<Weighted> {
+    fn deleted_history(&self) -> Option<WeightedConclusion> {
         let other = self
             .other_bytes
             .filter(|it| *it >= self.notable_bytes().max(self.used_bytes() / 4 * 3))?;
@@ -322,7 +331,7 @@ fn conclusion(kind: Cause, text: &str, command: Option<String>) -> Conclusion {
 }
 
 /// The namespace with three quarters of the weight, or else the whole resource.
-fn narrow<'a>(
+fn dominant_namespace<'a>(
     resource: &'a Resource,
     weight: &dyn Fn(&Space) -> u64,
 ) -> (&'a Space, Option<&'a str>) {
@@ -331,7 +340,7 @@ fn narrow<'a>(
     namespace.map_or((&resource.total, None), |it| (it, Some(it.name.as_str())))
 }
 
-fn list(resource: &Resource, namespace: Option<&str>) -> Option<String> {
+fn list_command(resource: &Resource, namespace: Option<&str>) -> Option<String> {
     kubectl::list(&resource.total.name, namespace).filter(|_| resource.is_kubernetes)
 }
 
@@ -346,7 +355,7 @@ fn describe(resource: &Resource, namespace: Option<&str>) -> String {
     }
 }
 
-fn frequency(rates: Rates) -> String {
+fn describe_write_rate(rates: Rates) -> String {
     format!(
         "{:.1} times a second ({}/s)",
         rates.writes_per_second,
@@ -354,7 +363,7 @@ fn frequency(rates: Rates) -> String {
     )
 }
 
-fn writer(name: Option<&str>) -> String {
+fn writer_sentence(name: Option<&str>) -> String {
     name.map_or_else(
         || " The writer is unknown.".to_owned(),
         |name| format!(" The probable writer is {name}."),

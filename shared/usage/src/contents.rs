@@ -7,14 +7,14 @@ use diagnosis::model::Contents;
 use crate::{Cause, Report, Source};
 
 impl Report {
-    /// `flags` are the user's access flags.
+    /// Summarizes the report for that advice. The user's access `flags` are added to the commands.
     pub fn contents(&self, flags: &[String]) -> Contents {
         let conclusions = || {
             [&self.conclusion]
                 .into_iter()
                 .chain(&self.other_conclusions)
                 // The text is also shown after a defragmentation has removed those pages.
-                .filter(|it| it.kind != Cause::FreePages || self.other_conclusions.is_empty())
+                .filter(|conclusion| conclusion.kind != Cause::FreePages || self.other_conclusions.is_empty())
         };
         // A running member does not show the history of deleted keys, which a compaction also discards.
         let may_hide_history = self.source != Source::File
@@ -22,9 +22,9 @@ impl Report {
         Contents {
             current_bytes: self.current_bytes,
             history_bytes: self.history_bytes.filter(|_| !may_hide_history),
-            text: Vec::from_iter(conclusions().map(|it| it.text.as_str())).join(" "),
+            text: Vec::from_iter(conclusions().map(|conclusion| conclusion.text.as_str())).join(" "),
             delete: conclusions()
-                .flat_map(|it| it.delete_commands(flags))
+                .flat_map(|conclusion| conclusion.delete_commands(flags))
                 .collect(),
         }
     }

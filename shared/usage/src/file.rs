@@ -35,7 +35,7 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
         quota_bytes,
         ..Report::default()
     };
-    count(&database, report).map_err(|error| {
+    tally_database(&database, report).map_err(|error| {
         failed().caused_by(error).hinted(format!(
             "check it with `kubectl etcd-health db {}`. If etcd is running, omit the file",
             quote(&name)
@@ -43,7 +43,7 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
     })
 }
 
-fn count(path: &Path, mut report: Report) -> io::Result<Report> {
+fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let file = FileSource::open(path)?;
     let meta = read_metas(&file)
         .into_iter()
@@ -53,14 +53,14 @@ fn count(path: &Path, mut report: Report) -> io::Result<Report> {
     let page_bytes = u64::from(meta.page_size);
     // bbolt extends the file in advance, but only the pages below this mark count towards the quota.
     let file_bytes = meta.high_water.saturating_mul(page_bytes).min(file.len());
-    let mut walk = Walk {
+    let mut walk = TreeWalker {
         window: Window::new(&file),
         page_bytes,
         unread_bytes: file_bytes.saturating_sub(2 * page_bytes),
     };
     let mut buckets = Vec::new();
-    walk.page(meta.root.root, 0, &mut |name, value, at| {
-        buckets.push((name.to_vec(), value.to_vec(), at));
+    walk.visit_page(meta.root.root, 0, &mut |name, value, offset| {
+        buckets.push((name.to_vec(), value.to_vec(), offset));
         Some(())
     })?;
     if !buckets.iter().any(|(name, ..)| name == b"key") {
@@ -69,15 +69,15 @@ fn count(path: &Path, mut report: Report) -> io::Result<Report> {
     let mut tally = Tally::default();
     let (mut newest, mut compacted) = (Revision::first_of(0), 0);
     let keys = revisions::by_key(&mut |keys| {
-        for (name, bucket, at) in &buckets {
-            walk.bucket(bucket, *at, &mut |key, value, at| {
+        for (name, bucket, offset) in &buckets {
+            walk.visit_bucket(bucket, *offset, &mut |key, value, offset| {
                 if name == b"key" {
                     newest = Revision::parse(key).filter(|revision| *revision > newest)?;
                     let pair = KeyValue::parse(value, value.len() as u64)?;
                     // `etcdutl snapshot restore --bump-revision` writes a record without a key.
                     if !pair.key.is_empty() {
                         tally.roots.learn(pair.key, pair.value);
-                        keys.add(&pair, newest.is_tombstone, at..at + value.len() as u64);
+                        keys.add(&pair, newest.is_tombstone, offset..offset + value.len() as u64);
                     }
                 } else if name == b"meta" && key == b"finishedCompactRev" {
                     compacted = Revision::parse_main(value)?;
@@ -115,65 +115,67 @@ fn metadata_at(file: &FileSource, record: &Range<u64>) -> Option<Metadata> {
 /// Receives a key, its value and the value's offset in the file. Returns `None` if they are invalid.
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> Option<()>;
 
-struct Walk<'a> {
+/// Walks the B+trees of a bbolt file.
+struct TreeWalker<'a> {
     window: Window<'a>,
     page_bytes: u64,
     /// Pages do not overlap, so this limits the work. What remains at the end is free.
     unread_bytes: u64,
 }
 
-impl Walk<'_> {
-    fn bucket(&mut self, bucket: &[u8], at: u64, visit: Visit<'_>) -> io::Result<()> {
-        let page = at / self.page_bytes;
+impl TreeWalker<'_> {
+    fn visit_bucket(&mut self, bucket: &[u8], offset: u64, visit: Visit<'_>) -> io::Result<()> {
+        let page = offset / self.page_bytes;
         match BucketHeader::parse(bucket)
-            .ok_or_else(|| damaged(page))?
+            .ok_or_else(|| damaged_page_error(page))?
             .root
         {
-            0 => leaf(
+            // An inline bucket has no root page. Its leaf follows the header.
+            0 => visit_leaf(
                 &bucket[BucketHeader::BYTES..],
-                at + BucketHeader::BYTES as u64,
+                offset + BucketHeader::BYTES as u64,
                 visit,
             )
-            .ok_or_else(|| damaged(page)),
-            root => self.page(root, 0, visit),
+            .ok_or_else(|| damaged_page_error(page)),
+            root => self.visit_page(root, 0, visit),
         }
     }
 
-    fn page(&mut self, page: u64, depth: usize, visit: Visit<'_>) -> io::Result<()> {
-        let at = page.saturating_mul(self.page_bytes);
-        let header = PageHeader::parse(self.window.read(at, self.page_bytes as usize)?);
+    fn visit_page(&mut self, page: u64, depth: usize, visit: Visit<'_>) -> io::Result<()> {
+        let offset = page.saturating_mul(self.page_bytes);
+        let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);
         let header = header
             .filter(|it| it.id == page && depth < MAX_DEPTH)
-            .ok_or_else(|| damaged(page))?;
+            .ok_or_else(|| damaged_page_error(page))?;
         let bytes = (u64::from(header.overflow) + 1) * self.page_bytes;
         if bytes > self.unread_bytes.min(MAX_NODE_BYTES) {
-            return Err(damaged(page));
+            return Err(damaged_page_error(page));
         }
         self.unread_bytes -= bytes;
-        let node = self.window.read(at, bytes as usize)?;
+        let node = self.window.read(offset, bytes as usize)?;
         if header.kind() != PageKind::Branch {
-            return leaf(node, at, visit).ok_or_else(|| damaged(page));
+            return visit_leaf(node, offset, visit).ok_or_else(|| damaged_page_error(page));
         }
         let children: Option<Vec<_>> = (0..header.count)
             .map(|index| BranchElement::parse(node, index))
             .collect();
-        for element in children.ok_or_else(|| damaged(page))? {
-            self.page(element.child, depth + 1, visit)?;
+        for element in children.ok_or_else(|| damaged_page_error(page))? {
+            self.visit_page(element.child, depth + 1, visit)?;
         }
         Ok(())
     }
 }
 
-fn leaf(node: &[u8], at: u64, visit: Visit<'_>) -> Option<()> {
+fn visit_leaf(node: &[u8], offset: u64, visit: Visit<'_>) -> Option<()> {
     let header = PageHeader::parse(node)
         .filter(|it| it.kind() == PageKind::Leaf && misplaced_element(node, it.count).is_none())?;
     (0..header.count).try_for_each(|index| {
         let element = LeafElement::parse(node, index)?;
         let (key, value) = element.record(node)?.split_at(element.key_bytes as usize);
-        visit(key, value, at + element.value_at())
+        visit(key, value, offset + element.value_at())
     })
 }
 
-fn damaged(page: u64) -> io::Error {
+fn damaged_page_error(page: u64) -> io::Error {
     io::Error::other(format!("page {page} is damaged"))
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Splits keys into resource, namespace and name.
+//!
+//! A root is an API server's `--etcd-prefix`, such as `/registry/`.
 
 use etcd_files::format::resource_of;
 
@@ -10,7 +12,7 @@ use crate::report::Object;
 const KNOWN_ROOTS: [&[u8]; 3] = [b"/registry/", b"/kubernetes.io/", b"/openshift.io/"];
 const MAX_CUSTOM_ROOTS: usize = 256;
 /// Resources without a group in their keys, which show where a custom `--etcd-prefix` ends.
-const BUILT_IN: [&[u8]; 10] = [
+const BUILT_IN_RESOURCES: [&[u8]; 10] = [
     b"clusterroles/",
     b"configmaps/",
     b"deployments/",
@@ -46,22 +48,23 @@ impl Roots {
             return;
         }
         let key = shortened(key);
-        let (mut at, mut root) = (first_segment(key).len(), None);
-        while let next @ [_, ..] = segment(&key[at..]) {
+        let (mut offset, mut root) = (first_segment(key).len(), None);
+        while let next @ [_, ..] = segment(&key[offset..]) {
             if next == b"registry/" {
-                root = Some(at + next.len());
+                root = Some(offset + next.len());
                 break;
             }
-            if BUILT_IN.contains(&next) {
-                root = root.or(Some(at));
+            if BUILT_IN_RESOURCES.contains(&next) {
+                root = root.or(Some(offset));
                 break;
             }
-            root = root.or(next.contains(&b'.').then_some(at));
-            at += next.len();
+            root = root.or(next.contains(&b'.').then_some(offset));
+            offset += next.len();
         }
         self.0.extend(root.map(|end| key[..end].to_vec()));
     }
 
+    /// Returns the length of the root with which `key` starts.
     fn root_bytes(&self, key: &[u8]) -> Option<usize> {
         let known = KNOWN_ROOTS.iter().find(|root| key.starts_with(root));
         let custom = || {
@@ -75,15 +78,15 @@ impl Roots {
 
     pub fn place<'a>(&self, key: &'a [u8]) -> Place<'a> {
         let key = shortened(key);
-        let root_bytes = self.root_bytes(key).filter(|at| key[*at..].contains(&b'/'));
+        let root_bytes = self.root_bytes(key).filter(|offset| key[*offset..].contains(&b'/'));
         let end = root_bytes.map_or_else(
             || first_segment(key).len(),
-            |at| {
-                let first = segment(&key[at..]);
-                let second = segment(&key[at + first.len()..]);
+            |offset| {
+                let first = segment(&key[offset..]);
+                let second = segment(&key[offset + first.len()..]);
                 let is_service =
                     first == b"services/" && matches!(second, b"specs/" | b"endpoints/");
-                at + first.len()
+                offset + first.len()
                     + if is_service || first.contains(&b'.') {
                         second.len()
                     } else {
@@ -139,7 +142,7 @@ fn segment(path: &[u8]) -> &[u8] {
     &path[..path
         .iter()
         .position(|byte| *byte == b'/')
-        .map_or(0, |at| at + 1)]
+        .map_or(0, |offset| offset + 1)]
 }
 
 fn first_segment(key: &[u8]) -> &[u8] {

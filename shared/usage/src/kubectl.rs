@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The commands that a conclusion prints.
+//! Builds the kubectl commands that `top` suggests for inspecting and deleting objects.
 
 use diagnosis::rules::kubectl_with;
 
@@ -16,20 +16,21 @@ const DELETED_BY_NAME: [&str; 4] = [
 const XARGS: &str = " | xargs -r ";
 
 /// Any etcd client can choose a key, so only valid Kubernetes names become arguments.
-fn is_name(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "-.:".contains(c))
 }
 
-fn scope(resource: &str, namespace: Option<&str>) -> Option<String> {
+/// Returns ` -n NAMESPACE`, an empty string without a namespace, or `None` if a name is invalid.
+fn namespace_flag(resource: &str, namespace: Option<&str>) -> Option<String> {
     let flag = namespace.map(|it| format!(" -n {it}")).unwrap_or_default();
-    (is_name(resource) && namespace.is_none_or(is_name)).then_some(flag)
+    (is_valid_name(resource) && namespace.is_none_or(is_valid_name)).then_some(flag)
 }
 
 pub(crate) fn list(resource: &str, namespace: Option<&str>) -> Option<String> {
-    let flag = scope(resource, namespace)?;
+    let flag = namespace_flag(resource, namespace)?;
     Some(format!(
         "kubectl get {resource}{} | head",
         if flag.is_empty() { " -A" } else { &flag }
@@ -39,14 +40,15 @@ pub(crate) fn list(resource: &str, namespace: Option<&str>) -> Option<String> {
 /// Shows which fields each manager writes, without their values.
 pub(crate) fn managers(object: &Object) -> Option<String> {
     let (resource, name) = (object.resource.as_deref()?, &object.name);
-    let flag = scope(resource, object.namespace.as_deref()).filter(|_| is_name(name))?;
+    let flag = namespace_flag(resource, object.namespace.as_deref()).filter(|_| is_valid_name(name))?;
     Some(format!(
         "kubectl get {resource} {name}{flag} -o jsonpath='{{.metadata.managedFields}}'"
     ))
 }
 
+/// Returns a command that deletes the accumulated objects, or `None` if they cannot be selected safely.
 pub(crate) fn delete(resource: &str, namespace: Option<&str>, space: &Space) -> Option<String> {
-    let flag = scope(resource, namespace)?;
+    let flag = namespace_flag(resource, namespace)?;
     // Deleting a definition, a machine or a volume snapshot destroys much more than the object.
     let is_custom = resource.contains('.')
         && !resource.ends_with(".k8s.io")
@@ -55,8 +57,8 @@ pub(crate) fn delete(resource: &str, namespace: Option<&str>, space: &Space) -> 
     let prefix = space
         .name_prefix
         .as_ref()
-        .filter(|it| is_name(it) && !it.starts_with("sh.helm."));
-    let by_name = match resource {
+        .filter(|it| is_valid_name(it) && !it.starts_with("sh.helm."));
+    let name_filter = match resource {
         // Events expire anyway, and their names can contain what xargs would split.
         "events" => return Some(format!("kubectl delete events{flag} --all --wait=false")),
         _ if is_custom => String::new(),
@@ -69,14 +71,14 @@ pub(crate) fn delete(resource: &str, namespace: Option<&str>, space: &Space) -> 
     let creator = space
         .creator
         .as_ref()
-        .filter(|it| is_name(&it.replace(['_', '/'], "-")))?;
+        .filter(|it| is_valid_name(&it.replace(['_', '/'], "-")))?;
     let items = format!(r#".items[?(@.metadata.managedFields[0].manager=="{creator}")]"#);
-    let names = match by_name.is_empty() {
+    let names = match name_filter.is_empty() {
         true => format!("{{{items}.metadata.name}}"),
         false => format!(r#"{{range {items}}}{{.metadata.name}}{{"\n"}}{{end}}"#),
     };
     Some(format!(
-        "kubectl get {resource}{flag} -o jsonpath='{names}'{by_name}{XARGS}kubectl delete {resource}{flag} --wait=false"
+        "kubectl get {resource}{flag} -o jsonpath='{names}'{name_filter}{XARGS}kubectl delete {resource}{flag} --wait=false"
     ))
 }
 

@@ -6,14 +6,15 @@
 use prost::Message;
 use serde::{Deserialize, Deserializer};
 
-const PROTOBUF: &[u8] = b"k8s\0";
-const ENCRYPTED: &[u8] = b"k8s:enc:";
-const CBOR: &[u8] = b"\xd9\xd9\xf7";
+const PROTOBUF_PREFIX: &[u8] = b"k8s\0";
+const ENCRYPTED_PREFIX: &[u8] = b"k8s:enc:";
+const CBOR_PREFIX: &[u8] = b"\xd9\xd9\xf7";
 /// The API server's limit for the name of a field manager.
 const MAX_NAME_CHARS: usize = 128;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Metadata {
+    /// The field manager with the newest entry. Several are joined with "or".
     pub writer: Option<String>,
     /// The first manager. The API server sorts them by operation, and then by time.
     pub creator: Option<String>,
@@ -76,14 +77,14 @@ impl<'de> Deserialize<'de> for Time {
 
 /// Whether a value begins like one that an API server wrote.
 pub(crate) fn is_object(value: &[u8]) -> bool {
-    let starts: [&[u8]; 5] = [PROTOBUF, ENCRYPTED, CBOR, b"{\"apiVersion\"", b"{\"kind\""];
+    let starts: [&[u8]; 5] = [PROTOBUF_PREFIX, ENCRYPTED_PREFIX, CBOR_PREFIX, b"{\"apiVersion\"", b"{\"kind\""];
     starts.iter().any(|start| value.starts_with(start))
 }
 
 impl Metadata {
-    /// A value that cannot be decoded has no writer and no owner.
+    /// Decodes a stored value. One that cannot be decoded has no writer and no owner.
     pub fn of(value: &[u8]) -> Self {
-        let object = match value.strip_prefix(PROTOBUF) {
+        let object = match value.strip_prefix(PROTOBUF_PREFIX) {
             Some(envelope) => Envelope::decode(envelope).ok().and_then(|it| it.object),
             // serde would also fill a struct from an array, whose elements are not metadata.
             None if value.starts_with(b"{") => serde_json::from_slice(value).ok(),
@@ -103,19 +104,19 @@ impl Metadata {
         );
         names.sort_unstable();
         names.dedup();
-        let short = |name: String| name.chars().take(MAX_NAME_CHARS).collect::<String>();
+        let truncate = |name: String| name.chars().take(MAX_NAME_CHARS).collect::<String>();
         Self {
-            writer: (!names.is_empty()).then(|| short(names.join(" or "))),
+            writer: (!names.is_empty()).then(|| truncate(names.join(" or "))),
             owner: meta
                 .owner_references
                 .first()
-                .map(|it| short(format!("{}/{}", it.kind, it.name))),
+                .map(|it| truncate(format!("{}/{}", it.kind, it.name))),
             creator: meta
                 .managed_fields
                 .first()
-                .map(|it| short(it.manager.clone()))
+                .map(|it| truncate(it.manager.clone()))
                 .filter(|it| !it.is_empty()),
-            is_encrypted: value.starts_with(ENCRYPTED),
+            is_encrypted: value.starts_with(ENCRYPTED_PREFIX),
         }
     }
 }

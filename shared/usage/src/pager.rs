@@ -19,6 +19,7 @@ pub struct PageLimits {
     pub bytes: u64,
 }
 
+/// One range request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     pub start: Vec<u8>,
@@ -29,18 +30,20 @@ pub struct Page {
 
 pub struct Pager {
     limits: PageLimits,
-    is_small: bool,
+    is_small_database: bool,
     next: Option<Page>,
     /// The first key of each page so far.
     page_first_keys: Vec<Vec<u8>>,
+    /// How many recent pages the next range's width is estimated from. It grows while ranges are too
+    /// narrow.
     pages_back: usize,
     keys_left: u64,
 }
 
 impl Pager {
     pub fn new(limits: PageLimits, database_bytes: u64) -> Self {
-        let is_small = database_bytes <= SMALL_DATABASE_BYTES;
-        let limit = if is_small { limits.keys } else { INITIAL_LIMIT };
+        let is_small_database = database_bytes <= SMALL_DATABASE_BYTES;
+        let limit = if is_small_database { limits.keys } else { INITIAL_LIMIT };
         let next = Some(Page {
             start: vec![0],
             end: None,
@@ -48,7 +51,7 @@ impl Pager {
         });
         Self {
             limits,
-            is_small,
+            is_small_database,
             next,
             page_first_keys: Vec::new(),
             pages_back: 2,
@@ -73,12 +76,12 @@ impl Pager {
     pub fn advance(&mut self, keys: &[(&[u8], u64)], in_range: u64, resource: &[u8]) {
         let Some(page) = self.next.take() else { return };
         let count = keys.len() as u64;
-        let before = if page.end.is_none() {
+        let keys_left_before = if page.end.is_none() {
             in_range
         } else {
             self.keys_left
         };
-        self.keys_left = before.saturating_sub(count);
+        self.keys_left = keys_left_before.saturating_sub(count);
         self.page_first_keys.extend(
             keys.first()
                 .map(|(key, _)| crate::keys::shortened(key).to_vec()),
@@ -95,28 +98,31 @@ impl Pager {
             (None, None) => return,
         };
         let mut end = self
-            .extrapolate(&start)
+            .extrapolate_end(&start)
             .filter(|_| self.keys_left > FEW_KEYS);
         let mut limit = self.limits.keys;
-        if !self.is_small {
+        if !self.is_small_database {
             let mean = keys.iter().map(|it| it.1).sum::<u64>() / count.max(1);
-            let expected = keys.last().map_or(0, |it| it.1).max(mean).max(1);
-            limit = (self.limits.bytes / expected).clamp(1, limit.min(page.limit * 4));
+            let expected_key_bytes = keys.last().map_or(0, |it| it.1).max(mean).max(1);
+            limit = (self.limits.bytes / expected_key_bytes).clamp(1, limit.min(page.limit * 4));
             // The sizes in one resource say nothing about the next.
-            let is_uniform = keys.first().is_some_and(|it| it.0.starts_with(resource));
-            if !is_uniform || !start.starts_with(resource) {
+            let is_one_resource = keys.first().is_some_and(|it| it.0.starts_with(resource));
+            if !is_one_resource || !start.starts_with(resource) {
                 limit = limit.min(INITIAL_LIMIT);
             } else if let Some(path) = resource.strip_suffix(b"/") {
+                // `0` follows `/` in ASCII, so this ends the range with the resource.
                 end = end.into_iter().chain([[path, b"0"].concat()]).min();
             }
         }
         self.next = Some(Page { start, end, limit });
     }
 
-    fn extrapolate(&self, start: &[u8]) -> Option<Vec<u8>> {
+    /// Returns a range end about as far after `start` as `start` is after the first key of an earlier
+    /// page.
+    fn extrapolate_end(&self, start: &[u8]) -> Option<Vec<u8>> {
         let earlier =
             &self.page_first_keys[self.page_first_keys.len().checked_sub(self.pages_back)?];
-        let shared = earlier
+        let common_prefix_bytes = earlier
             .iter()
             .zip(start)
             .take_while(|(a, b)| a == b)
@@ -127,12 +133,12 @@ impl Pager {
         } else {
             0xff
         };
-        let at = start
+        let index = start
             .iter()
-            .take(shared + 1)
+            .take(common_prefix_bytes + 1)
             .rposition(|byte| *byte < highest)?;
-        let step = start[at].saturating_sub(earlier.get(at).copied().unwrap_or(0));
-        let byte = (start[at] + 1).saturating_add(step).min(highest);
-        Some([&start[..at], &[byte]].concat())
+        let step = start[index].saturating_sub(earlier.get(index).copied().unwrap_or(0));
+        let byte = (start[index] + 1).saturating_add(step).min(highest);
+        Some([&start[..index], &[byte]].concat())
     }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The result, which is also the JSON output. `None` means that the source does not show a figure.
+//! The report of `top`, which is also its JSON output. `None` means that the source does not show a figure.
+//!
+//! Current bytes belong to the latest revision of each key, and history bytes to older revisions.
 
 use base::terminal::printable_json;
 use serde::{Deserialize, Serialize};
@@ -34,7 +36,7 @@ pub struct Report {
     pub conclusion: Conclusion,
     /// Further causes, which account for less space.
     pub other_conclusions: Vec<Conclusion>,
-    /// What could not be seen.
+    /// The limitations of this report.
     pub notes: Vec<String>,
 }
 
@@ -81,8 +83,11 @@ pub struct Space {
     pub current_bytes: Option<u64>,
     pub history_bytes: Option<u64>,
     pub rates: Option<Rates>,
+    /// The latest field manager of most of the objects, weighted by size.
     pub writer: Option<String>,
+    /// The first field manager of most of the objects, weighted by size.
     pub creator: Option<String>,
+    /// The owner of most of the objects, as `Kind/name`.
     pub owner: Option<String>,
     /// How most of the names begin.
     pub name_prefix: Option<String>,
@@ -134,7 +139,7 @@ pub struct Conclusion {
     pub kind: Cause,
     /// Sentences that are safe to print.
     pub text: String,
-    /// What to run next.
+    /// The commands to run next.
     #[serde(default)]
     pub commands: Vec<String>,
     /// The commands that delete the accumulated objects, if they can be selected.

@@ -14,6 +14,7 @@ use crate::tally::Stored;
 
 const BATCH_BYTES: usize = 128 << 10;
 
+/// A list of keys whose bytes share one buffer.
 #[derive(Default)]
 pub(crate) struct Keys {
     pub names: Vec<u8>,
@@ -21,7 +22,7 @@ pub(crate) struct Keys {
 }
 
 pub(crate) struct Key {
-    /// Its position in [`Keys::names`].
+    /// The position of the key's bytes in [`Keys::names`].
     pub name: Range<usize>,
     /// The position in the file of the newest record that has a value.
     pub record: Range<u64>,
@@ -41,6 +42,7 @@ impl Keys {
     }
 }
 
+/// Sends revisions to the grouping thread in batches.
 pub(crate) struct Revisions {
     /// Has one entry for each revision.
     batch: Keys,
@@ -74,6 +76,7 @@ impl Revisions {
     }
 }
 
+/// Calls `read`, and returns one entry for each key among the revisions that it adds.
 pub(crate) fn by_key(read: &mut dyn FnMut(&mut Revisions) -> io::Result<()>) -> io::Result<Keys> {
     let (sender, receiver) = sync_channel(16);
     let grouping = thread::Builder::new().spawn(move || group(receiver.into_iter()))?;
@@ -92,17 +95,17 @@ pub(crate) fn by_key(read: &mut dyn FnMut(&mut Revisions) -> io::Result<()>) -> 
 fn group(batches: impl Iterator<Item = Keys>) -> Keys {
     let (mut keys, mut by_digest) = (Keys::default(), HashMap::new());
     for batch in batches {
-        for new in batch.list {
-            let name = &batch.names[new.name];
+        for revision in batch.list {
+            let name = &batch.names[revision.name];
             let index = *by_digest
                 .entry(value_digest(name))
                 .or_insert_with(|| keys.push(shortened(name), 0..0, Stored::default()));
             let Key { stored, record, .. } = &mut keys.list[index];
-            stored.old_revisions += u64::from(stored.current_bytes > 0) + new.stored.old_revisions;
-            stored.history_bytes += stored.current_bytes + new.stored.history_bytes;
-            stored.current_bytes = new.stored.current_bytes;
+            stored.old_revisions += u64::from(stored.current_bytes > 0) + revision.stored.old_revisions;
+            stored.history_bytes += stored.current_bytes + revision.stored.history_bytes;
+            stored.current_bytes = revision.stored.current_bytes;
             if stored.current_bytes > 0 {
-                *record = new.record;
+                *record = revision.record;
             }
         }
     }

@@ -8,7 +8,8 @@ use cli::output::Style;
 const GAP: &str = "  ";
 const MAX_COLUMNS: usize = 200;
 const MIN_NAME_COLUMNS: usize = 10;
-/// The symbols differ, so that a bar can be read without colour.
+/// The symbols for current, history, other and free bytes. They differ, so that a bar can be read
+/// without colour.
 pub(crate) const PARTS: [(&str, Style); 4] = [
     ("█", Style::Good),
     ("▒", Style::Warning),
@@ -47,13 +48,13 @@ pub(crate) fn table(
     plain: bool,
 ) -> Vec<String> {
     if plain {
-        return rows.iter().map(|row| labelled(columns, row)).collect();
+        return rows.iter().map(|row| labelled_row(columns, row)).collect();
     }
-    let mut widths = Vec::from_iter(columns.iter().enumerate().map(|(at, (title, kind))| {
+    let mut widths = Vec::from_iter(columns.iter().enumerate().map(|(index, (title, kind))| {
         match (
             kind,
             rows.iter()
-                .map(|row| printable(&row[at]).chars().count())
+                .map(|row| printable(&row[index]).chars().count())
                 .max(),
         ) {
             (_, None | Some(0)) => 0,
@@ -61,17 +62,17 @@ pub(crate) fn table(
             (_, Some(widest)) => widest.clamp(title.len(), MAX_COLUMNS),
         }
     }));
-    let total = |widths: &[usize]| {
+    let total_width = |widths: &[usize]| {
         widths
             .iter()
             .filter(|it| **it > 0)
             .map(|it| it + GAP.len())
             .sum::<usize>()
     };
-    while width.is_some_and(|width| total(&widths) > width + GAP.len()) {
+    while width.is_some_and(|width| total_width(&widths) > width + GAP.len()) {
         let names = (0..columns.len())
-            .filter(|at| columns[*at].1 == Column::Name && widths[*at] > MIN_NAME_COLUMNS);
-        let Some(widest) = names.max_by_key(|at| widths[*at]) else {
+            .filter(|index| columns[*index].1 == Column::Name && widths[*index] > MIN_NAME_COLUMNS);
+        let Some(widest) = names.max_by_key(|index| widths[*index]) else {
             break;
         };
         widths[widest] -= 1;
@@ -96,7 +97,7 @@ pub(crate) fn table(
         .collect()
 }
 
-fn labelled(columns: &[(&str, Column)], row: &[String]) -> String {
+fn labelled_row(columns: &[(&str, Column)], row: &[String]) -> String {
     let cells = columns
         .iter()
         .zip(row)

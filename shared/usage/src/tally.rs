@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Adds up keys and writes in bounded memory.
+//! Adds up the sizes of keys and the sampled writes by resource and namespace, in bounded memory.
 
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -38,12 +38,13 @@ pub enum Change {
 #[derive(Default)]
 pub struct Tally {
     pub(crate) roots: Roots,
+    /// The position in `resources` of each key prefix.
     index: BTreeMap<Vec<u8>, usize>,
     resources: Vec<ResourceSums>,
     namespace_count: usize,
     largest: Ranking,
     most_history: Ranking,
-    written: BTreeMap<Vec<u8>, Writes>,
+    writes_by_key: BTreeMap<Vec<u8>, Writes>,
     history_seconds: Option<u64>,
     has_encrypted: bool,
 }
@@ -93,14 +94,14 @@ impl Tally {
 
     /// Calls `decode` only for a sample of the keys, and for those that may be listed.
     pub(crate) fn add_lazily(&mut self, key: &[u8], stored: Stored, decode: &dyn Fn() -> Metadata) {
-        let place = self.roots.place(key);
+        let parts = self.roots.place(key);
         let metadata = LazyCell::new(decode);
         let mut is_encrypted = false;
-        self.update(&place, &mut |sums| {
+        self.update_sums(&parts, &mut |sums| {
             if let Some(weight) = sums.add(stored) {
-                let end = place.name.iter().rposition(|byte| *byte == b'-');
+                let end = parts.name.iter().rposition(|byte| *byte == b'-');
                 sums.name_prefixes
-                    .add(end.map(|end| text(&place.name[..=end])).as_deref(), weight);
+                    .add(end.map(|end| text(&parts.name[..=end])).as_deref(), weight);
                 sums.writers.add(metadata.writer.as_deref(), weight);
                 sums.creators.add(metadata.creator.as_deref(), weight);
                 sums.owners.add(metadata.owner.as_deref(), weight);
@@ -113,11 +114,11 @@ impl Tally {
             history_bytes: Some(stored.history_bytes),
             old_revisions: Some(stored.old_revisions),
             writer: metadata.writer.clone(),
-            ..place.object()
+            ..parts.object()
         };
         self.largest.offer(stored.current_bytes, &object);
         self.most_history.offer(stored.history_bytes, &object);
-        if place.prefix.ends_with(b"/masterleases/") {
+        if parts.prefix.ends_with(b"/masterleases/") {
             self.history_seconds = self
                 .history_seconds
                 .max(Some(stored.old_revisions * MASTER_LEASE_SECONDS));
@@ -127,18 +128,18 @@ impl Tally {
     /// Counts a write that was seen while sampling.
     pub fn add_write(&mut self, key: &[u8], value: &[u8], change: Change) {
         self.roots.learn(key, value);
-        let place = self.roots.place(key);
+        let parts = self.roots.place(key);
         let (bytes, writer) = ((key.len() + value.len()) as u64, Metadata::of(value).writer);
-        self.update(&place, &mut |sums| {
+        self.update_sums(&parts, &mut |sums| {
             sums.writes.add(change, bytes, writer.as_deref())
         });
         // An object is created only once, so creations matter only together.
         let row = match change {
             Change::Updated => shortened(key).to_vec(),
-            _ => [place.prefix, place.namespace, b"*"].concat(),
+            _ => [parts.prefix, parts.namespace, b"*"].concat(),
         };
-        if self.written.len() < MAX_WRITTEN_KEYS || self.written.contains_key(&row) {
-            self.written
+        if self.writes_by_key.len() < MAX_WRITTEN_KEYS || self.writes_by_key.contains_key(&row) {
+            self.writes_by_key
                 .entry(row)
                 .or_default()
                 .add(change, bytes, writer.as_deref());
@@ -147,22 +148,23 @@ impl Tally {
 
     /// The part of `key` that all keys of its resource share.
     pub fn resource_prefix<'a>(&self, key: &'a [u8]) -> &'a [u8] {
-        let place = self.roots.place(key);
-        match place.root_bytes {
-            Some(_) => place.prefix,
-            None => &key[..place.prefix.len() + place.namespace.len()],
+        let parts = self.roots.place(key);
+        match parts.root_bytes {
+            Some(_) => parts.prefix,
+            None => &key[..parts.prefix.len() + parts.namespace.len()],
         }
     }
 
-    fn update(&mut self, place: &Place<'_>, change: &mut dyn FnMut(&mut Sums)) {
-        let known = self.index.get(place.prefix).copied();
-        let is_other = known.is_none() && self.resources.len() >= MAX_RESOURCES;
-        let index = known.unwrap_or_else(|| {
-            let prefix = if is_other { &[][..] } else { place.prefix };
+    /// Applies `change` to the sums of a key's resource and of its namespace.
+    fn update_sums(&mut self, parts: &Place<'_>, change: &mut dyn FnMut(&mut Sums)) {
+        let existing_index = self.index.get(parts.prefix).copied();
+        let is_over_limit = existing_index.is_none() && self.resources.len() >= MAX_RESOURCES;
+        let index = existing_index.unwrap_or_else(|| {
+            let prefix = if is_over_limit { &[][..] } else { parts.prefix };
             *self.index.entry(prefix.to_vec()).or_insert_with(|| {
                 self.resources.push(ResourceSums {
                     prefix: text(prefix),
-                    kubernetes_name: place.resource().filter(|_| !is_other),
+                    kubernetes_name: parts.resource().filter(|_| !is_over_limit),
                     ..ResourceSums::default()
                 });
                 self.resources.len() - 1
@@ -170,7 +172,7 @@ impl Tally {
         });
         let resource = &mut self.resources[index];
         change(&mut resource.total);
-        let Some(namespace) = place.namespace.strip_suffix(b"/").filter(|_| !is_other) else {
+        let Some(namespace) = parts.namespace.strip_suffix(b"/").filter(|_| !is_over_limit) else {
             return;
         };
         if let Some(sums) = resource.namespaces.get_mut(namespace) {
@@ -207,7 +209,7 @@ impl Tally {
             .resources
             .iter()
             .filter_map(|it| it.kubernetes_name.as_ref());
-        let is_shared = resources.any(|name| !names.insert(name));
+        let has_several_clusters = resources.any(|name| !names.insert(name));
         let notes = [
             (
                 self.has_encrypted,
@@ -218,20 +220,20 @@ impl Tally {
                 "There are too many namespaces to count each one separately.",
             ),
             (
-                is_shared,
+                has_several_clusters,
                 "Several clusters share this etcd, so no kubectl command is given. `-o json` shows their key prefixes.",
             ),
         ];
         report
             .notes
-            .extend(notes.iter().filter(|it| it.0).map(|it| it.1.to_owned()));
-        report.conclude(&most_history, !is_shared);
+            .extend(notes.iter().filter(|(applies, _)| *applies).map(|&(_, note)| note.to_owned()));
+        report.conclude(&most_history, !has_several_clusters);
         report
     }
 
     fn most_written(&self, seconds: f64) -> Vec<Object> {
         let mut ranking = Ranking::default();
-        for (key, writes) in &self.written {
+        for (key, writes) in &self.writes_by_key {
             ranking.offer(writes.bytes, &|| Object {
                 rates: Some(writes.rates(seconds)),
                 writer: writes.writers.majority(),
@@ -327,8 +329,8 @@ impl Writes {
 impl Ranking {
     fn offer(&mut self, score: u64, object: &dyn Fn() -> Object) {
         if score > self.0.get(LISTED_OBJECTS - 1).map_or(0, |last| last.0) {
-            let at = self.0.partition_point(|(other, _)| *other >= score);
-            self.0.insert(at, (score, object()));
+            let position = self.0.partition_point(|(other, _)| *other >= score);
+            self.0.insert(position, (score, object()));
             self.0.truncate(LISTED_OBJECTS);
         }
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests of metadata decoding, key parsing, paging and the conclusions of `top`.
+
 use fastrand::Rng;
 use serde_json::json;
 
@@ -9,28 +11,29 @@ use crate::{Cause, Change, PageLimits, Pager, Report, Stored, Tally, from_api_me
 
 const MIB: u64 = 1 << 20;
 
-fn field(number: u32, content: &[u8]) -> Vec<u8> {
+fn protobuf_field(number: u32, content: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     prost::encoding::bytes::encode(number, &content.to_vec(), &mut bytes);
     bytes
 }
 
-/// An object in both encodings. Each manager has a name and a time below one minute.
-fn encoded(managers: &[(&str, u8)]) -> [Vec<u8>; 2] {
-    let mut meta = field(13, &[field(1, b"Job"), field(3, b"scan")].concat());
+/// Encodes an object as protobuf and as JSON, with the field numbers in `metadata.rs`. Each manager has
+/// a name and a time below one minute.
+fn encode_object(managers: &[(&str, u8)]) -> [Vec<u8>; 2] {
+    let mut meta = protobuf_field(13, &[protobuf_field(1, b"Job"), protobuf_field(3, b"scan")].concat());
     let mut entries = Vec::new();
     for (name, second) in managers {
-        meta.extend(field(
+        meta.extend(protobuf_field(
             17,
-            &[field(1, name.as_bytes()), field(4, &[8, *second])].concat(),
+            &[protobuf_field(1, name.as_bytes()), protobuf_field(4, &[8, *second])].concat(),
         ));
         entries.push(json!({"manager": name, "time": format!("2026-01-01T00:00:{second:02}Z")}));
     }
-    let object = [field(1, &meta), field(2, b"hunter2")].concat();
+    let object = [protobuf_field(1, &meta), protobuf_field(2, b"hunter2")].concat();
     let owners = json!([{"kind": "Job", "name": "scan"}]);
     let json = json!({"apiVersion": "v1", "data": "hunter2", "metadata": {"managedFields": entries, "ownerReferences": owners}});
     [
-        [b"k8s\0".to_vec(), field(2, &object)].concat(),
+        [b"k8s\0".to_vec(), protobuf_field(2, &object)].concat(),
         json.to_string().into_bytes(),
     ]
 }
@@ -44,13 +47,13 @@ fn the_newest_managers_are_found_and_damage_is_tolerated() {
             .iter()
             .filter(|it| managers.iter().all(|other| other.1 <= it.1));
         let expected = Vec::from_iter(newest.map(|it| it.0)).join(" or ");
-        for mut value in encoded(&managers) {
+        for mut value in encode_object(&managers) {
             let found = Metadata::of(&value);
             assert_eq!(found.writer.as_ref(), Some(&expected));
             assert_eq!(found.owner.as_deref(), Some("Job/scan"));
-            let at = rng.usize(..value.len());
-            value[at] = rng.u8(..);
-            for damaged in [&value[..], &value[..at]] {
+            let offset = rng.usize(..value.len());
+            value[offset] = rng.u8(..);
+            for damaged in [&value[..], &value[..offset]] {
                 assert!(!format!("{:?}", Metadata::of(damaged)).contains("hunter2"));
             }
         }
@@ -73,7 +76,7 @@ fn deep_and_encrypted_values_have_no_writer() {
 }
 
 #[test]
-fn keys_are_named_below_any_prefix() {
+fn object_labels_are_parsed_under_any_etcd_prefix() {
     for (key, value, label) in [
         ("/registry/minions/a", "", "nodes a"),
         ("/kubernetes.io/services/specs/n/a", "", "services n/a"),
@@ -116,7 +119,7 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
 #[test]
 fn any_key_is_counted_and_escaped() {
     let mut rng = Rng::with_seed(2);
-    let [value, _] = encoded(&[("\x1b[9m", 1)]);
+    let [value, _] = encode_object(&[("\x1b[9m", 1)]);
     for _ in 0..200 {
         let mut tally = Tally::default();
         for _ in 0..8 {
@@ -137,7 +140,7 @@ fn any_key_is_counted_and_escaped() {
 }
 
 /// Reads from a model of etcd. Returns the keys visited in the index, and the largest response in bytes.
-fn scan(mut keys: Vec<(Vec<u8>, u64)>) -> (usize, u64) {
+fn simulate_paging(mut keys: Vec<(Vec<u8>, u64)>) -> (usize, u64) {
     keys.sort();
     keys.dedup();
     let mut pager = Pager::new(
@@ -170,8 +173,8 @@ fn scan(mut keys: Vec<(Vec<u8>, u64)>) -> (usize, u64) {
 #[test]
 fn pages_cover_every_key_once_with_bounded_work() {
     let mut rng = Rng::with_seed(3);
-    scan(Vec::new());
-    scan((0..30_000).map(|_| (random_key(&mut rng), 10)).collect());
+    simulate_paging(Vec::new());
+    simulate_paging((0..30_000).map(|_| (random_key(&mut rng), 10)).collect());
     for namespaces in [1, 50, 5000] {
         let small = (0..200_000).map(|n| {
             (
@@ -180,7 +183,7 @@ fn pages_cover_every_key_once_with_bounded_work() {
             )
         });
         let large = (0..600).map(|n| (format!("/registry/secrets/a/{n}"), MIB));
-        let (visited, largest) = scan(
+        let (visited, largest) = simulate_paging(
             small
                 .chain(large)
                 .map(|(key, bytes)| (key.into_bytes(), bytes))
@@ -194,7 +197,7 @@ fn pages_cover_every_key_once_with_bounded_work() {
     }
 }
 
-fn report_of(
+fn build_report(
     prefix: &str,
     objects: u64,
     bytes: u64,
@@ -202,7 +205,7 @@ fn report_of(
     free: u64,
     writes: &[Change],
 ) -> Report {
-    let (mut tally, [value, _]) = (Tally::default(), encoded(&[("scanner", 1)]));
+    let (mut tally, [value, _]) = (Tally::default(), encode_object(&[("scanner", 1)]));
     for n in 0..objects {
         let stored = Stored {
             current_bytes: bytes,
@@ -227,47 +230,47 @@ fn report_of(
 }
 
 #[test]
-fn each_cause_is_told_apart() {
+fn each_usage_pattern_gets_its_cause() {
     use Change::{Created, Deleted, Updated};
     for (report, cause) in [
         (
-            report_of("pods/a/", 3000, 20_000, 0, 20 * MIB, &[Updated; 20]),
+            build_report("pods/a/", 3000, 20_000, 0, 20 * MIB, &[Updated; 20]),
             Cause::NothingUnusual,
         ),
         (
-            report_of("secrets/a/", 1, MIB, 1, 0, &[Created, Updated]),
+            build_report("secrets/a/", 1, MIB, 1, 0, &[Created, Updated]),
             Cause::NothingUnusual,
         ),
         (
-            report_of("masterleases/", 3, 200, 60, 0, &[]),
+            build_report("masterleases/", 3, 200, 60, 0, &[]),
             Cause::NothingUnusual,
         ),
         (
-            report_of("masterleases/", 3, 200, 600, 0, &[]),
+            build_report("masterleases/", 3, 200, 600, 0, &[]),
             Cause::NoCompaction,
         ),
         (
-            report_of("secrets/a/", 300, MIB, 0, 0, &[]),
+            build_report("secrets/a/", 300, MIB, 0, 0, &[]),
             Cause::Accumulation,
         ),
         (
-            report_of("secrets/a/", 1, MIB, 0, 0, &[Created; 10]),
+            build_report("secrets/a/", 1, MIB, 0, 0, &[Created; 10]),
             Cause::Accumulation,
         ),
         (
-            report_of("secrets/a/", 1, MIB, 0, 0, &[Created, Deleted].repeat(10)),
+            build_report("secrets/a/", 1, MIB, 0, 0, &[Created, Deleted].repeat(10)),
             Cause::Rewrites,
         ),
         (
-            report_of("secrets/a/", 1, MIB, 0, 0, &[Updated; 5]),
+            build_report("secrets/a/", 1, MIB, 0, 0, &[Updated; 5]),
             Cause::Rewrites,
         ),
         (
-            report_of("secrets/a/", 1, MIB, 100, 0, &[]),
+            build_report("secrets/a/", 1, MIB, 100, 0, &[]),
             Cause::Rewrites,
         ),
         (
-            report_of("secrets/a/", 1, MIB, 0, 200 * MIB, &[]),
+            build_report("secrets/a/", 1, MIB, 0, 200 * MIB, &[]),
             Cause::FreePages,
         ),
     ] {
@@ -285,7 +288,7 @@ fn each_cause_is_told_apart() {
 fn a_deletion_is_printed_only_for_objects_that_can_be_selected() {
     let flags = ["--context c".to_owned(), "--ssh host".to_owned()];
     let delete = |prefix| {
-        report_of(prefix, 300, MIB, 0, 0, &[])
+        build_report(prefix, 300, MIB, 0, 0, &[])
             .conclusion
             .delete_commands(&flags)
             .concat()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The report as one screen of text.
+//! Renders the report of `top` as one screen of text.
 
 use std::cmp::Reverse;
 
@@ -13,10 +13,10 @@ use crate::report::{Cause, Conclusion, Object, Report, Resource, Source, Space, 
 use crate::table::Column::{Bar, Name, Number};
 use crate::table::{PARTS, bar, table};
 
-const SPACE_ROWS: usize = 6;
+const RESOURCE_ROWS: usize = 6;
 const OBJECT_ROWS: usize = 3;
 
-/// `width` is that of the terminal. Without one, only extreme names are shortened.
+/// Renders the report for a terminal of this `width`. Without one, only extreme names are shortened.
 pub fn render(report: &Report, width: Option<usize>, plain: bool) -> String {
     let screen = Screen {
         report,
@@ -25,7 +25,7 @@ pub fn render(report: &Report, width: Option<usize>, plain: bool) -> String {
     };
     let mut blocks = vec![
         screen.summary(),
-        screen.space(),
+        screen.resource_table(),
         screen.largest(),
         screen.most_written(),
     ];
@@ -105,11 +105,11 @@ impl Screen<'_> {
         lines
     }
 
-    fn space(&self) -> Vec<String> {
-        let mut spaces = Vec::from_iter(self.report.resources.iter().flat_map(rows_of));
+    fn resource_table(&self) -> Vec<String> {
+        let mut spaces = Vec::from_iter(self.report.resources.iter().flat_map(resource_rows));
         spaces.sort_by_key(|(_, space)| Reverse(space.bytes()));
-        if spaces.len() > SPACE_ROWS + 1 {
-            let rest = spaces.split_off(SPACE_ROWS);
+        if spaces.len() > RESOURCE_ROWS + 1 {
+            let rest = spaces.split_off(RESOURCE_ROWS);
             let sum = |part: fn(&Space) -> Option<u64>| {
                 rest.iter()
                     .filter_map(|it| part(&it.1))
@@ -123,7 +123,7 @@ impl Screen<'_> {
             };
             spaces.push((format!("({} more)", rest.len()), space));
         }
-        let whole = spaces.iter().map(|it| it.1.bytes()).max().unwrap_or(0);
+        let largest_bytes = spaces.iter().map(|it| it.1.bytes()).max().unwrap_or(0);
         let bar_width = if self.width.is_some_and(|it| it < 100) {
             6
         } else {
@@ -138,7 +138,7 @@ impl Screen<'_> {
             let writer = creator
                 .or(space.writer)
                 .or(space.owner.map(|it| format!("owner {it}")));
-            let bar = bar(&parts.map(|it| it.unwrap_or(0)), whole, bar_width);
+            let bar = bar(&parts.map(|it| it.unwrap_or(0)), largest_bytes, bar_width);
             vec![
                 resource,
                 space.name,
@@ -162,7 +162,7 @@ impl Screen<'_> {
     }
 
     fn largest(&self) -> Vec<String> {
-        self.objects(
+        self.object_table(
             ["Largest", "current", "history"],
             &self.report.largest,
             &|it| [it.current_bytes.map(size), it.history_bytes.map(size)],
@@ -172,14 +172,14 @@ impl Screen<'_> {
     fn most_written(&self) -> Vec<String> {
         let objects = &self.report.most_written;
         if self.report.sample_seconds.is_none() {
-            let whole = self.report.history_bytes.unwrap_or(0);
-            return self.objects(
+            let total_history = self.report.history_bytes.unwrap_or(0);
+            return self.object_table(
                 ["Most written", "old revisions", "share of history"],
                 objects,
                 &|it| {
                     [
                         it.old_revisions.map(|it| it.to_string()),
-                        it.history_bytes.map(|it| percent(it, whole)),
+                        it.history_bytes.map(|it| percent(it, total_history)),
                     ]
                 },
             );
@@ -187,7 +187,7 @@ impl Screen<'_> {
         if objects.is_empty() {
             return vec!["Nothing was written during the sample.".to_owned()];
         }
-        self.objects(["Most written", "writes/s", "bytes/s"], objects, &|it| {
+        self.object_table(["Most written", "writes/s", "bytes/s"], objects, &|it| {
             let rates = it.rates.unwrap_or_default();
             [
                 Some(format!("{:.1}", rates.writes_per_second)),
@@ -196,19 +196,19 @@ impl Screen<'_> {
         })
     }
 
-    fn objects(
+    fn object_table(
         &self,
         titles: [&str; 3],
         objects: &[Object],
         figures: &dyn Fn(&Object) -> [Option<String>; 2],
     ) -> Vec<String> {
-        let rows = Vec::from_iter(objects.iter().take(OBJECT_ROWS).map(|it| {
-            let [first, second] = figures(it).map(Option::unwrap_or_default);
+        let rows = Vec::from_iter(objects.iter().take(OBJECT_ROWS).map(|object| {
+            let [first, second] = figures(object).map(Option::unwrap_or_default);
             vec![
-                it.label(),
+                object.label(),
                 first,
                 second,
-                it.writer.clone().unwrap_or_default(),
+                object.writer.clone().unwrap_or_default(),
             ]
         }));
         let columns = [
@@ -233,7 +233,7 @@ impl Screen<'_> {
             .join("\n  ");
         let mut lines = vec![text.replacen(title, &style.paint(title), 1)];
         let prompt = if self.plain { "Run:" } else { "  $" };
-        let command = |it: &String| format!("{prompt} {}", Style::Heading.paint(it));
+        let command = |shell_line: &String| format!("{prompt} {}", Style::Heading.paint(shell_line));
         lines.extend(conclusion.commands.iter().map(command));
         if !conclusion.delete.is_empty() {
             let advice = "If this writer's objects are not needed, save a snapshot, stop it and delete them:";
@@ -266,19 +266,19 @@ impl Screen<'_> {
 }
 
 /// One row for each namespace with a fifth of the resource, and one for the rest.
-fn rows_of(resource: &Resource) -> Vec<(String, Space)> {
+fn resource_rows(resource: &Resource) -> Vec<(String, Space)> {
     let (total, all) = (&resource.total, &resource.namespaces);
-    let large = all
+    let large_count = all
         .iter()
         .take_while(|it| it.bytes() > total.bytes() / 5)
         .count();
-    let shown = if all.len() == large + 1 {
+    let shown_count = if all.len() == large_count + 1 {
         all.len()
     } else {
-        large
+        large_count
     };
     let (mut rows, mut rest) = (Vec::new(), total.clone());
-    for space in &all[..shown] {
+    for space in &all[..shown_count] {
         let minus = |all: Option<u64>, part: Option<u64>| Some(all? - part?);
         rest = Space {
             objects: rest.objects - space.objects,
@@ -297,9 +297,9 @@ fn rows_of(resource: &Resource) -> Vec<(String, Space)> {
             ),
         });
     }
-    rest.name = match all.len() - shown {
+    rest.name = match all.len() - shown_count {
         count if count == 0 || !resource.is_kubernetes => String::new(),
-        count if shown == 0 => format!("(all {count})"),
+        count if shown_count == 0 => format!("(all {count})"),
         count => format!("({count} more)"),
     };
     if rest.objects > 0 || rest.bytes() > 0 {

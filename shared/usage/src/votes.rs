@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A weighted majority vote, which finds the usual writer, owner or name prefix of a group of keys.
+
 const MAX_CANDIDATES: usize = 8;
 
 /// Finds the name with more than half of the weight, in bounded memory. It may miss a narrow majority,
@@ -14,7 +16,7 @@ impl Votes {
     pub fn add(&mut self, name: Option<&str>, weight: u64) {
         self.total += weight;
         let Some(name) = name else { return };
-        if let Some((_, sum)) = self.candidates.iter_mut().find(|(it, _)| it == name) {
+        if let Some((_, sum)) = self.candidates.iter_mut().find(|(candidate, _)| candidate == name) {
             *sum += weight;
         } else if self.candidates.len() < MAX_CANDIDATES {
             self.candidates.push((name.to_owned(), weight));

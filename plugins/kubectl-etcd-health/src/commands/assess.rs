@@ -18,26 +18,27 @@ use tokio::sync::Notify;
 use super::check_args::{CheckArgs, FailOn};
 use crate::exit;
 
-/// Connects to the cluster, observes it and assesses it.
+/// Connects to the cluster, observes it and assesses it. A thorough check also compares the members'
+/// hashes and inspects the files of crashed members.
 pub async fn once(
     args: &CheckArgs,
     settings: Settings,
-    hash: bool,
+    is_thorough: bool,
 ) -> Result<Assessment, ShownError> {
     let printer = settings.progress;
-    let spin = |message: &str| printer.map(|it| it.progress(message, None));
+    let start_spinner = |message: &str| printer.map(|it| it.progress(message, None));
     // A spinner would erase the password prompts of ssh and sudo. It is cleared when it is dropped.
     let mut spinner = settings
         .ssh
         .is_empty()
-        .then(|| spin("checking the members"))
+        .then(|| start_spinner("checking the members"))
         .flatten();
     let measuring = Arc::new(Notify::new());
     let access = open(settings.clone()).await?;
     let nodes = access.settings.nodes.clone();
-    let keys = access.cache_keys.clone();
+    let cache_keys = access.cache_keys.clone();
     let options = ObserveOptions {
-        without_hash: !hash,
+        without_hash: !is_thorough,
         sample: args.sample,
         samples: SampleCache::in_home(),
         only_known: false,
@@ -49,17 +50,17 @@ pub async fn once(
             observation = &mut observing => break observation?,
             () = measuring.notified() => {
                 drop(spinner.take());
-                spinner = spin("measuring the members");
+                spinner = start_spinner("measuring the members");
             }
         }
     };
     if recheck::is_needed(&observation) {
         let options = ObserveOptions {
-            without_hash: !hash,
+            without_hash: !is_thorough,
             ..ObserveOptions::default()
         };
-        let later = observe(open(settings).await?, &options).await?;
-        observation = recheck::combine(&observation, later);
+        let second_observation = observe(open(settings).await?, &options).await?;
+        observation = recheck::combine(&observation, second_observation);
     }
     // Cache only a member list that a quorum confirmed, and never overwrite that of a larger cluster.
     if observation.has_current_list()
@@ -67,11 +68,11 @@ pub async fn once(
         && let Some(cache) = TopologyCache::in_home()
     {
         // The check does not depend on the cache.
-        let _ = cache.save(&observation, &keys);
+        let _ = cache.save(&observation, &cache_keys);
     }
     let mut assessment = assess(observation);
     // A watch skips this, because it reads whole files.
-    if hash {
+    if is_thorough {
         let options = PostmortemOptions {
             copy_bytes: args.read_db.map(|mib| u64::from(mib) << 20),
             docker_context: args.access.docker.docker_context.clone(),
@@ -82,7 +83,7 @@ pub async fn once(
     Ok(assessment)
 }
 
-/// A runtime on the current thread.
+/// Builds a single-threaded Tokio runtime.
 pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The default command, which checks the health of a running cluster.
+
 use std::time::Duration;
 
 use base::error::{Kind, ShownError};
@@ -51,26 +53,26 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
             }
             match args.watch {
                 Some(seconds) => watch::run(args, Duration::from_secs(seconds), printer).await,
-                None => report(args, printer).await,
+                None => check_and_print(args, printer).await,
             }
         };
-        let done = tokio::select! {
-            done = work => done,
-            () = interrupted(args) => Err(ShownError::new(Kind::Interrupted, "interrupted")),
+        let outcome = tokio::select! {
+            outcome = work => outcome,
+            () = wait_for_interrupt(args) => Err(ShownError::new(Kind::Interrupted, "interrupted")),
         };
         remove_helper_pods(printer).await;
-        done
+        outcome
     })
 }
 
-async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
+async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&args.access)?;
     settings.progress = Some(printer);
     let mut result = once(args, settings.clone(), true).await;
     if let Ok(assessment) = &mut result
         && args.output != OutputFormat::Prometheus
     {
-        add_contents(assessment, settings).await;
+        add_database_contents(assessment, settings).await;
     }
     let options = report_options(args, printer);
     if args.output == OutputFormat::Prometheus {
@@ -88,7 +90,7 @@ async fn report(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
 }
 
 /// Reads the keys of a full database, because the advice for its alarm depends on them.
-async fn add_contents(assessment: &mut Assessment, settings: Settings) {
+async fn add_database_contents(assessment: &mut Assessment, settings: Settings) {
     const TIMEOUT: Duration = Duration::from_secs(30);
     if !ClusterView::new(&assessment.observation).needs_contents() {
         return;
@@ -114,9 +116,9 @@ fn context_name(access: &AccessArgs) -> String {
 }
 
 /// Waits for a signal if a helper pod must be removed before the exit. A watch handles signals itself.
-async fn interrupted(args: &CheckArgs) {
-    let makes_pods = matches!(args.access.via(), Some(ViaArg::ApiHelper));
-    if !makes_pods || args.watch.is_some() {
+async fn wait_for_interrupt(args: &CheckArgs) {
+    let creates_pods = matches!(args.access.via(), Some(ViaArg::ApiHelper));
+    if !creates_pods || args.watch.is_some() {
         std::future::pending::<()>().await;
     }
     shutdown_signal().await;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The `db` command, which checks a database, snapshot or data directory offline.
+
 use std::path::PathBuf;
 
 use base::error::ShownError;

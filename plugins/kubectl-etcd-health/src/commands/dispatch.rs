@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Lists the subcommands and dispatches to them.
+
 use base::error::ShownError;
 use clap::Subcommand;
 use cli::completion::CompletionCommand;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The `explain` command, which describes a finding, log signature or refusal.
+
 use base::error::ShownError;
 use cli::output::Printer;
 use diagnosis::explain::{explain, explain_list};

@@ -29,9 +29,9 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(15);
 pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     validate(args)?;
     let fleet = Fleet::load(args.access.kube.kubeconfig.clone())?;
-    let known = fleet.context_names();
-    let selected = select_contexts(&known, &args.fleet.contexts)?;
-    let ambiguous = ambiguous_settings(&known);
+    let all_contexts = fleet.context_names();
+    let selected = select_contexts(&all_contexts, &args.fleet.contexts)?;
+    let ambiguous = ambiguous_settings(&all_contexts);
     forbid_prompts();
     raise_open_file_limit();
 
@@ -117,7 +117,7 @@ fn validate(args: &CheckArgs) -> Result<(), ShownError> {
     Ok(())
 }
 
-fn select_contexts(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, ShownError> {
+fn select_contexts(all_contexts: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, ShownError> {
     let selection_error = |message: String| {
         ShownError::usage(message).hinted("list the contexts:\n  kubectl config get-contexts")
     };
@@ -129,16 +129,16 @@ fn select_contexts(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<Str
         }
         // A typing error must not leave clusters unmonitored without notice.
         let pattern = WildMatch::new(glob);
-        if !known.iter().any(|name| pattern.matches(name)) {
+        if !all_contexts.iter().any(|name| pattern.matches(name)) {
             return Err(selection_error(format!("no context matches {glob:?}")));
         }
         include.push(pattern);
     }
-    let any =
+    let matches_any =
         |patterns: &[WildMatch], name: &str| patterns.iter().any(|pattern| pattern.matches(name));
-    let selected: Vec<_> = known
+    let selected: Vec<_> = all_contexts
         .iter()
-        .filter(|name| (include.is_empty() || any(&include, name)) && !any(&exclude, name))
+        .filter(|name| (include.is_empty() || matches_any(&include, name)) && !matches_any(&exclude, name))
         .cloned()
         .collect();
     if selected.is_empty() {
@@ -150,9 +150,9 @@ fn select_contexts(known: &BTreeSet<String>, globs: &[String]) -> Result<Vec<Str
 /// Returns an error for each context that shares its settings file. Names such as `eu/prod` and
 /// `eu:prod` map to the same settings file. Using it for both could report the health of one
 /// cluster under the name of the other.
-fn ambiguous_settings(known: &BTreeSet<String>) -> BTreeMap<&String, ShownError> {
+fn ambiguous_settings(all_contexts: &BTreeSet<String>) -> BTreeMap<&String, ShownError> {
     let (mut owners, mut errors) = (BTreeMap::new(), BTreeMap::new());
-    for name in known {
+    for name in all_contexts {
         if let Some(path) = ContextFile::path(name).filter(|path| path.exists())
             && let Some(other) = owners.insert(path.clone(), name)
         {
@@ -188,7 +188,7 @@ async fn check_in_thread(
             remove_helper_pods(printer).await;
             result
         });
-        // Dropping it would wait for a DNS lookup that hangs.
+        // Dropping the runtime would wait for a DNS lookup that hangs.
         runtime.shutdown_background();
         result
     };
@@ -249,12 +249,12 @@ mod tests {
 
     #[test]
     fn globs_include_and_exclude_contexts() {
-        let known = ["arn:aws:eks:eu/prod", "dev", "prod-1", "prod-2"]
+        let all_contexts = ["arn:aws:eks:eu/prod", "dev", "prod-1", "prod-2"]
             .map(str::to_owned)
             .into();
         let select = |globs: &[&str]| {
             let globs: Vec<_> = globs.iter().map(|glob| (*glob).to_owned()).collect();
-            select_contexts(&known, &globs)
+            select_contexts(&all_contexts, &globs)
                 .map_or_else(|error| error.message().to_owned(), |names| names.join(" "))
         };
         assert_eq!(select(&["*prod"]), "arn:aws:eks:eu/prod");

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The `logs` command, which diagnoses saved logs and support bundles.
+
 use std::path::PathBuf;
 
 use base::error::ShownError;

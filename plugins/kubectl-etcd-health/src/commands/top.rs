@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The `top` command, which shows what fills etcd and who writes to it.
+
 use std::cell::{Cell, LazyCell};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -120,18 +122,18 @@ async fn run_rounds(
         if settings.ssh.is_empty() {
             spinner.tick();
         }
-        let (began, reading) = (Instant::now(), Cell::new(Duration::ZERO));
+        let (started, read_duration) = (Instant::now(), Cell::new(Duration::ZERO));
         let progress = |keys: u64| {
             spinner.set_message(format!("reading keys ({keys}) and sampling writes"));
-            reading.set(began.elapsed());
+            read_duration.set(started.elapsed());
         };
         let result = read_cluster(settings.clone(), args.sample, &progress).await;
         spinner.finish_and_clear();
         let result = result.map(|report| print(report, &settings.flags, args, printer));
-        let is_usage = result
+        let is_usage_error = result
             .as_ref()
             .is_err_and(|error| error.kind() == Kind::Usage);
-        let Some(seconds) = args.watch.filter(|_| !is_usage) else {
+        let Some(seconds) = args.watch.filter(|_| !is_usage_error) else {
             return result;
         };
         last_exit_code.set(Some(
@@ -139,22 +141,23 @@ async fn run_rounds(
                 .inspect_err(|error| printer.error(error))
                 .unwrap_or(exit::UNKNOWN),
         ));
-        tokio::time::sleep(Duration::from_secs(seconds).max(reading.get() * PAUSE_FACTOR)).await;
+        tokio::time::sleep(Duration::from_secs(seconds).max(read_duration.get() * PAUSE_FACTOR)).await;
     }
 }
 
+/// Prints the report with the access `flags` added to its commands, and returns the exit code.
 fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer) -> u8 {
     report.add_flags(flags);
     if args.output == DbFormat::Json {
         printer.data(&report.to_json());
     } else {
         let text = usage::render(&report, printer.stdout_columns(), printer.is_plain());
-        let start = match args.watch {
+        let clear_or_separator = match args.watch {
             Some(_) if printer.stdout_is_terminal() && !printer.is_plain() => "\x1b[H\x1b[2J",
             Some(_) => "\n",
             None => "",
         };
-        printer.data(&format!("{start}{}", with_invoked_names(&text)));
+        printer.data(&format!("{clear_or_separator}{}", with_invoked_names(&text)));
     }
     match report.conclusion.kind {
         Cause::NothingUnusual => exit::HEALTHY,

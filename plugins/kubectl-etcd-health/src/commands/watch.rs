@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `--watch`: repeats the health check and lists what changed between rounds.
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -18,7 +20,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
     let redraw = printer.stdout_is_terminal()
         && !printer.is_plain()
         && matches!(args.output, OutputFormat::Table | OutputFormat::Wide);
-    let mut before: Option<BTreeSet<String>> = None;
+    let mut previous_facts: Option<BTreeSet<String>> = None;
     let mut code = exit::UNKNOWN;
     // Its clones share the ssh connections, so the user logs in only once.
     let settings = cluster::access::settings(&args.access)?;
@@ -29,10 +31,10 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
             let text = match &result {
                 Ok(assessment) => {
                     code = exit_code(assessment.verdict, args.fail_on);
-                    let now = facts(assessment);
+                    let current_facts = facts(assessment);
                     let text = render(assessment, report_options(args, printer));
-                    let changes = before.as_ref().map(|before| changes(before, &now));
-                    before = Some(now);
+                    let changes = previous_facts.as_ref().map(|previous_facts| changes(previous_facts, &current_facts));
+                    previous_facts = Some(current_facts);
                     match changes
                         .filter(|_| !matches!(args.output, OutputFormat::Json | OutputFormat::Yaml))
                     {
@@ -80,9 +82,9 @@ fn facts(assessment: &Assessment) -> BTreeSet<String> {
 }
 
 /// Lists the facts that appeared or disappeared, one on each line.
-fn changes(before: &BTreeSet<String>, now: &BTreeSet<String>) -> String {
-    let disappeared = before.difference(now).map(|fact| format!("- {fact}"));
-    let appeared = now.difference(before).map(|fact| format!("+ {fact}"));
+fn changes(previous_facts: &BTreeSet<String>, current_facts: &BTreeSet<String>) -> String {
+    let disappeared = previous_facts.difference(current_facts).map(|fact| format!("- {fact}"));
+    let appeared = current_facts.difference(previous_facts).map(|fact| format!("+ {fact}"));
     let lines: Vec<String> = disappeared
         .chain(appeared)
         .map(|line| Style::Heading.paint(line))

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The schema of `events.yaml`, which lists the messages that report a change in a member's state.
+
 use serde::Deserialize;
 
 use super::Text;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Loads the embedded YAML files of signatures (known problems) and events, and builds their prefilter.
+
 use std::sync::OnceLock;
 
 use base::error::{Explain, Kind};
@@ -14,6 +16,7 @@ pub struct Catalogue {
     groups: Vec<(String, Group)>,
     signatures: Vec<Signature>,
     events: Vec<Event>,
+    /// The candidate for each of the prefilter's keys. A key is the longest literal of a pattern.
     key_candidates: Vec<Candidate>,
     /// The index of the signature that counts the lines of a member without a leader.
     pub(crate) no_quorum: usize,
@@ -27,7 +30,7 @@ pub(crate) enum Candidate {
     Signature(usize, usize),
     /// The indexes of an event and of one of its texts.
     Event(usize, usize),
-    /// One of `WORDS`, which only cause the line to be parsed.
+    /// One of `PARSE_TRIGGERS`, which only cause the line to be parsed.
     Word,
 }
 
@@ -45,9 +48,9 @@ impl Explain for CatalogueError {
     }
 }
 
-/// Lines with these words get a closer look. The first identifies a member just before it becomes ready.
+/// Lines with these words are always parsed. The first identifies a member just before it becomes ready.
 /// The others reveal a crash in the middle of a line.
-const WORDS: &[&str] = &["published local member", "fatal", "panic", " C | "];
+const PARSE_TRIGGERS: &[&str] = &["published local member", "fatal", "panic", " C | "];
 
 /// Returns the catalogue. It is loaded on first use, so that other commands start faster.
 ///
@@ -115,19 +118,19 @@ impl Catalogue {
 
         let mut key_candidates = Vec::new();
         let mut keys = Vec::new();
-        for (s, signature) in signatures.iter().enumerate() {
-            for (t, text) in signature.texts.iter().enumerate() {
-                key_candidates.push(Candidate::Signature(s, t));
+        for (signature_index, signature) in signatures.iter().enumerate() {
+            for (text_index, text) in signature.texts.iter().enumerate() {
+                key_candidates.push(Candidate::Signature(signature_index, text_index));
                 keys.push(text.pattern.key());
             }
         }
-        for (e, event) in events.iter().enumerate() {
-            for (t, text) in event.texts.iter().enumerate() {
-                key_candidates.push(Candidate::Event(e, t));
+        for (event_index, event) in events.iter().enumerate() {
+            for (text_index, text) in event.texts.iter().enumerate() {
+                key_candidates.push(Candidate::Event(event_index, text_index));
                 keys.push(text.pattern.key());
             }
         }
-        for word in WORDS {
+        for word in PARSE_TRIGGERS {
             key_candidates.push(Candidate::Word);
             keys.push(word);
         }
@@ -180,7 +183,7 @@ impl Catalogue {
         }
     }
 
-    pub(crate) fn event(&self, number: usize) -> Option<&Event> {
-        self.events.get(number)
+    pub(crate) fn event(&self, index: usize) -> Option<&Event> {
+        self.events.get(index)
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The schema of the catalogue's YAML files, which describe each known problem as a [`Signature`].
+
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::VersionRange;
@@ -98,7 +100,7 @@ pub enum OverWhen {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Text {
-    /// The text with typed gaps.
+    /// The message, with placeholders such as `{page:int}` for its variable parts.
     #[serde(
         rename = "text",
         deserialize_with = "pattern",
@@ -189,7 +191,7 @@ impl Signature {
         )
     }
 
-    /// Whether it reports an alarm. Alarms are stored in the database, so a restart does not end them.
+    /// Whether the signature reports an alarm. Alarms are stored in the database, so a restart does not end them.
     pub(crate) fn is_alarm(&self) -> bool {
         self.over_when.contains(&OverWhen::Disarm) && self.origin != Origin::Data
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The releases that contain a log message, written as `etcd 3.4.13 .. etcd 3.5.33`.
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -62,15 +64,15 @@ impl FromStr for ProjectVersion {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("\"{text}\" is not a release such as \"etcd 3.4.13\"");
-        let (project, version) = text.split_once(' ').ok_or_else(wrong)?;
+        let invalid = || format!("\"{text}\" is not a release such as \"etcd 3.4.13\"");
+        let (project, version) = text.split_once(' ').ok_or_else(invalid)?;
         let project = match project {
             "etcd" => Project::Etcd,
             "bbolt" => Project::Bbolt,
             "raft" => Project::Raft,
-            _ => return Err(wrong()),
+            _ => return Err(invalid()),
         };
-        let version = version_numbers(version).ok_or_else(wrong)?;
+        let version = version_numbers(version).ok_or_else(invalid)?;
         Ok(Self { project, version })
     }
 }

@@ -98,23 +98,23 @@ fn is_connection_error(signature: &Signature) -> bool {
 /// Whether the other end of a connection is at fault. Established connections outlast a certificate, so
 /// a working member can still be the cause.
 fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
-    let remotes = hit.peers.len().max(hit.clients.len());
+    let remote_count = hit.peers.len().max(hit.clients.len());
     // A local client is usually the API server, whose certificate expires together with etcd's.
     let is_local = hit.peers.is_empty()
         && hit
             .clients
             .iter()
             .any(|host| host == "127.0.0.1" || host == "[::1]");
-    let may_be_own = match (
+    let may_be_own_fault = match (
         hit.last.text.contains("remote error: "),
         hit.id == TLS_EXPIRED,
     ) {
         // The other end reports that this member's certificate has expired.
         (true, true) => true,
-        (true, false) | (false, true) => is_local || remotes > 1,
+        (true, false) | (false, true) => is_local || remote_count > 1,
         (false, false) => signature.origin == Origin::Connection && hit.peers.len() > 1,
     };
-    (remotes > 0 || dialed_peer(hit).is_some()) && !may_be_own
+    (remote_count > 0 || dialed_peer(hit).is_some()) && !may_be_own_fault
 }
 
 /// Returns the address of a peer in an error that lacks the peer's ID.
@@ -123,6 +123,7 @@ fn dialed_peer(hit: &Hit) -> Option<&str> {
     address.ends_with(":2380").then_some(address)
 }
 
+/// Lowers a finding to at most a warning, and names the peer or client at fault in its text.
 fn blame_remote(finding: &mut Finding, hit: &Hit) {
     finding.severity = finding.severity.min(Severity::Warning);
     let hosts = hit.clients.join(", ");
@@ -131,7 +132,7 @@ fn blame_remote(finding: &mut Finding, hit: &Hit) {
         Some(address) => format!("the peer at {address}"),
         None if hosts.is_empty() => return,
         None if hit.last.text.contains("on peer endpoint") => format!("the peer at {hosts}"),
-        None if hit.id == "tls-plain" => return blame_plain_client(finding, hit, &hosts),
+        None if hit.id == "tls-plain" => return blame_plaintext_client(finding, hit, &hosts),
         None => hosts,
     };
     finding.cause = format!("connections with {remote} fail: {}", finding.cause);
@@ -141,7 +142,7 @@ fn blame_remote(finding: &mut Finding, hit: &Hit) {
     );
 }
 
-fn blame_plain_client(finding: &mut Finding, hit: &Hit, hosts: &str) {
+fn blame_plaintext_client(finding: &mut Finding, hit: &Hit, hosts: &str) {
     let verb = if hit.clients.len() == 1 {
         "connects"
     } else {

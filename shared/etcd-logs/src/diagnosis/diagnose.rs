@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Sorts the problems that a scan found into a root cause, its symptoms, and independent, minor and
+//! resolved findings. A signature describes a known problem, and a hit summarizes its lines in the log.
+
 use jiff::SignedDuration;
 
 use super::finding::{finding, has_mostly_waited, unlisted_fatal};
@@ -18,7 +21,7 @@ const STALE_AFTER: SignedDuration = SignedDuration::from_hours(24);
 const FLAPPING_WINDOW: SignedDuration = SignedDuration::from_mins(15);
 
 /// A problem explains an exit that gives no reason only if it was logged at most this long before.
-const BEFORE_EXIT: SignedDuration = SignedDuration::from_secs(60);
+const EXIT_CAUSE_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 
 /// A log without a start and with fewer lines than this was cut out of a longer one.
 const EXCERPT_LINES: u64 = 100;
@@ -47,7 +50,7 @@ impl Catalogue {
             current.extend(noted.extract_if(.., |(signature, hit)| {
                 signature.severity > Severity::Info
                     && !is_stale(signature, hit, scan)
-                    && (has_no_other_evidence || took_seconds(hit))
+                    && (has_no_other_evidence || took_at_least_a_second(hit))
             }));
         }
 
@@ -62,7 +65,7 @@ impl Catalogue {
                 .collect()
         };
 
-        let cause_id = cause_of(&current, scan);
+        let cause_id = root_cause_id(&current, scan);
         let cause = match &cause_id {
             Some(id) => current
                 .iter()
@@ -71,18 +74,18 @@ impl Catalogue {
             None => scan.run.failure.as_ref().map(unlisted_fatal),
         };
         let cause_signature = cause_id.as_deref().and_then(|id| self.get(id));
-        let ended_with = |id: &String| {
+        let is_in_exit_lines = |id: &String| {
             scan.run
                 .failure
                 .as_ref()
-                .is_some_and(|t| t.ids.contains(id))
+                .is_some_and(|failure| failure.ids.contains(id))
         };
         let is_symptom = |(signature, hit): &SignatureHit<'_>| match cause_signature {
             None => signature.echo,
             Some(cause) => {
                 is_symptom_of(signature, cause)
                     || hit.together_with.contains(&cause.id)
-                    || ended_with(&cause.id) && ended_with(&signature.id)
+                    || is_in_exit_lines(&cause.id) && is_in_exit_lines(&signature.id)
             }
         };
         let (echoes, others): (Vec<_>, Vec<_>) = current
@@ -126,16 +129,16 @@ impl Catalogue {
 }
 
 /// Returns the id of the cause. The reason for an exit takes precedence over the lowest rank.
-fn cause_of(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
+fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
     let all: Vec<&Signature> = current.iter().map(|(signature, _)| *signature).collect();
     let Some(failure) = &scan.run.failure else {
         return root_cause(&all, &all);
     };
     let cause_among = |keep: &dyn Fn(&Signature, &Hit) -> bool| {
-        let kept = current
+        let candidates = current
             .iter()
             .filter(|(signature, hit)| keep(signature, hit));
-        root_cause(&Vec::from_iter(kept.map(|(signature, _)| *signature)), &all)
+        root_cause(&Vec::from_iter(candidates.map(|(signature, _)| *signature)), &all)
     };
     let is_in_exit_lines = |s: &Signature| failure.ids.contains(&s.id);
     let gives_no_reason = failure.writer == Writer::Supervisor || !failure.ids.is_empty();
@@ -158,7 +161,7 @@ fn cause_of(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
 fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
     let exit = failure.evidence.time.or(scan.stats.last_time);
     exit.zip(hit.last.time)
-        .is_none_or(|(exit, last)| exit.duration_since(last) <= BEFORE_EXIT)
+        .is_none_or(|(exit, last)| exit.duration_since(last) <= EXIT_CAUSE_WINDOW)
 }
 
 /// Whether the disk stalled just before the exit. One stall can make k3s lose a lease and exit.
@@ -171,16 +174,16 @@ fn is_stall_before_exit(hit: &Hit, scan: &Scan) -> bool {
 
 /// Whether a message that repeats while its problem lasts has stopped appearing.
 fn has_stopped_repeating(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
-    let Some(repeats) = signature.repeats_seconds else {
+    let Some(interval_seconds) = signature.repeats_seconds else {
         return false;
     };
-    let ended_with_it = scan
+    let is_in_exit_lines = scan
         .run
         .failure
         .as_ref()
-        .is_some_and(|t| t.ids.contains(&signature.id));
-    let silence_limit = SignedDuration::from_secs(i64::from(repeats) * 4);
-    !ended_with_it
+        .is_some_and(|failure| failure.ids.contains(&signature.id));
+    let silence_limit = SignedDuration::from_secs(i64::from(interval_seconds) * 4);
+    !is_in_exit_lines
         && scan
             .stats
             .last_time
@@ -201,7 +204,7 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
         .recent
         .len()
         .checked_sub(needed)
-        .and_then(|at| hit.recent.get(at))
+        .and_then(|index| hit.recent.get(index))
     else {
         return false;
     };
@@ -226,7 +229,7 @@ fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
 }
 
 /// Whether the last slow operation took a second or more. Go writes less than that in smaller units.
-fn took_seconds(hit: &Hit) -> bool {
+fn took_at_least_a_second(hit: &Hit) -> bool {
     let number = hit
         .captured
         .get("took")
@@ -235,7 +238,7 @@ fn took_seconds(hit: &Hit) -> bool {
 }
 
 fn verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
-    let of = |severity: Severity| match severity {
+    let verdict_for = |severity: Severity| match severity {
         Severity::Info => Verdict::Sound,
         Severity::Refused | Severity::Warning => Verdict::Warning,
         Severity::Error | Severity::Critical | Severity::Offline | Severity::Fatal => {
@@ -246,22 +249,22 @@ fn verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
     let independent = current
         .iter()
         .filter(|(signature, _)| !signature.echo)
-        .map(|(s, _)| of(s.severity));
+        .map(|(s, _)| verdict_for(s.severity));
     independent
-        .chain(cause.map(|cause| of(cause.severity)))
+        .chain(cause.map(|cause| verdict_for(cause.severity)))
         .max()
         .unwrap_or(Verdict::Sound)
 }
 
 /// Adds the findings of earlier runs to those that were resolved in the last run.
-fn merge_earlier(known: &mut Vec<Finding>, older: Vec<Finding>) {
+fn merge_earlier(resolved: &mut Vec<Finding>, older: Vec<Finding>) {
     for finding in older {
-        match known.iter_mut().find(|other| other.id == finding.id) {
+        match resolved.iter_mut().find(|other| other.id == finding.id) {
             Some(other) => {
                 other.count += finding.count;
                 other.first = finding.first;
             }
-            None => known.push(finding),
+            None => resolved.push(finding),
         }
     }
 }

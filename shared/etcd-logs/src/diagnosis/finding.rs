@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds findings by filling a signature's templates with the values captured from the log.
+
 use std::collections::BTreeMap;
 
 use super::remedy::remedy;
@@ -31,7 +33,7 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         .and_then(|cause| fill_template(cause, &values));
     let mut cause = cause.unwrap_or_else(|| signature.title.clone());
     let (mut remedy, command) = remedy(signature, scan.stats.platform);
-    let [waited, expensive] = ["request-waited", "expensive-read"].map(|id| traced(scan, id));
+    let [waited, expensive] = ["request-waited", "expensive-read"].map(|id| unresolved_count(scan, id));
     if signature.id == "slow-apply" && waited > 0 {
         cause += &format!(
             "; of {} traced, {waited} only waited for raft",
@@ -56,7 +58,7 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
     }
 }
 
-fn traced(scan: &Scan, id: &str) -> u64 {
+fn unresolved_count(scan: &Scan, id: &str) -> u64 {
     scan.hits
         .iter()
         .filter(|hit| hit.id == id && !hit.over)
@@ -66,7 +68,7 @@ fn traced(scan: &Scan, id: &str) -> u64 {
 
 /// Whether the expensive reads are too few to explain the requests that waited.
 pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
-    traced(scan, "request-waited") > 10 * traced(scan, "expensive-read")
+    unresolved_count(scan, "request-waited") > 10 * unresolved_count(scan, "expensive-read")
 }
 
 /// Returns the finding for an exit that no signature explains.
@@ -75,7 +77,7 @@ pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
         .error
         .clone()
         .unwrap_or_else(|| failure.evidence.text.clone());
-    let (what, remedy, reference) = match failure.writer {
+    let (summary, remedy, reference) = match failure.writer {
         Writer::Etcd => (
             "etcd exited with an unrecognized error",
             "Read the preceding log lines, and search etcd's issue tracker for the error.",
@@ -100,7 +102,7 @@ pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
     Finding {
         id: "unlisted-fatal".to_owned(),
         severity: Severity::Fatal,
-        cause: format!("{what}: {message}"),
+        cause: format!("{summary}: {message}"),
         remedy: remedy.to_owned(),
         command: None,
         references: vec![reference.to_owned()],

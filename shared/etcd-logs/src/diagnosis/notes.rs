@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a log cannot show, and how to find it out.
+//! Builds the report's notes. Each names something that the log cannot show, and a command to check it.
 
 use base::human::counted;
 
@@ -13,7 +13,7 @@ const SAVE_LOG_COMMAND: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log
 
 pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) -> Vec<Note> {
     let mut notes = Vec::new();
-    let mut note = |text: &str, command: &str| {
+    let mut add_note = |text: &str, command: &str| {
         notes.push(Note {
             text: text.to_owned(),
             command: command.to_owned(),
@@ -33,36 +33,36 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
             "kubectl describe pod NAME",
         ),
     };
-    let is_second_hand = stats.second_hand_lines == stats.recognized_lines;
+    let lacks_etcd_lines = stats.second_hand_lines == stats.recognized_lines;
     if stats.cut_lines > 0 {
         let lines = counted(stats.cut_lines, "line");
-        note(
+        add_note(
             &format!(
                 "The log has {lines} cut short, so a problem may be missing from this report. Redirect the log to a file instead of copying it from a pager, for example:"
             ),
             match stats.platform {
                 Some(Platform::Rancher) => "journalctl -u k3s -u rke2-server > server.log",
                 Some(Platform::Talos) => "talosctl --nodes NODE logs etcd > etcd.log",
-                _ if is_second_hand => "crictl logs ID > container.log 2>&1",
+                _ if lacks_etcd_lines => "crictl logs ID > container.log 2>&1",
                 _ => SAVE_LOG_COMMAND,
             },
         );
-    } else if is_mostly_unrecognized(scan) && !is_second_hand {
-        note(
+    } else if is_mostly_unrecognized(scan) && !lacks_etcd_lines {
+        add_note(
             "Most lines were not recognized, so a problem may be missing from this report. Save the log directly from its source, for example:",
             SAVE_LOG_COMMAND,
         );
     }
-    if is_second_hand && verdict != Verdict::Sound && state != MemberState::Crashed {
+    if lacks_etcd_lines && verdict != Verdict::Sound && state != MemberState::Crashed {
         let (advice, command) = etcd_log_advice(stats.platform);
-        note(
+        add_note(
             &format!(
                 "These are messages about etcd, not etcd's own log, so they do not show the member's current state. {advice}"
             ),
             command,
         );
     } else if verdict == Verdict::Unknown && !shows_a_working_member(scan) {
-        note(
+        add_note(
             "Nothing in the log shows a working member, such as becoming ready, a leader or a compaction. Save a longer log, or check the cluster:",
             check_cluster,
         );
@@ -73,7 +73,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
             .filter(|seconds| (0..600).contains(seconds))
             .map(|seconds| format!(" {seconds} s after it became ready"))
             .unwrap_or_default();
-        note(
+        add_note(
             &format!(
                 "Another process stopped etcd{when}. If that was not planned, check for a failed kubelet probe, a systemd stop or timeout, or different cgroup drivers in the kubelet and the container runtime:"
             ),
@@ -84,27 +84,28 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         && state != MemberState::Crashed
         && verdict < Verdict::Damaged
     {
-        note(
+        add_note(
             &format!(
                 "The log has an error that matches no known problem: \"{error}\". Check the cluster:"
             ),
             check_cluster,
         );
     }
+    // Group A has the database's signatures.
     let is_corrupt = cause.is_some_and(|cause| cause.group == 'A' && cause.origin == Origin::Data);
     if is_corrupt && state == MemberState::Crashed && stats.platform.is_none() {
-        note(
+        add_note(
             "If no member has a usable database and there is no snapshot, rebuild the database from what is left:",
             "kubectl etcd-replace recover --salvage",
         );
     }
-    let has = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
+    let has_any_hit = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
     if run.alarm_unconfirmed
-        || has(&["nospace", "corrupt-cluster", "hash-divergence"])
-            && !has(&["alarm-raised"])
+        || has_any_hit(&["nospace", "corrupt-cluster", "hash-divergence"])
+            && !has_any_hit(&["alarm-raised"])
             && stats.platform != Some(Platform::Rancher)
     {
-        note(
+        add_note(
             "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:",
             check_cluster,
         );

@@ -16,6 +16,7 @@ pub(super) const FIRST_HARMLESS_RANK: u8 = 70;
 
 /// Whether `other` is a symptom of `cause` when both occur in the same run.
 pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
+    // Groups A to D cover the database, raft snapshots, the WAL and raft. Group E covers identity.
     let is_file_damage =
         |s: &Signature| matches!(s.group, 'A'..='D') && s.rank < FIRST_SLOWNESS_RANK;
     other.echo

@@ -23,12 +23,12 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
         ),
         Some(Platform::Workload) => {
             let mentions_plugin = |text: &&str| text.contains(REPAIR_COMMAND);
-            let (plugin_sentences, kept): (Vec<_>, Vec<_>) =
+            let (plugin_sentences, other_sentences): (Vec<_>, Vec<_>) =
                 text.split_inclusive(". ").partition(mentions_plugin);
-            let mut text = kept.concat().trim_end().to_owned();
-            let rebuilds =
+            let mut text = other_sentences.concat().trim_end().to_owned();
+            let rebuilds_member =
                 |text: &str| text.contains("replace node") || text.contains("replace recover");
-            if plugin_sentences.into_iter().chain(command).any(rebuilds) {
+            if plugin_sentences.into_iter().chain(command).any(rebuilds_member) {
                 text = format!("{text} {MANUAL_REPAIR}").trim_start().to_owned();
             }
             (text, command.filter(|command| !mentions_plugin(command)))
@@ -60,10 +60,10 @@ impl LogDiagnosis {
                         .to_owned();
             }
             let sentences = finding.remedy.split_inclusive(". ");
-            let kept: String = sentences
+            let other_sentences: String = sentences
                 .filter(|sentence| !is_recovery(sentence))
                 .collect();
-            finding.remedy = kept.trim_end().to_owned();
+            finding.remedy = other_sentences.trim_end().to_owned();
         }
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Renders the diagnosis of one member's log as text.
+
 use std::fmt::Write as _;
 
 use base::human::counted;
@@ -110,7 +112,7 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
     }
 }
 
-fn write_finding(out: &mut String, finding: &Finding, function: Option<&String>) {
+fn write_finding(out: &mut String, finding: &Finding, crashed_function: Option<&String>) {
     let _ = writeln!(out, "\n{}", title(finding));
     // The first line usually says more than the lines that follow from it.
     let _ = writeln!(
@@ -119,8 +121,8 @@ fn write_finding(out: &mut String, finding: &Finding, function: Option<&String>)
         location(&finding.first),
         finding.first.text
     );
-    if let Some(function) = function {
-        let _ = writeln!(out, "  in {function}");
+    if let Some(crashed_function) = crashed_function {
+        let _ = writeln!(out, "  in {crashed_function}");
     }
     if finding.count > 1 {
         let _ = write!(

@@ -50,6 +50,7 @@ pub(super) fn is_mostly_unrecognized(scan: &Scan) -> bool {
     scan.stats.unrecognized_lines > scan.stats.recognized_lines
 }
 
+/// Describes how the process exited, or returns `None` if the log shows no exit.
 pub(super) fn exit(run: &RunSummary) -> Option<ExitNote> {
     let Some(failure) = &run.failure else {
         return Some(ExitNote {
@@ -62,11 +63,11 @@ pub(super) fn exit(run: &RunSummary) -> Option<ExitNote> {
             evidence: None,
         });
     };
-    let has = |id: &str| failure.ids.iter().any(|known| known == id);
+    let exit_matches = |id: &str| failure.ids.iter().any(|known| known == id);
     let (kind, code, text) =
-        if (has("oom") || has("unit-killed")) && !failure.panicked && !failure.fatal {
+        if (exit_matches("oom") || exit_matches("unit-killed")) && !failure.panicked && !failure.fatal {
             (ExitKind::Killed, Some(137), "etcd was killed")
-        } else if has("member-removed") {
+        } else if exit_matches("member-removed") {
             let text = "etcd exited because the member was removed";
             (ExitKind::Removed, Some(u8::from(failure.fatal)), text)
         } else if failure.panicked {

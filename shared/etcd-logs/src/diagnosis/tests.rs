@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks that a failed member is not reported as sound when the catalogue lacks one signature.
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +26,7 @@ fn logs_under(directory: &Path) -> Vec<PathBuf> {
 /// A signature that a log does not contain cannot change its verdict, so those pairs are left out.
 #[test]
 fn no_failed_member_becomes_sound_without_one_signature() {
-    let whole = catalogue().unwrap();
+    let full_catalogue = catalogue().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let recorded = logs_under(&root.join("../../tests/fixtures/logs"));
     let mut by_signature: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
@@ -33,11 +35,11 @@ fn no_failed_member_becomes_sound_without_one_signature() {
         .into_iter()
         .chain(logs_under(&root.join("tests/data/failures")))
     {
-        let scan = whole.scan_reader(fs::File::open(&path).unwrap()).unwrap();
-        let found = whole.diagnose(&scan);
+        let scan = full_catalogue.scan_reader(fs::File::open(&path).unwrap()).unwrap();
+        let diagnosis = full_catalogue.diagnose(&scan);
         // A warning in the log of a running member is about a peer, a client or slowness.
-        let is_running = matches!(found.state, MemberState::Serving | MemberState::Running);
-        if found.verdict == Verdict::Damaged || !is_running {
+        let is_running = matches!(diagnosis.state, MemberState::Serving | MemberState::Running);
+        if diagnosis.verdict == Verdict::Damaged || !is_running {
             failed += 1;
             for hit in scan.hits {
                 by_signature.entry(hit.id).or_default().push(path.clone());
@@ -45,15 +47,15 @@ fn no_failed_member_becomes_sound_without_one_signature() {
         }
     }
     assert!(failed > 200 && by_signature.len() > 40, "{failed} logs");
-    let mut sound = Vec::new();
+    let mut wrongly_sound = Vec::new();
     for (id, paths) in &by_signature {
-        let reduced = whole.without(id).unwrap();
+        let reduced = full_catalogue.without(id).unwrap();
         for path in paths {
             let scan = reduced.scan_reader(fs::File::open(path).unwrap()).unwrap();
             if reduced.diagnose(&scan).verdict == Verdict::Sound {
-                sound.push(format!("{} without {id}", path.display()));
+                wrongly_sound.push(format!("{} without {id}", path.display()));
             }
         }
     }
-    assert!(sound.is_empty(), "{}", sound.join("\n"));
+    assert!(wrongly_sound.is_empty(), "{}", wrongly_sound.join("\n"));
 }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The diagnosis of one member's log, which is also the JSON output of `logs`. A run lasts from one
+//! start of the process to its exit.
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Renders signatures, the catalogue's known problems, for the `explain` command.
+
 use std::fmt::Write as _;
 
 use crate::catalogue::{Catalogue, Signature, TextKind};
@@ -121,7 +123,7 @@ pub(super) fn link(reference: &str) -> Option<String> {
 /// Wraps prose. A command in backticks stays on one line.
 pub fn wrap(text: &str, indent: &str) -> String {
     let mut out = String::new();
-    let mut used = 0;
+    let mut column = 0;
     let mut in_code = false;
     let words = text.split(|c| {
         in_code ^= c == '`';
@@ -129,19 +131,19 @@ pub fn wrap(text: &str, indent: &str) -> String {
     });
     for word in words {
         let length = word.chars().count();
-        if used > 0 && used + 1 + length > WIDTH {
+        if column > 0 && column + 1 + length > WIDTH {
             out.push('\n');
-            used = 0;
+            column = 0;
         }
-        if used == 0 {
+        if column == 0 {
             out.push_str(indent);
-            used = indent.len();
+            column = indent.len();
         } else {
             out.push(' ');
-            used += 1;
+            column += 1;
         }
         out.push_str(word);
-        used += length;
+        column += length;
     }
     out
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Generates the Markdown reference of the catalogue's signatures.
+
 use std::fmt::Write as _;
 
 use super::entry::{link, notes};
@@ -26,7 +28,7 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
                 "| [{}]({file}.md#{}) | {severity} | {} |",
                 signature.id,
                 signature.id,
-                cell(&signature.title)
+                escape_cell(&signature.title)
             );
             let _ = writeln!(
                 page,
@@ -49,7 +51,7 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
                     .versions
                     .map(|range| range.to_string())
                     .unwrap_or_default();
-                let readable = cell(&text.pattern.readable());
+                let readable = escape_cell(&text.pattern.readable());
                 let _ = writeln!(page, "| `{readable}` | {} | {versions} |", text.kind.name());
             }
             for note in notes(signature) {
@@ -72,6 +74,6 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
 }
 
 /// Escapes text for a Markdown table cell.
-fn cell(text: &str) -> String {
+fn escape_cell(text: &str) -> String {
     text.replace('|', "\\|")
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognizes the lines of a Go panic and its stack traces.
+
 /// Whether the line is one of the first lines of a Go crash.
 pub(super) fn is_crash(line: &str) -> bool {
     [
@@ -28,9 +30,9 @@ pub(super) fn is_trace(line: &str) -> bool {
 /// Whether the line is a location such as `go.etcd.io/bbolt/db.go:1003 +0xed`.
 pub(crate) fn is_source_location(line: &str) -> bool {
     let line = line.trim_start();
-    let (place, rest) = line.split_once(' ').unwrap_or((line, "+0x"));
+    let (location, rest) = line.split_once(' ').unwrap_or((line, "+0x"));
     rest.starts_with("+0x")
-        && place.rsplit_once(':').is_some_and(|(file, number)| {
+        && location.rsplit_once(':').is_some_and(|(file, number)| {
             (file.ends_with(".go") || file.ends_with(".s")) && number.parse::<u32>().is_ok()
         })
 }

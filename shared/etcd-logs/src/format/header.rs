@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Detects a line's log format, level and time without parsing its message.
+
 use jiff::Timestamp;
 
 use super::go_crash::{is_crash, is_trace};
@@ -29,14 +31,14 @@ impl Header {
     pub(crate) fn of_record(line: &str) -> Option<Self> {
         let bytes = line.as_bytes();
         match bytes {
-            [b'{', ..] => zap_json(bytes),
-            [b'0'..=b'9', _, _, _, b'-', ..] => capnslog_or_console(bytes),
+            [b'{', ..] => parse_zap_json(bytes),
+            [b'0'..=b'9', _, _, _, b'-', ..] => parse_capnslog_or_console(bytes),
             _ if is_crash(line) => Some(Self {
                 format: Format::GoPanic,
                 level: Some(Level::Panic),
                 ..Self::PLAIN
             }),
-            _ => go_log(bytes),
+            _ => parse_go_log(bytes),
         }
     }
 
@@ -62,8 +64,8 @@ impl Header {
 /// Parses `{"level":"warn","ts":"2026-11-22T07:32:27.101Z",…`. Objects that a tool has reordered or
 /// reformatted are handled as JSON exports.
 #[inline]
-fn zap_json(line: &[u8]) -> Option<Header> {
-    let (level, rest) = zap_level(line.strip_prefix(br#"{"level":""#)?)?;
+fn parse_zap_json(line: &[u8]) -> Option<Header> {
+    let (level, rest) = split_zap_level(line.strip_prefix(br#"{"level":""#)?)?;
     let rest = rest.strip_prefix(br#"","#)?;
     let (time, rest) = match rest.strip_prefix(br#""ts":"#) {
         Some([b'"', text @ ..]) => match leading_time(text) {
@@ -87,7 +89,7 @@ fn zap_json(line: &[u8]) -> Option<Header> {
 
 /// Parses `2021-07-30 06:56:50.766417 E | rafthttp: …`, or zap's `<time>\t<level>\t…`.
 #[inline]
-fn capnslog_or_console(line: &[u8]) -> Option<Header> {
+fn parse_capnslog_or_console(line: &[u8]) -> Option<Header> {
     let (time, rest) = leading_time(line)?;
     let (format, level, rest) = match rest {
         [b' ', letter, b' ', b'|', rest @ ..] => {
@@ -102,7 +104,7 @@ fn capnslog_or_console(line: &[u8]) -> Option<Header> {
             };
             (Format::Capnslog, level, rest)
         }
-        [b'\t', rest @ ..] => match zap_level(rest)? {
+        [b'\t', rest @ ..] => match split_zap_level(rest)? {
             // Log stores also export a time and a level in front of the real record.
             (level, [b'\t', rest @ ..])
                 if !matches!(rest, [b'{', ..] | [b'2', _, _, _, b'-', ..]) =>
@@ -123,27 +125,27 @@ fn capnslog_or_console(line: &[u8]) -> Option<Header> {
 
 /// Parses the lines of Go's log package: `raft2026/11/22 07:32:27 INFO: …` (raft in 3.4),
 /// `WARNING: 2026/11/22 10:14:32 …` (gRPC) and `2026/11/22 10:14:32 http: …` (net/http).
-fn go_log(line: &[u8]) -> Option<Header> {
-    let (outer, rest) = go_level(line);
+fn parse_go_log(line: &[u8]) -> Option<Header> {
+    let (level_before_time, rest) = split_go_level(line);
     let rest = rest.strip_prefix(b"raft").unwrap_or(rest);
     if rest.get(4) != Some(&b'/') {
         return None;
     }
     let (time, rest) = leading_time(rest)?;
-    let (inner, rest) = go_level(rest.strip_prefix(b" ")?);
+    let (level_after_time, rest) = split_go_level(rest.strip_prefix(b" ")?);
     if rest.starts_with(b"{\"") {
         return None;
     }
     Some(Header {
         format: Format::GoLog,
-        level: outer.or(inner),
+        level: level_before_time.or(level_after_time),
         time: Some(time),
         body: line.len() - rest.len(),
     })
 }
 
 #[inline]
-fn zap_level(text: &[u8]) -> Option<(Level, &[u8])> {
+fn split_zap_level(text: &[u8]) -> Option<(Level, &[u8])> {
     Some(match text {
         [b'i', ..] => (Level::Info, text.strip_prefix(b"info")?),
         [b'w', ..] => (Level::Warning, text.strip_prefix(b"warn")?),
@@ -155,7 +157,7 @@ fn zap_level(text: &[u8]) -> Option<(Level, &[u8])> {
     })
 }
 
-fn go_level(text: &[u8]) -> (Option<Level>, &[u8]) {
+fn split_go_level(text: &[u8]) -> (Option<Level>, &[u8]) {
     [
         ("DEBUG: ", Level::Debug),
         ("INFO: ", Level::Info),

@@ -9,13 +9,13 @@ use std::borrow::Cow;
 #[inline]
 pub(crate) fn split_string(text: &str) -> Option<(&str, &str)> {
     let bytes = text.as_bytes();
-    let mut at = 0;
+    let mut offset = 0;
     loop {
-        at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
-        if bytes.get(at) == Some(&b'"') {
-            return Some((text.get(..at)?, text.get(at + 1..)?));
+        offset += memchr::memchr2(b'"', b'\\', bytes.get(offset..)?)?;
+        if bytes.get(offset) == Some(&b'"') {
+            return Some((text.get(..offset)?, text.get(offset + 1..)?));
         }
-        at += 2;
+        offset += 2;
     }
 }
 
@@ -79,15 +79,15 @@ pub(super) fn for_each_field<'t>(
 
 /// Splits off a number, literal, array or object.
 fn split_unquoted(text: &str) -> Option<(&str, &str)> {
-    let (mut at, mut depth) = (0, 0_usize);
+    let (mut offset, mut depth) = (0, 0_usize);
     loop {
-        match text.as_bytes().get(at)? {
-            b',' | b'}' if depth == 0 => return text.split_at_checked(at),
+        match text.as_bytes().get(offset)? {
+            b',' | b'}' if depth == 0 => return text.split_at_checked(offset),
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth = depth.checked_sub(1)?,
-            b'"' => at += split_string(text.get(at + 1..)?)?.0.len() + 1,
+            b'"' => offset += split_string(text.get(offset + 1..)?)?.0.len() + 1,
             _ => {}
         }
-        at += 1;
+        offset += 1;
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Splits a log line into its message, source and zap fields.
+
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
@@ -38,8 +40,9 @@ const SHOWN_FIELDS: &[&str] = &[
 pub(crate) struct Record<'l> {
     pub(crate) header: Header,
     pub(crate) message: Cow<'l, str>,
-    /// Whether its JSON is incomplete.
+    /// Whether the line's JSON is incomplete.
     pub(crate) truncated: bool,
+    /// The package (capnslog, Go log) or caller (zap).
     pub(crate) source: Option<&'l str>,
     /// Values are still escaped, because few of them are ever read.
     pub(crate) fields: Vec<(&'l str, &'l str)>,
@@ -107,7 +110,7 @@ impl<'l> Record<'l> {
         let (_, value) = self
             .fields
             .iter()
-            .find(|(known, value)| *known == name && !value.is_empty())?;
+            .find(|(key, value)| *key == name && !value.is_empty())?;
         Some(unescape(value))
     }
 

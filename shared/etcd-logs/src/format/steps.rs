@@ -11,7 +11,7 @@ impl Record<'_> {
     pub(crate) fn is_mostly_in(&self, names: &[String]) -> bool {
         let seconds = |text: &str| Some(text.parse::<SignedDuration>().ok()?.as_secs_f64());
         let steps = self.field("steps").unwrap_or_default();
-        // Each is written as `trace[ID] 'NAME' DETAIL (duration: TIME)`.
+        // Each step is written as `trace[ID] 'NAME' DETAIL (duration: TIME)`.
         let times = steps.split("] '").filter_map(|step| {
             let (name, rest) = step.split_once('\'')?;
             names.iter().find(|it| *it == name)?;
@@ -22,6 +22,6 @@ impl Record<'_> {
             && self
                 .field("duration")
                 .and_then(|it| seconds(&it))
-                .is_some_and(|all| spent >= all / 2.0)
+                .is_some_and(|total| spent >= total / 2.0)
     }
 }

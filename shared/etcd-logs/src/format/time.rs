@@ -30,6 +30,7 @@ pub(crate) fn time_of_day(text: &[u8]) -> Option<u32> {
 /// The date and time at the start of `text`, and what follows. Without a zone, UTC is assumed.
 #[inline]
 pub(super) fn leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
+    // `YYYY-MM-DDTHH:MM:SS` has 19 bytes. Each pair such as `d, dd` is a tens digit and a ones digit.
     let (start, mut rest) = text.split_first_chunk::<19>()?;
     let &[
         c,
@@ -97,10 +98,11 @@ fn two_digits(tens: u8, ones: u8) -> Option<u32> {
 #[inline(always)]
 fn days_since_epoch(year: u32, month: u32, day: u32) -> Option<i64> {
     const BEFORE_MONTH: [u32; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
-    let before = BEFORE_MONTH.get(month.checked_sub(1)? as usize)?;
-    let past = year.checked_sub(u32::from(month <= 2))?;
-    let leap_days = past / 4 - past / 100 + past / 400;
-    Some(i64::from(year * 365 + leap_days + before + day) - 719_528)
+    let days_before_month = BEFORE_MONTH.get(month.checked_sub(1)? as usize)?;
+    let last_february_year = year.checked_sub(u32::from(month <= 2))?;
+    let leap_days = last_february_year / 4 - last_february_year / 100 + last_february_year / 400;
+    // 719,528 is the value of this sum for 1970-01-01.
+    Some(i64::from(year * 365 + leap_days + days_before_month + day) - 719_528)
 }
 
 #[cfg(test)]

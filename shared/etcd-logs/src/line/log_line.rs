@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A parsed log line, and the levels, formats and wrappers that it can have.
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;

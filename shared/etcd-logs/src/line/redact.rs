@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Removes secrets and terminal control characters from text before it is printed.
+
 use base::human::controls_terminal;
 
 /// The longest piece of a log line that is shown, in characters.
-const SHOWN_CHARS: usize = 400;
+const MAX_SHOWN_CHARS: usize = 400;
 
 /// Names whose values are never shown, compared in lower case.
 const SECRET_NAMES: &[&str] = &[
@@ -35,7 +37,7 @@ pub fn shown_setting(name: &str, value: &str) -> String {
     if is_secret && !value.is_empty() {
         return "[removed]".to_owned();
     }
-    hide_values(&hide_user_info(value))
+    hide_secret_values(&hide_user_info(value))
 }
 
 /// Makes `text` safe to print. The result is one line of bounded length without passwords or keys, and
@@ -43,7 +45,7 @@ pub fn shown_setting(name: &str, value: &str) -> String {
 pub fn sanitize(text: &str) -> String {
     let mut out: String = text
         .chars()
-        .take(SHOWN_CHARS)
+        .take(MAX_SHOWN_CHARS)
         .map(|c| {
             if matches!(c, '\t' | '\n' | '\r') {
                 ' '
@@ -53,14 +55,14 @@ pub fn sanitize(text: &str) -> String {
         })
         .map(|c| if controls_terminal(c) { '\u{fffd}' } else { c })
         .collect();
-    if text.chars().nth(SHOWN_CHARS).is_some() {
+    if text.chars().nth(MAX_SHOWN_CHARS).is_some() {
         out.push('…');
     }
-    if let Some(at) = out.find("-----BEGIN") {
-        out.truncate(at);
+    if let Some(pem_start) = out.find("-----BEGIN") {
+        out.truncate(pem_start);
         out.push_str("[removed]");
     }
-    hide_values(&hide_user_info(&out))
+    hide_secret_values(&hide_user_info(&out))
 }
 
 /// Removes `user:password@` from URLs.
@@ -88,26 +90,26 @@ fn hide_user_info(text: &str) -> String {
 }
 
 /// Removes the value after `password=`, `"secret":` and the like.
-fn hide_values(text: &str) -> String {
+fn hide_secret_values(text: &str) -> String {
     let lower = text.to_ascii_lowercase();
     let mut out = String::with_capacity(text.len());
-    let mut done = 0;
-    while let Some(found) = next_secret(&lower, done) {
+    let mut processed_bytes = 0;
+    while let Some(found) = next_secret(&lower, processed_bytes) {
         let (name_end, value_start) = found;
-        let (Some(keep), Some(value)) = (text.get(done..value_start), text.get(value_start..))
+        let (Some(before_value), Some(value)) = (text.get(processed_bytes..value_start), text.get(value_start..))
         else {
             break;
         };
         let length = value
             .find(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ',' | '&' | ')'))
             .unwrap_or(value.len());
-        out.push_str(keep);
+        out.push_str(before_value);
         if length > 0 {
             out.push_str("[removed]");
         }
-        done = (value_start + length).max(name_end);
+        processed_bytes = (value_start + length).max(name_end);
     }
-    out.push_str(text.get(done..).unwrap_or_default());
+    out.push_str(text.get(processed_bytes..).unwrap_or_default());
     out
 }
 
@@ -116,7 +118,7 @@ fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
     let rest = lower.get(from..)?;
     SECRET_NAMES
         .iter()
-        .flat_map(|name| rest.match_indices(name).map(|(at, name)| at + name.len()))
+        .flat_map(|name| rest.match_indices(name).map(|(start, name)| start + name.len()))
         .filter_map(|end| {
             let after = rest.get(end..)?;
             let trimmed = after.trim_start_matches(['\\', '"', '\'']);
@@ -132,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_and_control_characters_do_not_pass() {
+    fn secrets_and_control_characters_are_removed() {
         assert_eq!(
             sanitize("dial https://root:hunter2@10.0.0.1:2379/x"),
             "dial https://[removed]@10.0.0.1:2379/x"
@@ -181,6 +183,6 @@ mod tests {
     fn ordinary_text_passes_unchanged() {
         let line = "failed to reach the peerURL(https://10.0.0.3:2380) of member 7b57c1f4d5e77649";
         assert_eq!(sanitize(line), line);
-        assert_eq!(sanitize(&"x".repeat(500)).chars().count(), SHOWN_CHARS + 1);
+        assert_eq!(sanitize(&"x".repeat(500)).chars().count(), MAX_SHOWN_CHARS + 1);
     }
 }

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! Truncates text at a UTF-8 character boundary.
+
 /// Returns at most the first `bytes` of `text`, without splitting a character.
 pub(crate) fn truncate(text: &str, bytes: usize) -> &str {
     let mut end = bytes.min(text.len());

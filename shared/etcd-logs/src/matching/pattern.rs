@@ -3,6 +3,8 @@
 //! Matches literals with typed gaps where the Go source has a format verb. Unlike regular expressions, this
 //! needs no compilation at startup, adds only a few kilobytes to the binary, and takes bounded time on any
 //! line.
+//!
+//! A gap is a named placeholder, such as `{page:int}`, whose text is captured.
 
 use std::str::FromStr;
 
@@ -12,7 +14,7 @@ use thiserror::Error;
 use crate::line::truncate;
 
 /// The longest text that a gap can match.
-const GAP_BYTES: usize = 16 * 1024;
+const MAX_GAP_BYTES: usize = 16 * 1024;
 
 /// How much of a message or field is searched.
 pub(crate) const SEARCHED_BYTES: usize = 256 * 1024;
@@ -93,7 +95,7 @@ impl FromStr for Pattern {
             pieces.push(Piece::Literal(rest.to_owned()));
         }
         // `any` and `word` gaps end at the next literal, so another gap cannot follow them.
-        let open = |piece: &Piece| {
+        let is_open_gap = |piece: &Piece| {
             matches!(
                 piece,
                 Piece::Gap {
@@ -102,13 +104,13 @@ impl FromStr for Pattern {
                 }
             )
         };
-        let adjacent = pieces
+        let has_adjacent_gaps = pieces
             .windows(2)
-            .any(|pair| matches!(pair, [first, Piece::Gap { .. }] if open(first)));
+            .any(|pair| matches!(pair, [first, Piece::Gap { .. }] if is_open_gap(first)));
         let first =
             Box::new(Finder::new(literals(&pieces).next().unwrap_or_default()).into_owned());
         let pattern = Self { first, pieces };
-        if adjacent || pattern.key().len() < 4 {
+        if has_adjacent_gaps || pattern.key().len() < 4 {
             return Err(PatternError::Unsearchable(text.to_owned()));
         }
         Ok(pattern)
@@ -171,26 +173,26 @@ impl Pattern {
     pub(crate) fn find<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
         let text = truncate(text, SEARCHED_BYTES);
         let mut search = Search {
-            whole: false,
-            attempts: MAX_ATTEMPTS,
+            must_reach_end: false,
+            attempts_left: MAX_ATTEMPTS,
             capture,
         };
         let mut from = 0;
-        while let Some(found) = self.first.find(&text.as_bytes()[from..])
-            && search.attempts > 0
+        while let Some(offset) = self.first.find(&text.as_bytes()[from..])
+            && search.attempts_left > 0
         {
-            let at = from + found;
+            let literal_start = from + offset;
             let start = match self.pieces.first() {
                 // A gap before the first literal extends as far back as possible.
                 Some(Piece::Gap { gap, .. }) => {
-                    text[..at].trim_end_matches(|c| gap.accepts(c)).len()
+                    text[..literal_start].trim_end_matches(|c| gap.accepts(c)).len()
                 }
-                _ => at,
+                _ => literal_start,
             };
             if search.match_pieces(&self.pieces, &text[start..]).is_some() {
                 return true;
             }
-            from = at + 1;
+            from = literal_start + 1;
         }
         false
     }
@@ -198,8 +200,8 @@ impl Pattern {
     /// Whether the pattern matches all of `text`.
     pub(crate) fn find_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
         Search {
-            whole: true,
-            attempts: MAX_ATTEMPTS,
+            must_reach_end: true,
+            attempts_left: MAX_ATTEMPTS,
             capture,
         }
         .match_pieces(&self.pieces, text)
@@ -229,7 +231,7 @@ impl Gap {
     }
 
     /// Returns the length of the longest start of `rest` that this gap matches.
-    fn end(self, rest: &str) -> Option<usize> {
+    fn match_length(self, rest: &str) -> Option<usize> {
         if self == Self::Quoted {
             let inner = rest.strip_prefix('"')?;
             let mut escaped = false;
@@ -246,40 +248,40 @@ impl Gap {
 }
 
 struct Search<'c, 'p> {
-    whole: bool,
-    attempts: usize,
+    must_reach_end: bool,
+    attempts_left: usize,
     capture: Capture<'c, 'p>,
 }
 
 impl<'p> Search<'_, 'p> {
     /// Matches `pieces` at the start of `text`. Open gaps try the nearest literal first.
     fn match_pieces(&mut self, pieces: &'p [Piece], text: &str) -> Option<()> {
-        self.attempts = self.attempts.checked_sub(1)?;
-        let Some((piece, later)) = pieces.split_first() else {
-            return (!self.whole || text.is_empty()).then_some(());
+        self.attempts_left = self.attempts_left.checked_sub(1)?;
+        let Some((piece, remaining_pieces)) = pieces.split_first() else {
+            return (!self.must_reach_end || text.is_empty()).then_some(());
         };
         let (name, gap_text) = match piece {
             Piece::Literal(literal) => {
-                return self.match_pieces(later, text.strip_prefix(literal.as_str())?);
+                return self.match_pieces(remaining_pieces, text.strip_prefix(literal.as_str())?);
             }
             Piece::Named { name, literal } => {
-                self.match_pieces(later, text.strip_prefix(literal.as_str())?)?;
+                self.match_pieces(remaining_pieces, text.strip_prefix(literal.as_str())?)?;
                 (name, literal.as_str())
             }
             Piece::Gap { name, gap } => {
-                let window = truncate(text, GAP_BYTES);
+                let window = truncate(text, MAX_GAP_BYTES);
                 let limit = if *gap == Gap::Any {
                     window.len()
                 } else {
-                    gap.end(window)?
+                    gap.match_length(window)?
                 };
-                let length = match (gap, later.first()) {
+                let length = match (gap, remaining_pieces.first()) {
                     (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
                         memmem::find_iter(truncate(text, limit + next.len()).as_bytes(), next)
-                            .take(self.attempts)
-                            .find(|length| self.match_pieces(later, &text[*length..]).is_some())?
+                            .take(self.attempts_left)
+                            .find(|length| self.match_pieces(remaining_pieces, &text[*length..]).is_some())?
                     }
-                    _ => self.match_pieces(later, &text[limit..]).map(|()| limit)?,
+                    _ => self.match_pieces(remaining_pieces, &text[limit..]).map(|()| limit)?,
                 };
                 let gap_text = &text[..length];
                 (
@@ -301,7 +303,7 @@ impl<'p> Search<'_, 'p> {
 mod tests {
     use super::*;
 
-    fn found(pattern: &str, text: &str) -> Option<Vec<(String, String)>> {
+    fn captures(pattern: &str, text: &str) -> Option<Vec<(String, String)>> {
         let mut all = Vec::new();
         pattern
             .parse::<Pattern>()
@@ -322,35 +324,35 @@ mod tests {
     }
 
     #[test]
-    fn gaps_hold_what_their_type_says() {
+    fn gaps_capture_only_text_of_their_type() {
         assert_eq!(
-            found("page {p:int}: multiple", "x (page 63: multiple references)"),
+            captures("page {p:int}: multiple", "x (page 63: multiple references)"),
             pairs(&[("p", "63")])
         );
-        assert_eq!(found("page {p:int}: multiple", "page abc: multiple"), None);
+        assert_eq!(captures("page {p:int}: multiple", "page abc: multiple"), None);
         assert_eq!(
-            found("name {n:quoted} in the", r#"local name "m\"9" in the x"#),
+            captures("name {n:quoted} in the", r#"local name "m\"9" in the x"#),
             pairs(&[("n", r#"m\"9"#)])
         );
         assert_eq!(
-            found("took {d:duration}, ", "sync took 1.204532ms, expected"),
+            captures("took {d:duration}, ", "sync took 1.204532ms, expected"),
             pairs(&[("d", "1.204532ms")])
         );
         assert_eq!(
-            found("{m:hex} is starting", "raft 50a7f is starting an"),
+            captures("{m:hex} is starting", "raft 50a7f is starting an"),
             pairs(&[("m", "50a7f")])
         );
-        assert_eq!(found("{m:hex} is starting", " is starting an"), None);
+        assert_eq!(captures("{m:hex} is starting", " is starting an"), None);
         assert_eq!(
-            found("opened {path:any} ({why:any})", "opened /a (b)/db (bad)"),
+            captures("opened {path:any} ({why:any})", "opened /a (b)/db (bad)"),
             pairs(&[("path", "/a"), ("why", "b")])
         );
     }
 
     #[test]
-    fn open_gaps_go_on_when_the_nearest_literal_does_not_fit() {
+    fn an_open_gap_backtracks_past_the_nearest_literal() {
         assert_eq!(
-            found(
+            captures(
                 "file ({p:any} index {i:int}) ends",
                 "file (/x index y index 7) ends"
             ),
@@ -359,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn invalid_patterns_are_rejected() {
         assert_eq!(
             "a {b".parse::<Pattern>().err(),
             Some(PatternError::Unclosed("a {b".into()))

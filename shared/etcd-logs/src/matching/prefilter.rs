@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the catalogue's literals, so that lines without any need not be parsed.
+//! Finds the catalogue's literals (the keys), so that lines without any need not be parsed.
 //!
 //! An automaton for hundreds of keys takes a step for every byte. Most keys are long, so it is enough
 //! to look up a sample of the text at every fourth byte. The few short keys are searched with SIMD.
@@ -10,14 +10,14 @@ use aho_corasick::packed::Searcher;
 const SAMPLE_BYTES: usize = 8;
 const STRIDE: usize = 4;
 /// A key of this length contains a whole sample, wherever it starts.
-const LONG_KEY: usize = SAMPLE_BYTES + STRIDE - 1;
+const MIN_LONG_KEY_BYTES: usize = SAMPLE_BYTES + STRIDE - 1;
 const HASH_BITS: u32 = 16;
 
 #[derive(Debug)]
 pub(crate) struct Prefilter {
     keys: Vec<Box<[u8]>>,
     /// For each hash, where its entries in `samples` end, or 0 if it has none.
-    ends: Vec<u16>,
+    bucket_ends: Vec<u16>,
     /// The samples of the long keys, each with its key and its offset in that key, sorted by hash.
     samples: Vec<(u64, usize, usize)>,
     short_keys: Vec<usize>,
@@ -28,61 +28,61 @@ pub(crate) struct Prefilter {
 /// A literal found in a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Occurrence {
-    /// The offset of its last byte.
+    /// The offset of the literal's last byte.
     pub(crate) end: usize,
-    /// Its position in the list of keys.
+    /// The literal's index in the list of keys.
     pub(crate) key: usize,
 }
 
 impl Prefilter {
     pub(crate) fn new(keys: &[&str]) -> Self {
         let (mut samples, mut short_keys) = (Vec::new(), Vec::new());
-        for (number, key) in keys.iter().enumerate() {
+        for (key_index, key) in keys.iter().enumerate() {
             // Many keys start with the same words, so their ends are sampled.
-            let Some(first) = key.len().checked_sub(LONG_KEY) else {
-                short_keys.push(number);
+            let Some(first) = key.len().checked_sub(MIN_LONG_KEY_BYTES) else {
+                short_keys.push(key_index);
                 continue;
             };
             for offset in first..first + STRIDE {
                 if let Some(sample) = sample(&key.as_bytes()[offset..]) {
-                    samples.push((sample, number, offset));
+                    samples.push((sample, key_index, offset));
                 }
             }
         }
         samples.sort_unstable_by_key(|(sample, ..)| hash(*sample));
-        let mut ends = vec![0; 1 << HASH_BITS];
+        let mut bucket_ends = vec![0; 1 << HASH_BITS];
         for (end, (sample, ..)) in (1..=u16::MAX).zip(&samples) {
-            ends[hash(*sample)] = end;
+            bucket_ends[hash(*sample)] = end;
         }
         Self {
             keys: keys.iter().map(|key| key.as_bytes().into()).collect(),
-            ends,
+            bucket_ends,
             samples,
-            short_search: Searcher::new(short_keys.iter().map(|number| keys[*number])),
+            short_search: Searcher::new(short_keys.iter().map(|key_index| keys[*key_index])),
             short_keys,
         }
     }
 
     /// The occurrences of the keys in `text`, in order.
     pub(crate) fn search(&self, text: &[u8]) -> Vec<Occurrence> {
-        let mut found = Vec::new();
+        let mut occurrences = Vec::new();
         let mut rest = text;
         // With a known length, the loop needs no bounds check.
-        let ends = &self.ends[..1 << HASH_BITS];
+        let bucket_ends = &self.bucket_ends[..1 << HASH_BITS];
         while let Some(sample) = sample(rest) {
-            if ends[hash(sample)] > 0 {
-                self.check_sample(text, text.len() - rest.len(), sample, &mut found);
+            if bucket_ends[hash(sample)] > 0 {
+                self.check_sample(text, text.len() - rest.len(), sample, &mut occurrences);
             }
             rest = &rest[STRIDE..];
         }
         let mut from = 0;
         while let Some(start) = self.next_short_key(text, from) {
             let keys = self.short_keys.iter();
-            found.extend(keys.filter_map(|key| self.occurrence(text, start, *key)));
+            occurrences.extend(keys.filter_map(|key| self.occurrence(text, start, *key)));
             from = start + 1;
         }
-        found.sort_unstable();
-        found
+        occurrences.sort_unstable();
+        occurrences
     }
 
     fn next_short_key(&self, text: &[u8], from: usize) -> Option<usize> {
@@ -93,15 +93,15 @@ impl Prefilter {
     }
 
     #[cold]
-    fn check_sample(&self, text: &[u8], at: usize, sample: u64, found: &mut Vec<Occurrence>) {
-        let equal = self.samples[..usize::from(self.ends[hash(sample)])]
+    fn check_sample(&self, text: &[u8], sample_start: usize, sample: u64, occurrences: &mut Vec<Occurrence>) {
+        let equal = self.samples[..usize::from(self.bucket_ends[hash(sample)])]
             .iter()
             .rev()
-            .take_while(|known| hash(known.0) == hash(sample))
-            .filter(|known| known.0 == sample);
+            .take_while(|entry| hash(entry.0) == hash(sample))
+            .filter(|entry| entry.0 == sample);
         for (_, key, offset) in equal {
-            let start = at.checked_sub(*offset);
-            found.extend(start.and_then(|start| self.occurrence(text, start, *key)));
+            let start = sample_start.checked_sub(*offset);
+            occurrences.extend(start.and_then(|start| self.occurrence(text, start, *key)));
         }
     }
 
@@ -119,6 +119,7 @@ fn sample(text: &[u8]) -> Option<u64> {
     text.first_chunk().copied().map(u64::from_le_bytes)
 }
 
+/// Computes a Fibonacci hash, whose multiplier is 2^64 divided by the golden ratio.
 #[inline(always)]
 fn hash(sample: u64) -> usize {
     (sample.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HASH_BITS)) as usize

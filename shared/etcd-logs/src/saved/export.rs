@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Exports that store each line as an entry with named fields.
+//! Parses log exports (CSV, TSV and the journal's), which store each line as an entry with named fields.
 
 use jiff::Timestamp;
 
@@ -37,6 +37,7 @@ const LABEL_FIELDS: &[&str] = &[
 #[derive(Clone, Debug, Default)]
 pub(super) struct Entry {
     pub(super) message: RankedValue,
+    /// The pod, host or container that wrote the line.
     pub(super) label: RankedValue,
     pub(super) program: String,
     pub(super) time: Option<Timestamp>,
@@ -65,7 +66,7 @@ impl RankedValue {
 }
 
 impl Entry {
-    /// Takes a field such as `MESSAGE`, `@timestamp` or `kubernetes.pod.name`.
+    /// Records a field such as `MESSAGE`, `@timestamp` or `kubernetes.pod.name`.
     pub(super) fn note(&mut self, name: &str, value: &str) {
         let name = name.strip_suffix(".name").unwrap_or(name);
         let name = name

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Reads one file and passes each record to the timeline of its member.
+//!
+//! A label is the pod, host or container that a line's prefix names. A timeline puts the lines of one
+//! label in time order, and yields the scanned segments of the log.
 
 use std::io::Read;
 
@@ -17,20 +20,20 @@ use crate::line::{Format, Wrapper, truncate};
 use crate::scan::{Line, Scanner};
 use crate::wrapper::{Joiner, Producer, Unwrapped, label_of, producer_of, unwrap_line};
 
-/// Returns one segment for each member in the file. `blank` has read nothing and supplies the settings.
+/// Returns one segment for each member in the file. `template` has read nothing and supplies the settings.
 pub(super) fn read_file<'c>(
     catalogue: &'c Catalogue,
-    blank: Scanner<'c>,
+    template: Scanner<'c>,
     input: &mut dyn Read,
     filter: Filter<'_>,
 ) -> Result<Vec<Segment<'c>>, LogError> {
     let mut reader = FileReader {
         router: Router {
             catalogue,
-            blank,
+            template,
             timelines: Vec::new(),
             current: 0,
-            number: 0,
+            line_number: 0,
             prefix_words: 0,
             joiner: Joiner::default(),
         },
@@ -47,7 +50,7 @@ pub(super) fn read_file<'c>(
     for timeline in reader.router.timelines {
         segments.extend(timeline.finish()?);
     }
-    let (members, noise): (Vec<_>, Vec<_>) = segments
+    let (members, unrecognized): (Vec<_>, Vec<_>) = segments
         .into_iter()
         .partition(|segment| segment.scanner.stats.recognized_lines > 0);
     let mut members = join_by_member(members)?;
@@ -59,7 +62,7 @@ pub(super) fn read_file<'c>(
         })?
         .scanner
         .stats;
-    stats.unrecognized_lines += noise
+    stats.unrecognized_lines += unrecognized
         .iter()
         .map(|segment| segment.scanner.stats.unrecognized_lines)
         .sum::<u64>();
@@ -94,7 +97,7 @@ impl FileReader<'_> {
         let mut start = 0;
         while start < block.len() {
             let end = memchr::memchr(b'\n', &block.as_bytes()[start..])
-                .map_or(block.len(), |at| start + at);
+                .map_or(block.len(), |offset| start + offset);
             let line = &block[start..end];
             let line = strip_border(line.strip_suffix('\r').unwrap_or(line));
             start = end + 1;
@@ -107,7 +110,7 @@ impl FileReader<'_> {
             while let Some(occurrence) = occurrences.next_if(|occurrence| occurrence.end < end) {
                 catalogue.add_candidate(occurrence, &mut candidates);
             }
-            self.router.number = self.lines;
+            self.router.line_number = self.lines;
             let truncated = matches!(layout, Layout::Truncated(columns) if width(line) == columns);
             self.read_line(line, &candidates, truncated)?;
         }
@@ -117,7 +120,7 @@ impl FileReader<'_> {
     fn read_wrapped_line(&mut self, line: &str, columns: usize) -> Result<(), LogError> {
         if self.wrapped.is_empty() || !is_continuation(line) {
             self.end_wrapped_line()?;
-            self.router.number = self.lines;
+            self.router.line_number = self.lines;
         }
         self.wrapped.push_str(line);
         match columns.checked_sub(width(line)) {
@@ -160,16 +163,17 @@ impl FileReader<'_> {
         self.router.route(&unwrapped, candidates)
     }
 
+    /// Begins to read a JSON, journal or CSV export if `line` starts one, and returns whether it does.
     fn start_export(&mut self, line: &str, unwrapped: &Unwrapped<'_>) -> Result<bool, LogError> {
-        if let Some(at) = JsonExport::start_in(&unwrapped.text) {
-            let (before, json) = unwrapped.text.split_at(at);
+        if let Some(offset) = JsonExport::start_in(&unwrapped.text) {
+            let (before, json) = unwrapped.text.split_at(offset);
             self.json.begin(if unwrapped.label.is_empty() {
                 label_of(before)
             } else {
                 unwrapped.label.to_string()
             });
             self.json
-                .read(json, &mut |entry| self.router.entry(&entry))?;
+                .read(json, &mut |entry| self.router.route_entry(&entry))?;
         } else if starts_journal_entry(line) {
             self.journal = Some(Entry::default());
         } else if let Some(table) = (self.lines <= 5)
@@ -187,14 +191,14 @@ impl FileReader<'_> {
     fn continue_export(&mut self, line: &str) -> Result<bool, LogError> {
         if self.json.is_open() && self.json.continues_with(line) {
             self.json
-                .read(line, &mut |entry| self.router.entry(&entry))?;
+                .read(line, &mut |entry| self.router.route_entry(&entry))?;
         } else if let Some(entry) = &mut self.journal
             && !starts_journal_entry(line)
             && let Some((name, value)) = journal_field(line)
         {
             entry.note(name, value);
         } else if let Some(entry) = self.table.as_ref().and_then(|table| table.entry(line)) {
-            self.router.entry(&entry)?;
+            self.router.route_entry(&entry)?;
         } else {
             self.end_export()?;
             return Ok(false);
@@ -203,10 +207,10 @@ impl FileReader<'_> {
     }
 
     fn end_export(&mut self) -> Result<(), LogError> {
-        self.json.close(&mut |entry| self.router.entry(&entry))?;
+        self.json.close(&mut |entry| self.router.route_entry(&entry))?;
         self.journal
             .take()
-            .map_or(Ok(()), |entry| self.router.entry(&entry))
+            .map_or(Ok(()), |entry| self.router.route_entry(&entry))
     }
 
     fn flush(&mut self) -> Result<(), LogError> {
@@ -222,19 +226,19 @@ impl FileReader<'_> {
 /// Sorts records by the label of their wrapper.
 struct Router<'c> {
     catalogue: &'c Catalogue,
-    blank: Scanner<'c>,
+    template: Scanner<'c>,
     timelines: Vec<Timeline<'c>>,
     /// The timeline of the previous record.
     current: usize,
     /// The current line number.
-    number: u64,
+    line_number: u64,
     /// The number of words in front of the previous record.
     prefix_words: usize,
     joiner: Joiner,
 }
 
 impl Router<'_> {
-    fn entry(&mut self, entry: &Entry) -> Result<(), LogError> {
+    fn route_entry(&mut self, entry: &Entry) -> Result<(), LogError> {
         for line in clean(entry.message.get().unwrap_or_default()).lines() {
             let mut unwrapped = unwrap_line(line);
             if let Some(label) = entry.label.get().filter(|label| !label.is_empty()) {
@@ -275,14 +279,14 @@ impl Router<'_> {
         }
         let before = truncate(&line.text, line.text.len() - rest.len());
         let label = label_of(truncate(before, 1024));
-        let fits = match label.as_str() {
+        let is_prefix = match label.as_str() {
             "" => line.meta.wrapper.is_none() && before.starts_with(|c: char| c.is_ascii_digit()),
             label => self
                 .timelines
                 .iter()
                 .any(|timeline| timeline.label == label),
         };
-        if !fits {
+        if !is_prefix {
             return line;
         }
         Unwrapped {
@@ -320,13 +324,14 @@ impl Router<'_> {
             return self.route_each_record(line);
         }
         self.timelines[self.current].push(&Line {
-            number: self.number,
+            number: self.line_number,
             text: &line.text,
             meta: &line.meta,
             candidates,
         })
     }
 
+    /// Splits a line that contains several records, and routes each of them.
     #[cold]
     fn route_each_record(&mut self, line: &Unwrapped<'_>) -> Result<(), LogError> {
         let (mut rest, mut meta) = (&*line.text, line.meta);
@@ -336,7 +341,7 @@ impl Router<'_> {
                 .split_at(next_record(rest, header.format.is_structured()).unwrap_or(rest.len()));
             meta.header = header;
             self.timelines[self.current].push(&Line {
-                number: self.number,
+                number: self.line_number,
                 text: text.trim_end(),
                 meta: &meta,
                 candidates: &self.catalogue.candidates(text),
@@ -346,17 +351,17 @@ impl Router<'_> {
     }
 
     fn select_timeline(&mut self, label: &str) -> Result<(), LogError> {
-        let known = self
+        let existing_index = self
             .timelines
             .iter()
             .position(|timeline| timeline.label == label);
-        self.current = known.unwrap_or(self.timelines.len());
+        self.current = existing_index.unwrap_or(self.timelines.len());
         if self.current == MAX_MEMBERS {
             return Err(LogError::TooManyMembers);
         }
-        if known.is_none() {
+        if existing_index.is_none() {
             self.timelines
-                .push(Timeline::new(label.to_owned(), self.blank.empty()));
+                .push(Timeline::new(label.to_owned(), self.template.empty()));
         }
         Ok(())
     }

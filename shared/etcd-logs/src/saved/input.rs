@@ -14,7 +14,8 @@ use crate::error::{LogError, MAX_LINE_BYTES};
 /// Small enough to stay in the processor's cache between passes.
 const BLOCK_BYTES: usize = 192 * 1024;
 
-/// Can replace the first and the last block of a file, where people paste the output of other commands.
+/// A callback that may replace the first and the last block of a file, where people paste the output of
+/// other commands.
 pub type Filter<'f> = &'f mut dyn FnMut(&str) -> Option<String>;
 
 /// Calls `block` with consecutive blocks of whole lines, and returns the size of the text.
@@ -106,6 +107,7 @@ fn fill(reader: &mut dyn Read, buffer: &mut [u8]) -> io::Result<usize> {
 }
 
 fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
+    // Each entry has an offset, the magic bytes there, a description and the command to use instead.
     const MAGIC: &[(usize, &[u8], &str, &str)] = &[
         (
             0,
@@ -160,6 +162,7 @@ fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
     let control = text
         .clone()
         .filter(|byte| **byte < 0x20 && !b"\n\r\t\x1b".contains(byte));
+    // Data is binary if more than a twelfth of these bytes are control characters.
     if control.count() * 12 > text.count() {
         return Err(LogError::NotText {
             what: "binary data",

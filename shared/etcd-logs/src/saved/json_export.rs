@@ -20,7 +20,7 @@ type Sink<'s> = &'s mut dyn FnMut(Entry) -> Result<(), LogError>;
 #[derive(Debug, Default)]
 struct Container {
     is_array: bool,
-    /// Its name in the nearest enclosing object.
+    /// The container's name in the nearest enclosing object.
     name: String,
     /// The name whose value comes next.
     key: Option<String>,
@@ -34,15 +34,16 @@ struct Container {
 /// A JSON document that is being read.
 #[derive(Debug, Default)]
 pub(super) struct JsonExport {
-    open: Vec<Container>,
-    /// The label of the text in front of the document.
+    /// The containers that are not closed yet, outermost first.
+    stack: Vec<Container>,
+    /// The pod or host that is named in front of the document.
     label: String,
     has_log_lines: bool,
 }
 
 impl JsonExport {
     pub(super) fn is_open(&self) -> bool {
-        !self.open.is_empty()
+        !self.stack.is_empty()
     }
 
     /// Where a document starts in a line that holds no record.
@@ -56,9 +57,9 @@ impl JsonExport {
     /// Whether a line can be part of the open document.
     pub(super) fn continues_with(&self, line: &str) -> bool {
         let expects_key = self
-            .open
+            .stack
             .last()
-            .is_some_and(|open| !open.is_array && open.key.is_none());
+            .is_some_and(|container| !container.is_array && container.key.is_none());
         match line.trim_ascii().as_bytes() {
             [b'{' | b'[', ..] => !expects_key,
             [] | [b'"' | b'}' | b']' | b',', ..] => true,
@@ -108,14 +109,14 @@ impl JsonExport {
     }
 
     fn push(&mut self, is_array: bool) -> Result<(), LogError> {
-        if self.open.len() == MAX_NESTING {
+        if self.stack.len() == MAX_NESTING {
             return Err(LogError::NestedTooDeeply);
         }
         let name = self
-            .open
+            .stack
             .last_mut()
             .map(|parent| parent.key.take().unwrap_or_else(|| parent.name.clone()));
-        self.open.push(Container {
+        self.stack.push(Container {
             is_array,
             name: name.unwrap_or_default(),
             ..Container::default()
@@ -124,12 +125,12 @@ impl JsonExport {
     }
 
     fn read_scalar(&mut self, value: &str, quote: &str, sink: Sink<'_>) -> Result<(), LogError> {
-        let Some(open) = self.open.last_mut() else {
+        let Some(container) = self.stack.last_mut() else {
             return Ok(());
         };
-        if open.is_array {
+        if container.is_array {
             let holds_lines =
-                LINE_ARRAYS.contains(&open.name.as_str()) || open.name.ends_with("lines");
+                LINE_ARRAYS.contains(&container.name.as_str()) || container.name.ends_with("lines");
             if holds_lines && !value.bytes().all(|b| b.is_ascii_digit()) {
                 let mut entry = Entry::default();
                 entry.message.offer(0, &unescape(value));
@@ -137,11 +138,11 @@ impl JsonExport {
             }
             return Ok(());
         }
-        let Some(key) = open.key.take() else {
-            open.key = Some(truncate(value, 256).to_owned());
+        let Some(key) = container.key.take() else {
+            container.key = Some(truncate(value, 256).to_owned());
             return Ok(());
         };
-        let name = if key == "name" { &open.name } else { &key };
+        let name = if key == "name" { &container.name } else { &key };
         // A value this long is a whole log, and keeping one per nesting level would take too much memory.
         if value.len() > SEARCHED_BYTES {
             let mut entry = Entry::default();
@@ -152,15 +153,15 @@ impl JsonExport {
                 Ok(())
             };
         }
-        open.entry.note(name, &unescape(value));
+        container.entry.note(name, &unescape(value));
         match key.as_str() {
-            "level" => open.level = truncate(value, 16).to_ascii_lowercase(),
-            "ts" => open.time = format!(",\"ts\":{quote}{}{quote}", truncate(value, 64)),
-            "msg" if open.fields.len() < SEARCHED_BYTES => {
-                open.fields.insert_str(0, &format!(",\"msg\":\"{value}\""))
+            "level" => container.level = truncate(value, 16).to_ascii_lowercase(),
+            "ts" => container.time = format!(",\"ts\":{quote}{}{quote}", truncate(value, 64)),
+            "msg" if container.fields.len() < SEARCHED_BYTES => {
+                container.fields.insert_str(0, &format!(",\"msg\":\"{value}\""))
             }
-            _ if open.fields.len() + value.len() < SEARCHED_BYTES / 4 => {
-                let _ = write!(open.fields, ",\"{key}\":{quote}{value}{quote}");
+            _ if container.fields.len() + value.len() < SEARCHED_BYTES / 4 => {
+                let _ = write!(container.fields, ",\"{key}\":{quote}{value}{quote}");
             }
             _ => {}
         }
@@ -174,7 +175,7 @@ impl JsonExport {
             time,
             fields,
             ..
-        }) = self.open.pop()
+        }) = self.stack.pop()
         else {
             return Ok(());
         };
@@ -183,7 +184,7 @@ impl JsonExport {
                 .message
                 .offer(0, &format!("{{\"level\":\"{level}\"{time}{fields}}}"));
         }
-        match self.open.last_mut() {
+        match self.stack.last_mut() {
             // The label and the message are often in different objects of the same entry.
             Some(parent) if !parent.is_array => {
                 parent.entry.message.merge(&entry.message);
@@ -203,7 +204,7 @@ impl JsonExport {
 
     fn emit(&mut self, mut entry: Entry, sink: Sink<'_>) -> Result<(), LogError> {
         self.has_log_lines = true;
-        for outer in self.open.iter().rev() {
+        for outer in self.stack.iter().rev() {
             entry.label.merge(&outer.entry.label);
         }
         entry.label.offer(usize::MAX, &self.label);

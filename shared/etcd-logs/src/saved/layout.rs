@@ -12,13 +12,13 @@ use crate::wrapper::unwrap_line;
 /// Plausible terminal widths.
 const WIDTHS: RangeInclusive<usize> = 60..=1024;
 
-/// What happened to long lines.
+/// How a terminal changed long lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
     Intact,
-    /// They continue on the next line after this many characters.
+    /// Long lines continue on the next line after this many characters.
     Wrapped(usize),
-    /// They end after this many characters.
+    /// Long lines end after this many characters.
     Truncated(usize),
 }
 
@@ -34,16 +34,16 @@ impl Layout {
         if is_export || !WIDTHS.contains(&widest) {
             return Self::Intact;
         }
-        let (mut full_lines, mut continued, mut incomplete) = (0, 0, 0);
-        let mut wordings = Vec::new();
-        for (number, line) in lines.iter().enumerate() {
+        let (mut full_width_lines, mut continued, mut incomplete) = (0, 0, 0);
+        let mut message_prefixes = Vec::new();
+        for (index, line) in lines.iter().enumerate() {
             if width(line) < widest || !starts_record(line) {
                 continue;
             }
-            full_lines += 1;
+            full_width_lines += 1;
             continued += usize::from(
                 lines
-                    .get(number + 1)
+                    .get(index + 1)
                     .is_some_and(|next| is_continuation(next)),
             );
             let unwrapped = unwrap_line(line);
@@ -52,7 +52,7 @@ impl Layout {
                 incomplete += usize::from(record.truncated);
             } else {
                 incomplete += usize::from(ends_abruptly(&record.message));
-                wordings.push(
+                message_prefixes.push(
                     record
                         .message
                         .replace(|c: char| c.is_ascii_hexdigit(), "")
@@ -62,11 +62,11 @@ impl Layout {
                 );
             }
         }
-        wordings.sort_unstable();
-        wordings.dedup();
+        message_prefixes.sort_unstable();
+        message_prefixes.dedup();
         // Repeats of one message have the same length anyway. Different messages rarely do.
-        let has_width_limit = incomplete > 0 || wordings.len() > 2;
-        if continued * 2 > full_lines && (has_width_limit || continued > 1 && !wordings.is_empty())
+        let has_width_limit = incomplete > 0 || message_prefixes.len() > 2;
+        if continued * 2 > full_width_lines && (has_width_limit || continued > 1 && !message_prefixes.is_empty())
         {
             Self::Wrapped(widest)
         } else if has_width_limit {
@@ -111,8 +111,8 @@ pub(super) fn next_record(text: &str, may_have_panic: bool) -> Option<usize> {
     const BEFORE_BAR: usize = 29;
     let skipped = BEFORE_BAR + 1;
     let rest = text.as_bytes().get(skipped..)?;
-    let record = memchr::memchr2_iter(b'{', b'|', rest).find_map(|at| {
-        let start = skipped + at - if rest[at] == b'|' { BEFORE_BAR } else { 0 };
+    let record = memchr::memchr2_iter(b'{', b'|', rest).find_map(|offset| {
+        let start = skipped + offset - if rest[offset] == b'|' { BEFORE_BAR } else { 0 };
         Header::of_record(text.get(start..)?).map(|_| start)
     });
     if !may_have_panic {
@@ -126,7 +126,7 @@ pub(super) fn next_record(text: &str, may_have_panic: bool) -> Option<usize> {
     };
     first
         .find(marker)
-        .map(|at| at + marker.len() - "panic: ".len())
+        .map(|offset| offset + marker.len() - "panic: ".len())
         .or(record)
 }
 

@@ -87,7 +87,7 @@ impl<'c> SavedLogs<'c> {
     /// Reads one file to its end.
     ///
     /// # Errors
-    /// If it is unreadable, is not an etcd log, or exceeds a limit.
+    /// If the file is unreadable, is not an etcd log, or exceeds a limit.
     pub fn read(
         &mut self,
         file: LogFile<'_>,
@@ -95,8 +95,8 @@ impl<'c> SavedLogs<'c> {
         filter: Filter<'_>,
     ) -> Result<(), LogError> {
         let name = sanitize(file.name);
-        let blank = Scanner::new(self.catalogue, file.is_one_of_several.then(|| name.clone()));
-        let mut segments = read_file(self.catalogue, blank, input, filter)?;
+        let template = Scanner::new(self.catalogue, file.is_one_of_several.then(|| name.clone()));
+        let mut segments = read_file(self.catalogue, template, input, filter)?;
         if let ([only], Some(member)) = (&mut segments[..], file.member) {
             only.label = member.to_owned();
         }

@@ -10,6 +10,7 @@ use crate::wrapper::log_stem;
 
 /// Scanned lines of one member, in time order.
 pub(super) struct Segment<'c> {
+    /// The pod, host or container that wrote the lines. It is empty if unknown.
     pub(super) label: String,
     /// Empty while its file is being read.
     pub(super) files: Vec<String>,
@@ -33,25 +34,26 @@ impl Segment<'_> {
     /// let one member's recovery hide another member's crash.
     pub(super) fn is_same_member(&self, later: &Self) -> bool {
         let equal = |a: Option<&str>, b: Option<&str>| a.zip(b).map(|(a, b)| a == b);
-        let name = equal(self.name(), later.name());
-        let id = equal(self.scanner.member_id(), later.scanner.member_id());
+        let same_name = equal(self.name(), later.name());
+        let same_id = equal(self.scanner.member_id(), later.scanner.member_id());
         let same_log = self.files.last().map(|file| log_stem(file))
             == later.files.last().map(|file| log_stem(file));
         let overlaps = self.scanner.overlaps(&later.scanner);
         // Times step back within one member's log, but a process that has exited writes no more lines.
         let outlives_exit = overlaps && self.scanner.has_exited();
-        let ran_together = id == Some(false) && overlaps;
+        let ran_together = same_id == Some(false) && overlaps;
         if !self.label.is_empty() && !later.label.is_empty() {
             let is_generic = matches!(self.label.as_str(), "etcd" | "localhost");
             return self.label == later.label
-                && (same_log || !ran_together && name.unwrap_or(!is_generic));
+                && (same_log || !ran_together && same_name.unwrap_or(!is_generic));
         }
         !ran_together
-            && name
-                .or(id)
+            && same_name
+                .or(same_id)
                 .unwrap_or(same_log && self.label == later.label && !outlives_exit)
     }
 
+    /// Returns the member's name, unless it is etcd's default, which identifies nobody.
     pub(super) fn name(&self) -> Option<&str> {
         self.scanner
             .identity

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Puts the lines with one label in time order.
+//! Puts the lines with one label (a pod, host or container) in time order, and scans them.
 //!
-//! The first lines are held back until their direction is clear. A newest-first log is then reversed
+//! The first lines are buffered until their direction is clear. A newest-first log is then reversed
 //! batch by batch. Where time jumps back or another member appears, a new segment begins.
 
 use std::cmp::Ordering;
@@ -17,7 +17,7 @@ use crate::wrapper::Meta;
 /// The size of a batch. It may grow to four times this while the direction is unclear.
 const BATCH_BYTES: usize = 96 * 1024;
 
-struct HeldLine {
+struct BufferedLine {
     number: u64,
     text: String,
     meta: Meta,
@@ -27,12 +27,13 @@ struct HeldLine {
 pub(super) struct Timeline<'c> {
     pub(super) label: String,
     oldest_first: bool,
-    batch: Vec<HeldLine>,
+    batch: Vec<BufferedLine>,
     batch_bytes: usize,
-    /// Steps forward in time minus steps back, among the lines that were held.
+    /// Steps forward in time minus steps back, among the lines that were buffered.
     trend: i64,
-    /// The last value of each clock: one per format, and two for wrappers.
-    held_times: [Option<i128>; 6],
+    /// The last value of each clock. Slots 0 to 3 are those of `clock_index`, 4 is a wrapper's time
+    /// without a date, and 5 is a wrapper's full timestamp.
+    last_buffered_times: [Option<i128>; 6],
     /// The last second of each format. Formats can differ in zone and precision.
     seconds: [i64; 4],
     current: Scanner<'c>,
@@ -49,7 +50,7 @@ impl<'c> Timeline<'c> {
             batch: Vec::new(),
             batch_bytes: 0,
             trend: 0,
-            held_times: [None; 6],
+            last_buffered_times: [None; 6],
             seconds: [i64::MIN; 4],
             current,
             newer: None,
@@ -62,7 +63,7 @@ impl<'c> Timeline<'c> {
         if self.oldest_first {
             self.scan(line);
         } else {
-            self.hold(line);
+            self.buffer_line(line);
         }
         if self.finished.len() > 2 * MAX_MEMBERS {
             self.finished = join_by_member(std::mem::take(&mut self.finished))?;
@@ -79,20 +80,20 @@ impl<'c> Timeline<'c> {
         join_by_member(self.finished)
     }
 
-    fn hold(&mut self, line: &Line<'_>) {
+    fn buffer_line(&mut self, line: &Line<'_>) {
         let meta = *line.meta;
         let (clock, time) = match (meta.header.time, meta.clock) {
-            (Some(time), _) => (clock_of(meta.header.format), Some(time.as_nanosecond())),
+            (Some(time), _) => (clock_index(meta.header.format), Some(time.as_nanosecond())),
             (None, Some(seconds)) => (4, Some(i128::from(seconds))),
             (None, None) => (5, meta.wrapper_time.map(|time| time.as_nanosecond())),
         };
         if let Some(time) = time {
-            self.trend += self.held_times[clock]
+            self.trend += self.last_buffered_times[clock]
                 .replace(time)
                 .map_or(Ordering::Equal, |last| time.cmp(&last)) as i64;
         }
-        self.batch_bytes += line.text.len() + size_of::<HeldLine>();
-        self.batch.push(HeldLine {
+        self.batch_bytes += line.text.len() + size_of::<BufferedLine>();
+        self.batch.push(BufferedLine {
             number: line.number,
             text: line.text.to_owned(),
             meta,
@@ -121,12 +122,12 @@ impl<'c> Timeline<'c> {
             self.switch_to(self.current.empty());
         }
         let first = self.finished.len();
-        for held in &batch {
+        for buffered in &batch {
             self.scan(&Line {
-                number: held.number,
-                text: &held.text,
-                meta: &held.meta,
-                candidates: &held.candidates,
+                number: buffered.number,
+                text: &buffered.text,
+                meta: &buffered.meta,
+                candidates: &buffered.candidates,
             });
         }
         if !reversed {
@@ -150,11 +151,11 @@ impl<'c> Timeline<'c> {
 
     /// Decides the direction of lines whose times do not show it, from the order in which etcd logs
     /// an election and a start.
-    fn is_backwards(&self, batch: &[HeldLine]) -> bool {
+    fn is_backwards(&self, batch: &[BufferedLine]) -> bool {
         let elections = Vec::from_iter(batch.iter().filter_map(|line| election_order(&line.text)));
         let terms = trend(elections.iter().map(|(term, _)| term));
         // Without any time, reversed startup lines could also be the end of one run and the start of the next.
-        let has_time = self.held_times.iter().any(Option::is_some);
+        let has_time = self.last_buffered_times.iter().any(Option::is_some);
         let steps = batch
             .iter()
             .filter_map(|line| self.current.startup_order(&line.candidates));
@@ -165,7 +166,7 @@ impl<'c> Timeline<'c> {
     #[inline]
     fn scan(&mut self, line: &Line<'_>) {
         if let Some(time) = line.meta.header.time {
-            let (clock, second) = (clock_of(line.meta.header.format), time.as_second());
+            let (clock, second) = (clock_index(line.meta.header.format), time.as_second());
             if second + JITTER_SECONDS < self.seconds[clock] {
                 self.switch_to(self.current.empty());
             }
@@ -181,13 +182,13 @@ impl<'c> Timeline<'c> {
         let next = match other {
             OtherMember::Name => self.current.split_off_start(),
             OtherMember::Id(id) => {
-                let known = self.finished.iter().rposition(|segment| {
+                let segment_index = self.finished.iter().rposition(|segment| {
                     segment.scanner.member_id() == Some(&id)
                         && segment.scanner.stats.last_time <= line.meta.time()
                 });
-                known.map_or_else(
+                segment_index.map_or_else(
                     || self.current.empty(),
-                    |at| self.finished.remove(at).scanner,
+                    |index| self.finished.remove(index).scanner,
                 )
             }
         };
@@ -195,6 +196,7 @@ impl<'c> Timeline<'c> {
         self.current.take(line, false);
     }
 
+    /// Finishes the current segment, and continues with the scanner `next`.
     #[cold]
     fn switch_to(&mut self, next: Scanner<'c>) {
         let scanner = std::mem::replace(&mut self.current, next);
@@ -209,7 +211,7 @@ impl<'c> Timeline<'c> {
     }
 }
 
-fn clock_of(format: Format) -> usize {
+fn clock_index(format: Format) -> usize {
     match format {
         Format::ZapJson => 0,
         Format::Capnslog => 1,

@@ -6,7 +6,7 @@
 use super::types::{Failure, Hit, PanicTrace};
 
 /// Parts of the names of functions that decode a file, and the signature for that file.
-const SITES: &[(&str, &str)] = &[
+const DECODER_FUNCTIONS: &[(&str, &str)] = &[
     ("bolt.", "db-crash"),
     ("bbolt/internal/", "db-crash"),
     ("mvcc.bytesToRev", "db-crash"),
@@ -38,7 +38,7 @@ pub(super) fn explain(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hi
         return None;
     }
     let function = crash_site(panics)?;
-    let (_, id) = SITES.iter().find(|(part, _)| function.contains(part))?;
+    let (_, id) = DECODER_FUNCTIONS.iter().find(|(part, _)| function.contains(part))?;
     failure.ids.push((*id).to_owned());
     Some(Hit::derived(id, 1, &failure.evidence, &failure.evidence))
 }

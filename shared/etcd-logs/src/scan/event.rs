@@ -54,7 +54,7 @@ impl Scanner<'_> {
         {
             return Some(OtherMember::Id(id.into_owned()));
         }
-        let known = self.identity.name.as_ref()?;
+        let current_name = self.identity.name.as_ref()?;
         line.candidates.iter().find_map(|candidate| {
             let Candidate::Event(event, text) = *candidate else {
                 return None;
@@ -64,7 +64,7 @@ impl Scanner<'_> {
                 .event(event)
                 .filter(|event| matches!(event.event, EventKind::Start | EventKind::Identity))?;
             let name = captured(event.texts.get(text..=text)?, record).remove("name")?;
-            (sanitize(&name) != *known).then_some(OtherMember::Name)
+            (sanitize(&name) != *current_name).then_some(OtherMember::Name)
         })
     }
 
@@ -96,7 +96,7 @@ impl Scanner<'_> {
             self.run.mark_leader_seen(catalogue, self.time);
             return false;
         }
-        let number = line.number;
+        let line_number = line.number;
         let values = captured(std::slice::from_ref(text), record);
         let peer = values.get("peer").map(String::as_str);
         self.bare_messages |= record.header.format == Format::Plain
@@ -104,7 +104,7 @@ impl Scanner<'_> {
             && !line.meta.producer.is_second_hand()
             && !matches!(event.event, EventKind::Datastore | EventKind::Configured);
         match event.event {
-            EventKind::Start => self.start(event.step, number, record),
+            EventKind::Start => self.apply_start(event.step, line_number, record),
             EventKind::Ready | EventKind::Datastore => {
                 if event.event == EventKind::Datastore {
                     self.run
@@ -112,7 +112,7 @@ impl Scanner<'_> {
                 }
                 self.run
                     .resolve(catalogue, OverWhen::Ready, None, self.time);
-                self.run.become_ready(number, self.time);
+                self.run.become_ready(line_number, self.time);
             }
             EventKind::ClientWorks => {
                 self.run
@@ -159,7 +159,7 @@ impl Scanner<'_> {
                     .collect();
             }
             EventKind::Exit if !self.run.crashed() => {
-                self.record_failure(number, record, &[], Writer::Supervisor)
+                self.record_failure(line_number, record, &[], Writer::Supervisor)
             }
             EventKind::PeerActive | EventKind::PeerRemoved => {
                 if let Some(peer) = peer {
@@ -235,19 +235,19 @@ impl Scanner<'_> {
     }
 
     /// Continues the start that is in progress, or begins a new run.
-    fn start(&mut self, step: u8, number: u64, record: &Record<'_>) {
+    fn apply_start(&mut self, step: u8, line_number: u64, record: &Record<'_>) {
         self.is_hosted |= step == Event::HOST_STEP;
         if !self.run.continues_with(step) {
             if self.stats.starts == 0 {
                 self.first_step = step;
             }
             self.stats.starts += 1;
-            let mut old = std::mem::replace(&mut self.run, Run::new(self.stats.starts, number));
-            self.run.inherit_alarms(self.catalogue, &mut old);
+            let mut previous_run = std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
+            self.run.inherit_alarms(self.catalogue, &mut previous_run);
             if step == Event::HOST_STEP || !self.is_hosted {
-                self.run.start = Some(self.evidence(number, record));
+                self.run.start = Some(self.evidence(line_number, record));
             }
-            self.archive_run(old);
+            self.archive_run(previous_run);
         }
         self.run.step = step;
     }

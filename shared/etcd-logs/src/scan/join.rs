@@ -23,10 +23,10 @@ impl Scanner<'_> {
 
     /// Whether this segment also shows the exit and the active problems of `other`.
     pub(crate) fn has_signatures_of(&self, other: &Self) -> bool {
-        let has = |number| {
-            self.run.active.0.contains_key(&number) || self.run.resolved.0.contains_key(&number)
+        let has_signature = |index| {
+            self.run.active.0.contains_key(&index) || self.run.resolved.0.contains_key(&index)
         };
-        other.run.active.numbers().all(has) && (self.has_exited() || !other.has_exited())
+        other.run.active.numbers().all(has_signature) && (self.has_exited() || !other.has_exited())
     }
 
     /// A scanner with the same settings that has read nothing.
@@ -57,10 +57,10 @@ impl Scanner<'_> {
             }
             self.stats.starts -= u64::from(same_start);
             later.run.summary.number += self.stats.starts;
-            let mut old = std::mem::replace(&mut self.run, later.run);
-            self.run.inherit_alarms(self.catalogue, &mut old);
+            let mut previous_run = std::mem::replace(&mut self.run, later.run);
+            self.run.inherit_alarms(self.catalogue, &mut previous_run);
             if !same_start {
-                self.archive_run(old);
+                self.archive_run(previous_run);
             }
             if let Some(mut previous) = later.previous {
                 previous.summary.number += self.stats.starts;
@@ -72,20 +72,20 @@ impl Scanner<'_> {
             self.run.continue_with(self.catalogue, later.run, overlaps);
         }
 
-        let (stats, more) = (&mut self.stats, later.stats);
-        stats.lines += more.lines;
-        stats.bytes += more.bytes;
-        stats.cut_lines += more.cut_lines;
-        stats.recognized_lines += more.recognized_lines;
-        stats.unrecognized_lines += more.unrecognized_lines;
-        stats.starts += more.starts;
-        stats.crashes += more.crashes;
-        stats.second_hand_lines += more.second_hand_lines;
-        stats.platform = stats.platform.or(more.platform);
-        stats.first_time = stats.first_time.into_iter().chain(more.first_time).min();
-        stats.last_time = stats.last_time.max(more.last_time);
-        stats.format = stats.format.or(more.format);
-        stats.wrapper = stats.wrapper.or(more.wrapper);
+        let (stats, later_stats) = (&mut self.stats, later.stats);
+        stats.lines += later_stats.lines;
+        stats.bytes += later_stats.bytes;
+        stats.cut_lines += later_stats.cut_lines;
+        stats.recognized_lines += later_stats.recognized_lines;
+        stats.unrecognized_lines += later_stats.unrecognized_lines;
+        stats.starts += later_stats.starts;
+        stats.crashes += later_stats.crashes;
+        stats.second_hand_lines += later_stats.second_hand_lines;
+        stats.platform = stats.platform.or(later_stats.platform);
+        stats.first_time = stats.first_time.into_iter().chain(later_stats.first_time).min();
+        stats.last_time = stats.last_time.max(later_stats.last_time);
+        stats.format = stats.format.or(later_stats.format);
+        stats.wrapper = stats.wrapper.or(later_stats.wrapper);
 
         let (identity, newer) = (&mut self.identity, later.identity);
         for (slot, value) in [

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Matches the catalogue's texts against a parsed record, and captures their values.
+//!
+//! A text is the pattern of one log message, and a gap is a placeholder in it, such as `{peer:hex}`.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +13,7 @@ use crate::matching::Capture;
 use crate::wrapper::unwrap_line;
 
 /// Bytes kept of a captured value.
-const VALUE_BYTES: usize = 2048;
+const MAX_VALUE_BYTES: usize = 2048;
 
 /// The zap fields that name the member a line is about.
 pub(super) const PEER_FIELDS: &[&str] = &[
@@ -26,7 +28,7 @@ pub(super) const PEER_FIELDS: &[&str] = &[
 ];
 
 /// The name of each gap in capnslog's messages, and the zap fields that hold the same value.
-const FIELDS: &[(&str, &[&str])] = &[
+const GAP_FIELDS: &[(&str, &[&str])] = &[
     ("peer", PEER_FIELDS),
     ("member", &["local-member-id"]),
     ("cluster", &["cluster-id"]),
@@ -58,7 +60,7 @@ fn is_excluded(text: &Text, record: &Record<'_>) -> bool {
     let has_one_of = |words: &[String]| {
         record
             .texts()
-            .any(|place| words.iter().any(|word| place.contains(word.as_str())))
+            .any(|haystack| words.iter().any(|word| haystack.contains(word.as_str())))
     };
     text.fatal_only && !record.header.is_fatal()
         || text.when_error.as_ref().is_some_and(|needed| {
@@ -93,26 +95,26 @@ pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_,
     if is_excluded(text, record) {
         return false;
     }
-    let mut is_in = |place: &str| {
+    let mut matches_in = |haystack: &str| {
         // zap's messages are constant, so a longer one is a different message.
         if text.whole || text.kind == TextKind::ZapMsg {
-            let bare = place
+            let bare = haystack
                 .strip_prefix("panic: ")
-                .or_else(|| place.strip_prefix("Error: "));
-            text.pattern.find_whole(bare.unwrap_or(place), capture)
+                .or_else(|| haystack.strip_prefix("Error: "));
+            text.pattern.find_whole(bare.unwrap_or(haystack), capture)
         } else {
-            text.pattern.find(place, capture)
+            text.pattern.find(haystack, capture)
         }
     };
     match (text.kind, record.header.format) {
         (_, Format::GoTrace) => false,
-        (TextKind::Any | TextKind::Os, _) => record.texts().any(|place| is_in(&place)),
+        (TextKind::Any | TextKind::Os, _) => record.texts().any(|haystack| matches_in(&haystack)),
         // A panic repeats zap's message.
         (TextKind::ZapMsg, format) => {
-            (format.is_zap() || format == Format::GoPanic) && is_in(&record.message)
+            (format.is_zap() || format == Format::GoPanic) && matches_in(&record.message)
         }
-        (TextKind::Capnslog, format) => !format.is_zap() && is_in(&record.message),
-        (TextKind::Plain, format) => !format.is_structured() && is_in(&record.message),
+        (TextKind::Capnslog, format) => !format.is_zap() && matches_in(&record.message),
+        (TextKind::Plain, format) => !format.is_structured() && matches_in(&record.message),
     }
 }
 
@@ -131,18 +133,18 @@ impl Catalogue {
                     .map(move |text| (signature, text))
             })
             .filter(|(_, (_, text))| find(text, &record, &mut |_, _| ()))
-            .map(|(signature, (number, _))| (signature, number))
+            .map(|(signature, (index, _))| (signature, index))
             .collect()
     }
 }
 
 /// Returns the values of the gaps and of the equivalent zap fields, by name.
 pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&'p str, String> {
-    let mut all = BTreeMap::new();
+    let mut values = BTreeMap::new();
     let mut keep = |name, value: &str| {
-        all.insert(name, truncate(value, VALUE_BYTES).to_owned());
+        values.insert(name, truncate(value, MAX_VALUE_BYTES).to_owned());
     };
-    for (name, fields) in FIELDS {
+    for (name, fields) in GAP_FIELDS {
         if let Some(value) = fields.iter().find_map(|field| record.field(field)) {
             keep(*name, &value);
         }
@@ -150,5 +152,5 @@ pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&
     for text in texts {
         find(text, record, &mut keep);
     }
-    all
+    values
 }

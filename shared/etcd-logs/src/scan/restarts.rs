@@ -11,7 +11,7 @@ use super::types::{Evidence, Hit};
 use crate::catalogue::RESTART_LOOP;
 
 /// The kubelet waits up to five minutes before a restart, and kubeadm's startup probe takes four.
-const LONGEST_GAP: SignedDuration = SignedDuration::from_mins(10);
+const MAX_RESTART_GAP: SignedDuration = SignedDuration::from_mins(10);
 /// The number of recent starts that are kept.
 const MAX_STARTS: usize = 32;
 
@@ -60,22 +60,23 @@ impl Restarts {
     pub(super) fn current_loop(&self, end: Option<Timestamp>, is_serving: bool) -> Option<Hit> {
         let (last, is_ready) = self.0.back()?;
         let (mut first, mut count) = (last, 1);
-        let (mut any_ready, mut longest) = (*is_ready, SignedDuration::ZERO);
+        let (mut any_ready, mut longest_gap) = (*is_ready, SignedDuration::ZERO);
         for (start, was_ready) in self.0.iter().rev().skip(1) {
             let gap = first.time.zip(start.time).map(|(b, a)| b.duration_since(a));
             // A start that became ready ends a series of starts that did not.
-            if *is_ready && !was_ready || gap.map_or(*was_ready, |gap| gap > LONGEST_GAP) {
+            if *is_ready && !was_ready || gap.map_or(*was_ready, |gap| gap > MAX_RESTART_GAP) {
                 break;
             }
             (first, count) = (start, count + 1);
             any_ready |= was_ready;
-            longest = longest.max(gap.unwrap_or_default());
+            longest_gap = longest_gap.max(gap.unwrap_or_default());
         }
-        let limit = if is_serving { longest } else { LONGEST_GAP };
-        let has_lasted = end
+        let limit = if is_serving { longest_gap } else { MAX_RESTART_GAP };
+        let has_stayed_up = end
             .zip(last.time)
             .is_some_and(|(end, start)| end.duration_since(start) > limit);
-        (count >= 3 + u64::from(any_ready) && !has_lasted)
+        // Three starts are a loop, or four if any of them became ready.
+        (count >= 3 + u64::from(any_ready) && !has_stayed_up)
             .then(|| Hit::derived(RESTART_LOOP, count, first, last))
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tracks which problems are active and which are resolved during one run of the etcd process.
+
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
@@ -35,7 +37,7 @@ pub(super) struct Run {
     pub(super) summary: RunSummary,
     /// The first line, unless this is a further start of etcd inside the same k3s or RKE2 process.
     pub(super) start: Option<Evidence>,
-    /// The step of the latest start event.
+    /// The position of the latest start message among those that one start prints, or 0 before any.
     pub(super) step: u8,
     pub(super) active: Tallies,
     pub(super) resolved: Tallies,
@@ -116,22 +118,22 @@ impl Run {
     /// Takes over the alarms of an earlier run, except those that this run has seen end.
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
         for event in ALARM_EVENTS {
-            if let Some(known) = self.resolution(event) {
-                earlier.resolve(catalogue, event, None, known.time);
-            } else if let Some(known) = earlier.resolution(event) {
+            if let Some(resolution) = self.resolution(event) {
+                earlier.resolve(catalogue, event, None, resolution.time);
+            } else if let Some(resolution) = earlier.resolution(event) {
                 // The run before `earlier` may be in a segment that is joined later.
-                self.events.push(known.clone());
+                self.events.push(resolution.clone());
             }
         }
-        let is_alarm = |number: &usize| {
+        let is_alarm = |index: &usize| {
             catalogue
                 .signatures()
-                .get(*number)
+                .get(*index)
                 .is_some_and(Signature::is_alarm)
         };
         let (alarms, rest) = std::mem::take(&mut earlier.active.0)
             .into_iter()
-            .partition(|(number, _)| is_alarm(number));
+            .partition(|(index, _)| is_alarm(index));
         earlier.active.0 = rest;
         let own = std::mem::replace(&mut self.active, Tallies(alarms));
         self.active.absorb(own);
@@ -201,7 +203,7 @@ impl Run {
         let mut current = self
             .active
             .numbers()
-            .filter_map(|number| catalogue.signatures().get(number));
+            .filter_map(|index| catalogue.signatures().get(index));
         self.version.map_or_else(
             || current.any(|s| s.id == "alarm-raised"),
             |version| version < [3, 6, 0],
@@ -224,9 +226,10 @@ impl Run {
         peer: Option<&str>,
         time: Option<Timestamp>,
     ) -> bool {
-        let probed = signature.group == 'H' && signature.repeats_seconds.is_some();
+        // Group H has the signatures for performance and peers.
+        let is_probe = signature.group == 'H' && signature.repeats_seconds.is_some();
         let connected = peer.and_then(|peer| self.connected.get(peer));
-        probed
+        is_probe
             && connected
                 .zip(time)
                 .is_some_and(|(connected, time)| time.duration_since(*connected) <= PROBE_LAG)
@@ -281,17 +284,17 @@ impl Run {
         {
             return;
         }
-        let ends = |number: &usize| {
-            let signature: Option<&Signature> = catalogue.signatures().get(*number);
+        let is_ended_by_event = |index: &usize| {
+            let signature: Option<&Signature> = catalogue.signatures().get(*index);
             signature.is_some_and(|s| s.over_when.contains(&event) && !s.persists)
         };
-        let concerned: Vec<usize> = self
+        let signature_indexes: Vec<usize> = self
             .active
             .numbers()
-            .filter(|number| ends(number))
+            .filter(|index| is_ended_by_event(index))
             .collect();
-        for number in concerned {
-            let Some(tally) = self.active.0.get_mut(&number) else {
+        for index in signature_indexes {
+            let Some(tally) = self.active.0.get_mut(&index) else {
                 continue;
             };
             if until.is_some() && tally.last_time() > until {
@@ -307,8 +310,8 @@ impl Run {
                     tally.peers.insert(peer.to_owned());
                 }
             }
-            if let Some(tally) = self.active.0.remove(&number) {
-                self.resolved.merge(number, tally);
+            if let Some(tally) = self.active.0.remove(&index) {
+                self.resolved.merge(index, tally);
                 self.summary.alarm_unconfirmed |= event == OverWhen::Defragmented;
             }
         }

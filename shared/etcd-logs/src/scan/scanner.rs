@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Scans one member's log line by line for signatures (known problems) and events (changes of state).
+//! Each start of the process begins a new run.
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::crash_site;
@@ -88,8 +91,9 @@ pub(crate) struct Scanner<'c> {
     pub(crate) identity: Identity,
     /// The lines before the first start. They may continue a run from an earlier segment.
     pub(super) lines_before_start: Option<Run>,
-    /// The step of the first start line.
+    /// The position of the first start line among those that one start prints.
     pub(super) first_step: u8,
+    /// The matches in the runs before the previous one.
     pub(super) history: Tallies,
     pub(super) previous: Option<Run>,
     pub(super) run: Run,
@@ -135,9 +139,10 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Takes the next line. With `check_writer`, a line of another member is rejected instead.
+    /// Scans the next line. With `reject_other_members`, a line of another member is not scanned, and
+    /// the result says how that member differs.
     #[inline]
-    pub(crate) fn take(&mut self, line: &Line<'_>, check_writer: bool) -> Option<OtherMember> {
+    pub(crate) fn take(&mut self, line: &Line<'_>, reject_other_members: bool) -> Option<OtherMember> {
         let header = &line.meta.header;
         let is_complete = match header.format {
             Format::ZapJson => line.text.ends_with('}'),
@@ -151,7 +156,7 @@ impl<'c> Scanner<'c> {
                 .iter()
                 .all(|candidate| self.changes_nothing(*candidate))
         {
-            self.note_line(line);
+            self.update_stats_and_time(line);
             self.stats.recognized_lines += 1;
             self.run.continued_after_failure = true;
             let run = &self.run.summary;
@@ -164,7 +169,7 @@ impl<'c> Scanner<'c> {
             }
             return None;
         }
-        self.examine(line, check_writer)
+        self.parse_and_match(line, reject_other_members)
     }
 
     #[cold]
@@ -176,24 +181,24 @@ impl<'c> Scanner<'c> {
         // progress can finish after the leader was lost.
         let is_starting = self.run.summary.number > 0 && self.run.summary.ready_line.is_none();
         let since_election = self.time.zip(self.run.leadership.missed_at);
-        let is_new = text.contains("compact tree index")
+        let is_new_compaction = text.contains("compact tree index")
             || text.contains("store.index: compact")
             || text.contains("finished scheduled compaction")
                 && since_election
                     .is_none_or(|(now, then)| now.duration_since(then) > ELECTION_INTERVAL);
-        if is_new && !is_starting {
+        if is_new_compaction && !is_starting {
             self.run.mark_leader_seen(self.catalogue, self.time);
         }
     }
 
-    fn examine(&mut self, line: &Line<'_>, check_writer: bool) -> Option<OtherMember> {
+    fn parse_and_match(&mut self, line: &Line<'_>, reject_other_members: bool) -> Option<OtherMember> {
         let record = Record::parse(line.text, line.meta.header);
         if let Some(other) = self.other_member(line, &record)
-            && check_writer
+            && reject_other_members
         {
             return Some(other);
         }
-        self.note_line(line);
+        self.update_stats_and_time(line);
         let producer = line.meta.producer;
         if matches!(producer, Producer::Rancher | Producer::RancherExit) {
             self.stats.platform = Some(Platform::Rancher);
@@ -226,16 +231,16 @@ impl<'c> Scanner<'c> {
             };
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);
-        let is_second_hand = if record.header.format == Format::Plain {
+        let is_other_program = if record.header.format == Format::Plain {
             self.examine_plain(line, matched)
         } else {
             // etcd's client library writes this in the format of the server.
             record.message.starts_with("retrying of ")
         };
-        self.stats.second_hand_lines += u64::from(recognized && is_second_hand);
+        self.stats.second_hand_lines += u64::from(recognized && is_other_program);
         let is_unexplained = !matched && self.run.summary.signal.is_none();
         if is_unexplained {
-            self.note_unexplained(line.number, &record, producer);
+            self.record_unmatched_line(line.number, &record, producer);
         }
         // `systemctl status` replaces the middle of a long line with dots.
         let is_ellipsized = is_unexplained
@@ -259,7 +264,7 @@ impl<'c> Scanner<'c> {
     }
 
     /// Keeps what a line that matched nothing may say about a problem.
-    fn note_unexplained(&mut self, number: u64, record: &Record<'_>, producer: Producer) {
+    fn record_unmatched_line(&mut self, number: u64, record: &Record<'_>, producer: Producer) {
         let is_warning = record.header.level == Some(Level::Warning)
             && record
                 .field("error")
@@ -280,16 +285,16 @@ impl<'c> Scanner<'c> {
 
     /// Returns whether another program than etcd wrote a line that has no log format.
     fn examine_plain(&mut self, line: &Line<'_>, matched: bool) -> bool {
-        let is_second_hand = line.meta.producer.is_second_hand()
+        let is_other_program = line.meta.producer.is_second_hand()
             || matched && !self.bare_messages && !line.text.contains(".go:");
-        if !is_second_hand {
+        if !is_other_program {
             self.check_signs_of_work(line.text);
         }
-        is_second_hand
+        is_other_program
     }
 
     #[inline]
-    fn note_line(&mut self, line: &Line<'_>) {
+    fn update_stats_and_time(&mut self, line: &Line<'_>) {
         let (meta, stats) = (line.meta, &mut self.stats);
         stats.lines += 1;
         stats.bytes += line.text.len() as u64 + 1;

@@ -112,10 +112,10 @@ impl Scanner<'_> {
                 .is_some_and(is_recent)
     }
 
-    pub(super) fn evidence(&self, number: u64, record: &Record<'_>) -> Evidence {
+    pub(super) fn evidence(&self, line_number: u64, record: &Record<'_>) -> Evidence {
         Evidence {
             file: self.file.clone(),
-            line: number,
+            line: line_number,
             time: self.time,
             text: record.summary(),
         }
@@ -124,20 +124,20 @@ impl Scanner<'_> {
     /// Notes a line after which the process exits.
     pub(super) fn record_failure(
         &mut self,
-        number: u64,
+        line_number: u64,
         record: &Record<'_>,
         found: &[SignatureMatch],
         writer: Writer,
     ) {
-        let line = record.header;
-        let evidence = self.evidence(number, record);
+        let header = record.header;
+        let evidence = self.evidence(line_number, record);
         // The journal can list an exit before the last lines of the process.
         let lacks_reason = |known: &mut Failure| {
             known.evidence.text.is_empty()
                 || known.writer == Writer::Supervisor && known.ids.is_empty()
         };
         self.run.summary.failure.take_if(lacks_reason);
-        if line.format == Format::GoPanic {
+        if header.format == Format::GoPanic {
             self.is_in_stack_trace = true;
             if self.run.panics.len() < MAX_PANICS {
                 self.run.panics.push(PanicTrace {
@@ -150,7 +150,7 @@ impl Scanner<'_> {
             self.run.continued_after_failure = false;
             // etcd 3.5.30 logs "listener failed" after it learns that it was removed. Within a run, an
             // unexplained failure does not replace an explained one.
-            let explained = |t: &Failure| !t.ids.is_empty() && found.is_empty();
+            let explained = |existing: &Failure| !existing.ids.is_empty() && found.is_empty();
             if !self.run.summary.failure.as_ref().is_some_and(explained) {
                 self.run.summary.failure = None;
             }
@@ -170,8 +170,8 @@ impl Scanner<'_> {
             fatal: false,
             ids: Vec::new(),
         });
-        failure.panicked |= line.format == Format::GoPanic;
-        failure.fatal |= line.level == Some(Level::Fatal);
+        failure.panicked |= header.format == Format::GoPanic;
+        failure.fatal |= header.level == Some(Level::Fatal);
         for found in found {
             let id = self
                 .catalogue
@@ -184,6 +184,9 @@ impl Scanner<'_> {
         }
     }
 
+    /// Adds a line to the tally of each signature that it matched. Groups E (identity), H (performance
+    /// and peers) and I (TLS, network and OS) also update the known IDs, connected peers and rejected
+    /// clients.
     fn count_matches(
         &mut self,
         line: &Line<'_>,
@@ -191,8 +194,8 @@ impl Scanner<'_> {
         found: &[SignatureMatch],
         peer: Option<&str>,
     ) {
-        let all = self.catalogue.signatures();
-        let signatures = || found.iter().map(|found| &all[found.signature]);
+        let all_signatures = self.catalogue.signatures();
+        let signatures = || found.iter().map(|found| &all_signatures[found.signature]);
         let is_stale_for =
             |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, Some(peer), self.time));
         let is_stale_probe = match peer {
@@ -204,12 +207,12 @@ impl Scanner<'_> {
         {
             self.run.connected.remove(peer);
         }
-        for (one, signature) in found.iter().zip(signatures()) {
+        for (matched, signature) in found.iter().zip(signatures()) {
             if signature.id == NO_LEADER {
                 self.run.leadership.mark_leaderless(self.time);
             }
             if signature.group == 'E' {
-                self.note_ids(signature, record);
+                self.record_member_and_cluster_ids(signature, record);
             }
             let tallies = if is_stale_probe {
                 &mut self.run.resolved
@@ -218,9 +221,9 @@ impl Scanner<'_> {
             };
             let tally = tallies
                 .0
-                .entry(one.signature)
+                .entry(matched.signature)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
-            tally.add(line, self.time, one.text, peer);
+            tally.add(line, self.time, matched.text, peer);
             if signature.group == 'I'
                 && let Some(host) = rejected_host(record)
             {
@@ -237,12 +240,12 @@ impl Scanner<'_> {
                 found
                     .iter()
                     .map(|other| other.signature)
-                    .filter(|other| *other != one.signature),
+                    .filter(|other| *other != matched.signature),
             );
         }
     }
 
-    fn note_ids(&mut self, signature: &Signature, record: &Record<'_>) {
+    fn record_member_and_cluster_ids(&mut self, signature: &Signature, record: &Record<'_>) {
         let values = || captured(&signature.texts, record);
         let update = |slot: &mut Option<String>, value: Option<&String>| {
             if value.is_some() && slot.as_ref() != value {

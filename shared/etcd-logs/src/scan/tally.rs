@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Counts the lines that match each signature (a known problem), and keeps a few of them as evidence.
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use jiff::Timestamp;
@@ -13,9 +15,9 @@ use crate::line::{sanitize, truncate};
 /// Peers kept per signature.
 pub(super) const MAX_PEERS: usize = 32;
 /// Times kept per signature.
-const RECENT_TIMES: usize = 8;
+const MAX_RECENT_TIMES: usize = 8;
 /// Bytes kept of a line.
-const SAMPLE_BYTES: usize = 8 * 1024;
+const MAX_SAMPLE_BYTES: usize = 8 * 1024;
 
 /// A copy of a line. An incident repeats a message millions of times, so evidence and captured values
 /// are extracted only from the few lines that are still kept at the end.
@@ -54,6 +56,7 @@ pub(super) struct Tally {
     clients: BTreeSet<String>,
     /// Whether some lines name no peer.
     pub(super) anonymous: bool,
+    /// The indexes of other signatures that matched the same lines.
     pub(super) together: BTreeSet<usize>,
     recent: VecDeque<Timestamp>,
 }
@@ -67,7 +70,7 @@ impl Tally {
                 number: line.number,
                 time,
                 header: line.meta.header,
-                text: truncate(line.text, SAMPLE_BYTES).to_owned(),
+                text: truncate(line.text, MAX_SAMPLE_BYTES).to_owned(),
             },
             latest: Vec::new(),
             peers: BTreeSet::new(),
@@ -95,7 +98,7 @@ impl Tally {
         }
         if let Some((_, sample)) = self.latest.last_mut() {
             (sample.number, sample.time, sample.header) = (line.number, time, line.meta.header);
-            truncate(line.text, SAMPLE_BYTES).clone_into(&mut sample.text);
+            truncate(line.text, MAX_SAMPLE_BYTES).clone_into(&mut sample.text);
         }
         match peer {
             Some(peer) => self.note_peer(peer),
@@ -109,7 +112,7 @@ impl Tally {
     }
 
     pub(super) fn note_time(&mut self, time: Timestamp) {
-        if self.recent.len() == RECENT_TIMES {
+        if self.recent.len() == MAX_RECENT_TIMES {
             self.recent.pop_front();
         }
         self.recent.push_back(time);
@@ -151,7 +154,7 @@ impl Tally {
             .for_each(|time| self.note_time(time));
     }
 
-    fn hit(self, catalogue: &Catalogue, signature: usize, over: bool) -> Option<Hit> {
+    fn into_hit(self, catalogue: &Catalogue, signature: usize, is_resolved: bool) -> Option<Hit> {
         let signatures = catalogue.signatures();
         let signature = signatures.get(signature)?;
         let values = self
@@ -173,13 +176,13 @@ impl Tally {
                 .into_iter()
                 .filter_map(|number| Some(signatures.get(number)?.id.clone()))
                 .collect(),
-            over,
+            over: is_resolved,
             recent: self.recent.into(),
         })
     }
 }
 
-/// Tallies by the number of their signature.
+/// Tallies by the index of their signature in the catalogue.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tallies(pub(super) BTreeMap<usize, Tally>);
 
@@ -199,10 +202,10 @@ impl Tallies {
         }
     }
 
-    pub(super) fn hits(self, catalogue: &Catalogue, over: bool) -> impl Iterator<Item = Hit> {
+    pub(super) fn hits(self, catalogue: &Catalogue, is_resolved: bool) -> impl Iterator<Item = Hit> {
         self.0
             .into_iter()
-            .filter_map(move |(signature, tally)| tally.hit(catalogue, signature, over))
+            .filter_map(move |(signature, tally)| tally.into_hit(catalogue, signature, is_resolved))
     }
 
     pub(super) fn numbers(&self) -> impl Iterator<Item = usize> {

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The input and results of a scan. A signature is a known problem in the catalogue, and a run lasts
+//! from one start of the process to its exit.
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
@@ -34,7 +37,7 @@ pub struct Hit {
     pub first: Evidence,
     /// The last matching line.
     pub last: Evidence,
-    /// The latest value of each gap, such as a page number, path or ID.
+    /// The latest value of each placeholder in the patterns, such as a page number, path or ID.
     pub captured: BTreeMap<String, String>,
     /// Ids of the members the lines are about.
     pub peers: Vec<String>,
@@ -106,9 +109,9 @@ pub struct RunSummary {
     pub ready_line: Option<u64>,
     /// The signal that stopped the process.
     pub signal: Option<String>,
-    /// How long it had been serving clients when the signal arrived.
+    /// How long the member had been serving clients when the signal arrived.
     pub served_seconds: Option<i64>,
-    /// Truncated warnings and errors that matched nothing, since it became ready.
+    /// Truncated warnings and errors that matched nothing, since the member became ready.
     pub unreadable_warnings: u64,
     /// The last error that matched nothing, unless the member was seen working after it.
     pub unmatched_error: Option<String>,
@@ -217,13 +220,16 @@ pub(crate) struct Line<'l> {
     pub(crate) number: u64,
     pub(crate) text: &'l str,
     pub(crate) meta: &'l Meta,
-    /// The texts whose literals occur in it.
+    /// The texts whose literals occur in the line.
     pub(crate) candidates: &'l [Candidate],
 }
 
 /// A signature found in a line.
 pub(super) struct SignatureMatch {
+    /// The index of the signature in the catalogue.
     pub(super) signature: usize,
+    /// The index of the matching text in the signature.
     pub(super) text: usize,
+    /// Whether the matched message only wraps another error.
     pub(super) wrapper: bool,
 }

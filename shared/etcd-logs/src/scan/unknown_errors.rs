@@ -21,6 +21,7 @@ const MIN_SILENCE: SignedDuration = SignedDuration::from_mins(5);
 struct UnknownError {
     /// The words of the message, without those that contain numbers.
     key: String,
+    /// The number of occurrences from which the error counts as recurring.
     min_count: u64,
     is_about_peer: bool,
     hit: Hit,
@@ -59,10 +60,10 @@ impl UnknownErrors {
     }
 
     fn insert(&mut self, mut error: UnknownError) {
-        if let Some(at) = self.0.iter().position(|known| known.key == error.key) {
-            let known = self.0.remove(at).hit;
-            error.hit.count += known.count;
-            error.hit.first = known.first;
+        if let Some(index) = self.0.iter().position(|existing| existing.key == error.key) {
+            let existing = self.0.remove(index).hit;
+            error.hit.count += existing.count;
+            error.hit.first = existing.first;
         } else if self.0.len() == MAX_MESSAGES {
             self.0.remove(0);
         }

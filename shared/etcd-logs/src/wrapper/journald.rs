@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Strips the header that journald or syslog adds to a line, and identifies the program that wrote it.
+
 use super::{Producer, Unwrapped, label_of};
 use crate::format::{rfc3339, time_of_day};
 use crate::line::{Wrapper, truncate};
@@ -8,7 +10,7 @@ use crate::line::{Wrapper, truncate};
 /// The date is skipped, so its language does not matter.
 pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     let mut rest = line;
-    let mut next = || {
+    let mut next_word = || {
         let text = rest.trim_ascii_start();
         let end = text
             .bytes()
@@ -18,19 +20,20 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
         rest = after;
         (!word.is_empty()).then_some((word, after))
     };
-    let (stamp, clock) = std::iter::from_fn(&mut next)
+    let (timestamp, clock) = std::iter::from_fn(&mut next_word)
         .take(6)
         .find_map(|(word, _)| Some((word, parse_clock(word)?)))?;
     let mut host = "";
+    // At most a zone, a host and the program's tag follow the time.
     for _ in 0..3 {
-        let (word, text) = next()?;
+        let (word, text) = next_word()?;
         let is_syslog =
-            stamp.len() == 8 && !host.is_empty() && line.as_bytes().get(4) != Some(&b'-');
+            timestamp.len() == 8 && !host.is_empty() && line.as_bytes().get(4) != Some(&b'-');
         if let Some(program) = program_in_tag(word, is_syslog) {
             let text = text.strip_prefix(' ').unwrap_or(text);
             let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
             unwrapped.label = host.into();
-            unwrapped.meta.wrapper_time = rfc3339(stamp);
+            unwrapped.meta.wrapper_time = rfc3339(timestamp);
             unwrapped.meta.clock = Some(clock);
             unwrapped.meta.producer = producer_of(program, text);
             return Some(unwrapped);
@@ -88,23 +91,23 @@ fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
 
 /// Classifies a journal entry by the program that wrote it, and by whether it concerns etcd.
 pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
-    let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
+    let contains_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
     match program {
         "etcd" => Producer::Etcd,
-        "kernel" if has(&["(etcd)", "task=etcd,", "(k3s-server)", "task=k3s-server,"]) => {
+        "kernel" if contains_any(&["(etcd)", "task=etcd,", "(k3s-server)", "task=k3s-server,"]) => {
             Producer::Unknown
         }
         "systemd" | "init.scope"
-            if has(&[
+            if contains_any(&[
                 "etcd.service",
                 "etcd-member.service",
                 "k3s.service",
                 "rke2-server.service",
             ]) =>
         {
-            if has(&["oom", "OOM"]) {
+            if contains_any(&["oom", "OOM"]) {
                 Producer::Unknown
-            } else if has(&[
+            } else if contains_any(&[
                 "ain process exited",
                 "Failed with result",
                 "Deactivated",
@@ -115,7 +118,7 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 Producer::Foreign
             }
         }
-        "kubelet" if has(&["container=etcd "]) => Producer::Client,
+        "kubelet" if contains_any(&["container=etcd "]) => Producer::Client,
         "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => Producer::Foreign,
         // These embed etcd or pass its output on.
         "k3s" | "rke2" | "k0s" | "docker" | "podman" | "conmon" | "sh" | "bash" | "env" => {

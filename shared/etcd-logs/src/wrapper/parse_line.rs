@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses a single log line into an owned [`LogLine`].
+
 use super::unwrap_line;
 use crate::format::Record;
 use crate::format::json::unescape;

@@ -11,7 +11,7 @@ use crate::format::{Header, rfc3339, time_of_day};
 use crate::line::{Wrapper, truncate};
 
 /// How far into a line a record may start.
-const PREFIX_BYTES: usize = 1024;
+const MAX_PREFIX_BYTES: usize = 1024;
 
 /// Strips `[pod/NAME/CONTAINER] ` from `kubectl logs --prefix`, and `NAME  | ` from Docker Compose.
 pub(super) fn strip_source_name(line: &str) -> Option<Unwrapped<'_>> {
@@ -46,17 +46,17 @@ pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
         return None;
     }
     let mut in_word = false;
-    for (at, c) in truncate(line, PREFIX_BYTES).char_indices() {
+    for (offset, c) in truncate(line, MAX_PREFIX_BYTES).char_indices() {
         let was_in_word = std::mem::replace(&mut in_word, c.is_alphanumeric());
         if was_in_word && in_word || c == ' ' {
             continue;
         }
-        let (before, rest) = line.split_at(at);
+        let (before, rest) = line.split_at(offset);
         let text: Cow<'_, str> = if rest.starts_with(r#"{\"level\""#) {
             unescape(split_string(rest).map_or(rest, |(content, _)| content))
         } else if rest.starts_with(r#"{""level"""#) {
             rest.replace("\"\"", "\"").into()
-        } else if at > 0 && starts_record(rest) {
+        } else if offset > 0 && starts_record(rest) {
             rest.into()
         } else {
             continue;
@@ -75,7 +75,7 @@ fn starts_record(text: &str) -> bool {
         text.starts_with("{\"")
             && ["\"log\"", "\"message\"", "\"msg\"", "_lines\""]
                 .iter()
-                .any(|key| truncate(text, 4 * PREFIX_BYTES).contains(key))
+                .any(|key| truncate(text, 4 * MAX_PREFIX_BYTES).contains(key))
     };
     Header::of_record(text).is_some()
         || is_envelope()
@@ -158,14 +158,14 @@ pub(crate) fn log_stem(path: &str) -> &str {
             return stem;
         }
     }
-    let name_at = path.rfind(['/', '\\']).map_or(0, |at| at + 1);
-    let (directory, name) = path.split_at(name_at);
+    let name_start = path.rfind(['/', '\\']).map_or(0, |offset| offset + 1);
+    let (directory, name) = path.split_at(name_start);
     match name.split_once(".log") {
         // The kubelet numbers the files of one container.
         Some((number, _)) if number.parse::<u32>().is_ok() && directory.ends_with("etcd/") => {
             directory
         }
-        Some((stem, _)) => truncate(path, name_at + stem.len()),
+        Some((stem, _)) => truncate(path, name_start + stem.len()),
         None => path,
     }
 }
@@ -175,7 +175,7 @@ mod tests {
     use super::label_of;
 
     #[test]
-    fn an_id_of_one_line_does_not_name_a_member() {
+    fn uuids_and_trace_ids_are_left_out_of_the_label() {
         assert_eq!(label_of("f81d4fae-7dec-11d0-a765-00a0c91e6bf6 cp1 "), "cp1");
         assert_eq!(
             label_of("cp1 trace=abf92f3577b34da6a3ce929d0e0e4736 "),

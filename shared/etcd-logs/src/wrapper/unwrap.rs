@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Removes the wrappers of a line: the prefixes and envelopes that runtimes, journals and log viewers
+//! add.
+
 use std::borrow::Cow;
 
 use jiff::Timestamp;
@@ -12,7 +15,7 @@ use crate::matching::SEARCHED_BYTES;
 /// The most wrappers that are removed from one line.
 const MAX_WRAPPERS: usize = 6;
 
-/// Tried in this order, and again on what is inside.
+/// The parsers of wrappers. They are tried in this order, and again on the unwrapped text.
 const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
     runtime::docker_json,
     runtime::cri,
@@ -78,9 +81,10 @@ impl Meta {
         const ZONE_STEP: u64 = 15 * 60;
         match (self.header.time, self.wrapper_time) {
             (Some(own), Some(outer)) => {
-                let apart = own.as_second().abs_diff(outer.as_second());
-                let is_zone = apart < 15 * 3600 && (apart + 5) % ZONE_STEP <= 10;
-                Some(if is_zone { outer } else { own })
+                let seconds_apart = own.as_second().abs_diff(outer.as_second());
+                // A zone offset is a multiple of 15 minutes below 15 hours. The times may be 5 s off.
+                let is_zone_offset = seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP <= 10;
+                Some(if is_zone_offset { outer } else { own })
             }
             (own, outer) => own.or(outer),
         }
@@ -162,11 +166,11 @@ impl<'l> Unwrapped<'l> {
 /// Removes every wrapper from `line`.
 #[inline]
 pub(crate) fn unwrap_line(line: &str) -> Unwrapped<'_> {
-    unwrap(line, MAX_WRAPPERS)
+    unwrap_to_depth(line, MAX_WRAPPERS)
 }
 
 #[inline(always)]
-fn unwrap(line: &str, depth: usize) -> Unwrapped<'_> {
+fn unwrap_to_depth(line: &str, depth: usize) -> Unwrapped<'_> {
     match Header::of_record(line) {
         Some(header) => Unwrapped::bare(line.trim_ascii_end().into(), header),
         None => remove_wrapper(line, depth),
@@ -190,8 +194,8 @@ fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
         return outer;
     }
     let inner = match &outer.text {
-        Cow::Borrowed(text) => unwrap(text, depth - 1),
-        Cow::Owned(text) => unwrap(text, depth - 1).into_owned(),
+        Cow::Borrowed(text) => unwrap_to_depth(text, depth - 1),
+        Cow::Owned(text) => unwrap_to_depth(text, depth - 1).into_owned(),
     };
     inner.inside(outer)
 }

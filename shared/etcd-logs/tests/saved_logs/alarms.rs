@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests when NOSPACE alarms and hash mismatches count as resolved.
+
 use super::*;
 
-fn full(version: &str) -> String {
+fn nospace_log(version: &str) -> String {
     start(0, "a", version)
         + &ready(1)
         + &zap(
@@ -20,7 +22,7 @@ fn defragmented(change: i64) -> String {
 
 #[test]
 fn an_alarm_outlasts_a_restart_until_it_is_disarmed() {
-    let restarted = full("3.5.30") + &start(900, "a", "3.5.30") + &ready(901);
+    let restarted = nospace_log("3.5.30") + &start(900, "a", "3.5.30") + &ready(901);
     assert_eq!(cause(&diagnose(&restarted)), "nospace");
     for end in ["alarm disarmed", "starting local member"] {
         let log = restarted.clone() + &zap(902, "info", end, "");
@@ -31,9 +33,9 @@ fn an_alarm_outlasts_a_restart_until_it_is_disarmed() {
 #[test]
 fn a_defragmentation_does_not_prove_that_an_alarm_is_gone() {
     for log in [
-        full("3.5.30") + &defragmented(-5_000_000),
-        full("3.6.14") + &defragmented(-4096),
-        full("3.6.14")
+        nospace_log("3.5.30") + &defragmented(-5_000_000),
+        nospace_log("3.6.14") + &defragmented(-4096),
+        nospace_log("3.6.14")
             + &defragmented(-5_000_000)
             + &zap(
                 400,
@@ -51,7 +53,7 @@ fn a_defragmentation_does_not_prove_that_an_alarm_is_gone() {
         "failed to apply request",
         r#","error":"etcdserver: no space""#,
     );
-    let freed = diagnose(full("3.6.14") + &defragmented(-5_000_000) + &rejected);
+    let freed = diagnose(nospace_log("3.6.14") + &defragmented(-5_000_000) + &rejected);
     assert_eq!((freed.verdict, cause(&freed)), (Verdict::Unknown, ""));
     assert!(freed.notes[0].text.contains("disarmed"));
 }
@@ -81,7 +83,7 @@ fn a_hash_mismatch_ends_on_releases_that_do_not_log_disarming() {
 
 #[test]
 fn a_full_database_gets_the_defrag_command_on_supported_platforms() {
-    let found = diagnose(full("3.5.30")).cause.unwrap();
+    let found = diagnose(nospace_log("3.5.30")).cause.unwrap();
     assert_eq!(found.command.unwrap(), "kubectl etcd-replace defrag");
     let peer = zap(
         3,
@@ -89,7 +91,7 @@ fn a_full_database_gets_the_defrag_command_on_supported_platforms() {
         "added member",
         r#","url":"http://db-0.db.prod.svc:2380""#,
     );
-    let found = diagnose(full("3.5.30") + &peer).cause.unwrap();
+    let found = diagnose(nospace_log("3.5.30") + &peer).cause.unwrap();
     assert_eq!(found.command, None);
     assert!(found.remedy.starts_with("With etcdctl"), "{}", found.remedy);
 }

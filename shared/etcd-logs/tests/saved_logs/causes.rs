@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests which problem in a log is reported as the root cause, and with which advice.
+
 use super::*;
 
 fn error(second: i64, level: &str, message: &str, error: &str) -> String {
@@ -69,22 +71,22 @@ fn the_root_cause_comes_first() {
 #[test]
 fn an_oom_kill_is_recognized_whoever_reports_it() {
     let killed = "systemd[1]: etcd.service: Main process exited, code=killed, status=9/KILL";
-    let with = |lines: &str| {
+    let diagnose_journal = |lines: &str| {
         diagnose(shapes::wrapped(
             "Mar 03 04:05:06 @ $L",
             "n1",
             &format!("etcd[7]: {}{lines}", ready(0)),
         ))
     };
-    assert_eq!(cause(&with(killed)), "unit-killed");
+    assert_eq!(cause(&diagnose_journal(killed)), "unit-killed");
     for line in [
         "systemd[1]: etcd.service: Failed with result 'oom-kill'.",
         "kernel: [9.100000] Out of memory: Kill process 7 (etcd) score 880 or sacrifice child",
         "kernel: oom-kill:constraint=CONSTRAINT_NONE,task=etcd,pid=7,uid=0",
         "etcd[7]: fatal error: runtime: out of memory",
     ] {
-        assert_eq!(cause(&with(line)), "oom", "{line}");
-        assert_eq!(cause(&with(&format!("{killed}\n{line}"))), "oom", "{line}");
+        assert_eq!(cause(&diagnose_journal(line)), "oom", "{line}");
+        assert_eq!(cause(&diagnose_journal(&format!("{killed}\n{line}"))), "oom", "{line}");
     }
 }
 
@@ -176,7 +178,7 @@ fn an_error_without_a_signature_is_mentioned() {
 }
 
 #[test]
-fn the_version_in_the_log_hides_no_text() {
+fn a_signature_matches_whatever_the_logged_version() {
     for version in ["3.4.23", "3.5.5", "3.6.4", "4.0.0"] {
         let torn = error(
             1,

@@ -11,7 +11,7 @@ fn slow(message: &str, took: &str) -> String {
 }
 
 #[test]
-fn one_line_counts_if_it_is_all_there_is() {
+fn a_single_line_is_enough_for_a_finding() {
     let found = diagnose("Error from server: etcdserver: request timed out\n");
     assert_eq!(cause(&found), "timeout");
     let found = diagnose(slow("apply request took too long", "180ms"));

@@ -89,7 +89,7 @@ const FAILURES: &[(&str, Verdict, &str, &str)] = &[
     ),
 ];
 
-fn failure(name: &str) -> String {
+fn read_failure_log(name: &str) -> String {
     let root = env!("CARGO_MANIFEST_DIR");
     std::fs::read_to_string(format!("{root}/tests/data/failures/{name}.log")).unwrap()
 }
@@ -103,7 +103,7 @@ fn report(log: &str) -> String {
 #[test]
 fn each_failure_has_its_verdict_cause_and_advice() {
     for (name, verdict, id, words) in FAILURES {
-        let log = failure(name);
+        let log = read_failure_log(name);
         let (found, report) = (diagnose(&log), report(&log));
         assert_eq!((found.verdict, cause(&found)), (*verdict, *id), "{name}");
         assert!(report.contains(words), "{report}");
@@ -114,7 +114,7 @@ fn each_failure_has_its_verdict_cause_and_advice() {
 #[test]
 fn each_failure_is_the_same_in_every_shape() {
     for (name, _, id, _) in FAILURES {
-        shapes::assert_same_in_every_shape(&failure(name), id);
+        shapes::assert_same_in_every_shape(&read_failure_log(name), id);
     }
 }
 
@@ -127,7 +127,7 @@ fn a_live_check_finds_the_same_cause() {
         .iter()
         .filter(|(name, ..)| !needs_systemd.contains(name))
     {
-        let scan = catalogue.scan(failure(name).lines()).unwrap();
+        let scan = catalogue.scan(read_failure_log(name).lines()).unwrap();
         assert_eq!(cause(&catalogue.diagnose(&scan)), *id, "{name}");
     }
 }
@@ -137,9 +137,9 @@ fn an_unsupported_platform_gets_none_of_our_commands() {
     let bitnami = start(0, "db-etcd-0", "3.5.19")
         .replace(r#""name""#, r#""data-dir":"/bitnami/etcd/data","name""#);
     for log in [
-        failure("statefulset-removed"),
+        read_failure_log("statefulset-removed"),
         bitnami.clone() + &crash(1),
-        bitnami + &failure("no-leader").replace("2027-03-03", "2027-03-04"),
+        bitnami + &read_failure_log("no-leader").replace("2027-03-03", "2027-03-04"),
     ] {
         let report = report(&log);
         assert!(report.contains("not a supported platform"), "{report}");

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the limits on input, and the escaping of control characters.
+
 use super::*;
 
 #[test]

@@ -105,7 +105,7 @@ fn causes(members: &[MemberLog]) -> Vec<(&str, &str)> {
         .collect()
 }
 
-/// What must not depend on how a log was saved.
+/// Returns the parts of a diagnosis that must not depend on how the log was saved.
 fn outcome(diagnosis: &LogDiagnosis) -> (Verdict, MemberState, Option<(String, u64)>, u64) {
     let cause = diagnosis
         .cause

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests how lines and files are assigned to members and put in time order.
+
 use super::*;
 
 #[test]

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Seeded, so every run tries the same cases. Set `PROPTEST_CASES` for a longer run.
+//! Property tests of wrapped, reordered, rotated and fuzzed logs.
+//!
+//! They are seeded, so every run tries the same cases. Set `PROPTEST_CASES` for a longer run.
 
 use std::sync::LazyLock;
 
@@ -80,9 +82,9 @@ proptest! {
     }
 
     #[test]
-    fn rotating_at_any_line_changes_no_verdict(log in any_log(), at: Index) {
+    fn rotating_at_any_line_changes_no_verdict(log in any_log(), position: Index) {
         let lines: Vec<&str> = log.split_inclusive('\n').collect();
-        let (old, new) = lines.split_at(1 + at.index(lines.len() - 1));
+        let (old, new) = lines.split_at(1 + position.index(lines.len() - 1));
         let files = [("etcd.log.1", old.concat()), ("etcd.log", new.concat())];
         let (members, whole) = (read_files(&files).unwrap(), diagnose(&log));
         prop_assert_eq!(members.len(), 1);
@@ -95,8 +97,8 @@ proptest! {
         edits in vec((0..4, any::<[Index; 3]>(), any::<u8>()), 1..24),
     ) {
         let mut bytes = seed.get(&SEEDS).clone();
-        for (kind, [at, which, from], byte) in edits {
-            let at = at.index(bytes.len() + 1);
+        for (kind, [position, which, from], byte) in edits {
+            let position = position.index(bytes.len() + 1);
             let other = which.get(&SEEDS);
             let (removed, inserted) = match kind {
                 0 => (1, vec![byte]),
@@ -104,7 +106,7 @@ proptest! {
                 2 => (0, which.get(TOKENS).as_bytes().to_vec()),
                 _ => (0, other[from.index(other.len())..].iter().take(600).copied().collect()),
             };
-            bytes.splice(at..bytes.len().min(at + removed), inserted);
+            bytes.splice(position..bytes.len().min(position + removed), inserted);
         }
         if let Ok(members) = read(bytes) {
             limits::assert_printable(&members);

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests that a diagnosis does not depend on the log's shape: the prefix, export format, encoding or
+//! line wrapping with which it was saved.
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -64,7 +67,7 @@ fn folded(log: &str, columns: usize) -> String {
 
 fn truncated(log: &str, columns: usize, mark: &str) -> String {
     each_line(log, |line| match line.char_indices().nth(columns) {
-        Some((at, _)) => format!("{}{mark}", &line[..at]),
+        Some((offset, _)) => format!("{}{mark}", &line[..offset]),
         None => line.to_owned(),
     })
 }
@@ -146,7 +149,7 @@ pub fn shapes(log: &str) -> Vec<(&'static str, Vec<u8>)> {
 pub fn assert_same_in_every_shape(log: &str, expected_cause: &str) {
     let plain = diagnose(log);
     assert_eq!(cause(&plain), expected_cause);
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for (name, bytes) in shapes(log) {
         let found = read(bytes)
             .map(|members| Vec::from_iter(members.iter().map(|log| outcome(&log.diagnosis))));
@@ -154,14 +157,14 @@ pub fn assert_same_in_every_shape(log: &str, expected_cause: &str) {
             .as_ref()
             .is_ok_and(|found| *found == [outcome(&plain)])
         {
-            wrong.push(format!("{name:?}: {found:?}"));
+            mismatches.push(format!("{name:?}: {found:?}"));
         }
     }
     assert!(
-        wrong.is_empty(),
+        mismatches.is_empty(),
         "expected {:?}\n{}",
         outcome(&plain),
-        wrong.join("\n")
+        mismatches.join("\n")
     );
 }
 

@@ -42,30 +42,30 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
         return None;
     }
     let (mut rows, mut retries, mut has_json) = (Vec::new(), Vec::new(), false);
-    let (mut kept, mut rest) = (String::new(), text);
+    let (mut other_text, mut rest) = (String::new(), text);
     while let Some(raw) = rest.split_inclusive('\n').next() {
         let line = raw.trim();
         let mut length = raw.len();
-        if let Some((found, bytes)) = parse_json_document(line, rest) {
-            rows.extend(found);
+        if let Some((json_rows, bytes)) = parse_json_document(line, rest) {
+            rows.extend(json_rows);
             (length, has_json) = (bytes, true);
         } else if line.starts_with('{') && line.contains("retrying of unary invoker failed") {
             retries.push(line);
         } else if text::parse_line(line, &mut rows).is_none() && !is_prompt_or_summary(line) {
-            kept.push_str(raw.trim_end_matches('\n'));
+            other_text.push_str(raw.trim_end_matches('\n'));
         }
         // Evidence keeps its line numbers.
-        kept.extend(rest[..length].matches('\n'));
+        other_text.extend(rest[..length].matches('\n'));
         rest = &rest[length..];
     }
-    if rows.is_empty() && !(has_json && kept.trim().is_empty()) {
+    if rows.is_empty() && !(has_json && other_text.trim().is_empty()) {
         return None;
     }
     let output = output.get_or_insert_default();
     for row in rows {
         add_row(output, row, &retries);
     }
-    output.reached_etcd().then_some(kept)
+    output.reached_etcd().then_some(other_text)
 }
 
 /// Parses the JSON document at the start of `text`, and returns its rows and its length.
@@ -85,13 +85,14 @@ fn is_prompt_or_summary(line: &str) -> bool {
     line == "Error: unhealthy cluster" || line.split_once("etcdctl ").is_some_and(is_prompt)
 }
 
+/// Returns the results for `endpoint`, and adds an empty entry if there is none.
 fn answer_for(output: &mut EtcdctlOutput, endpoint: String) -> &mut Answer {
-    let known = output
+    let existing = output
         .answers
         .iter()
         .position(|answer| answer.endpoint == endpoint);
-    let position = known.unwrap_or(output.answers.len());
-    if known.is_none() {
+    let position = existing.unwrap_or(output.answers.len());
+    if existing.is_none() {
         output.answers.push(Answer {
             endpoint,
             ..Answer::default()
@@ -112,7 +113,7 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
     };
     match row {
         Row::Member(member) => {
-            output.members.retain(|known| known.id != member.id);
+            output.members.retain(|existing| existing.id != member.id);
             output.members.push(member);
         }
         Row::Alarm(alarm) => output.alarms.push(alarm),
@@ -161,9 +162,9 @@ pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(
         .alarms
         .dedup_by(|alarm, kept| alarm == kept || alarm.kind == kept.kind && alarm.member_id.0 == 0);
     for new in file.answers {
-        let known = answer_for(output, new.endpoint);
-        known.status = new.status.or(known.status.take());
-        known.health = new.health.or(known.health.take());
+        let existing = answer_for(output, new.endpoint);
+        existing.status = new.status.or(existing.status.take());
+        existing.health = new.health.or(existing.health.take());
     }
     if output
         .members

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The output of `-w json`, and of etcd's HTTP gateway.
+//! Parses the output of etcdctl's `-w json`, and of etcd's HTTP gateway.
 
 use diagnosis::model::{
     Alarm, AlarmKind, ClusterId, ListedMember, MemberId, ResponseHeader, Status,
@@ -13,14 +13,14 @@ use super::row::{Row, alarm_kind};
 /// Parses the results in a document, or returns `None` if etcdctl did not write it.
 pub(super) fn rows(document: &Value) -> Option<Vec<Row>> {
     if let Some(members) = document["members"].as_array() {
-        members.iter().map(member).collect()
+        members.iter().map(parse_member).collect()
     } else if let Some(alarms) = document["alarms"].as_array() {
-        Some(alarms.iter().map(alarm).collect())
+        Some(alarms.iter().map(parse_alarm).collect())
     } else if let Some(fields) = document.as_object() {
         // An empty alarm list has at most a header.
         fields.keys().all(|name| name == "header").then(Vec::new)
     } else {
-        document.as_array()?.iter().map(endpoint).collect()
+        document.as_array()?.iter().map(parse_endpoint).collect()
     }
 }
 
@@ -43,21 +43,21 @@ fn text(value: &Value) -> String {
     sanitize(value.as_str().unwrap_or_default())
 }
 
-fn texts(value: &Value) -> Vec<String> {
+fn sanitized_strings(value: &Value) -> Vec<String> {
     value.as_array().into_iter().flatten().map(text).collect()
 }
 
-fn member(value: &Value) -> Option<Row> {
+fn parse_member(value: &Value) -> Option<Row> {
     Some(Row::Member(ListedMember {
         id: MemberId(id(value.get("ID")?)),
         name: text(&value["name"]),
-        peer_urls: texts(value.get("peerURLs")?),
-        client_urls: texts(&value["clientURLs"]),
+        peer_urls: sanitized_strings(value.get("peerURLs")?),
+        client_urls: sanitized_strings(&value["clientURLs"]),
         is_learner: value["isLearner"] == true,
     }))
 }
 
-fn alarm(value: &Value) -> Row {
+fn parse_alarm(value: &Value) -> Row {
     Row::Alarm(Alarm {
         member_id: MemberId(id(&value["memberID"])),
         kind: match number(&value["alarm"]) {
@@ -68,7 +68,7 @@ fn alarm(value: &Value) -> Row {
     })
 }
 
-fn endpoint(value: &Value) -> Option<Row> {
+fn parse_endpoint(value: &Value) -> Option<Row> {
     if let Some(is_healthy) = value["health"].as_bool() {
         let health = is_healthy
             .then_some(())
@@ -92,7 +92,7 @@ fn endpoint(value: &Value) -> Option<Row> {
         raft_index: number(&status["raftIndex"]),
         raft_term: number(&status["raftTerm"]),
         raft_applied_index: number(&status["raftAppliedIndex"]),
-        errors: texts(&status["errors"]),
+        errors: sanitized_strings(&status["errors"]),
         is_learner: status["isLearner"] == true,
         storage_version: text(&status["storageVersion"]),
     };

@@ -6,7 +6,9 @@ use diagnosis::model::{Alarm, AlarmKind, ListedMember, MemberId, Status};
 
 pub(super) enum Row {
     Member(ListedMember),
+    /// An endpoint with its status or error.
     Status(String, Result<Status, String>),
+    /// An endpoint with the result of its health check.
     Health(String, Result<(), String>),
     Alarm(Alarm),
 }

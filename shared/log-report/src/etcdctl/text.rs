@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The output of `-w simple` and `-w table`, which have the same columns.
+//! Parses the output of etcdctl's `-w simple` and `-w table`, which have the same columns.
 
 use diagnosis::model::{ListedMember, MemberId, ResponseHeader, Status};
 use diagnosis::saved::UNNAMED_LEADER;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the cluster's verdict when the members' logs are incomplete or contradict each other.
+
 use super::*;
 
 /// A zap line with the time of the last line in the recording.
@@ -12,7 +14,7 @@ fn last_line(level: &str, message: &str) -> String {
     )
 }
 
-fn with_line(mut files: Files, members: &[usize], line: &str) -> Report {
+fn diagnose_with_appended_line(mut files: Files, members: &[usize], line: &str) -> Report {
     members
         .iter()
         .for_each(|member| files[member - 1].1.extend(line.bytes()));
@@ -23,7 +25,7 @@ fn with_line(mut files: Files, members: &[usize], line: &str) -> Report {
 fn a_member_that_is_cut_off_does_not_mean_a_lost_quorum() {
     let mut files = HEALTHY.logs("@.log");
     files[0].1 = TWO_LOST.log(1).into();
-    let report = with_line(files, &[2, 3], &last_line("info", "compact tree index"));
+    let report = diagnose_with_appended_line(files, &[2, 3], &last_line("info", "compact tree index"));
     assert_eq!(
         outcome(&report),
         (Verdict::Degraded, vec![NoLeader, Working, Working])
@@ -34,7 +36,7 @@ fn a_member_that_is_cut_off_does_not_mean_a_lost_quorum() {
 #[test]
 fn recovery_is_advised_only_if_a_majority_has_crashed() {
     let crash = last_line("fatal", "walpb: crc mismatch");
-    let one = with_line(ONE_LOST.logs("@.log"), &[3], &crash);
+    let one = diagnose_with_appended_line(ONE_LOST.logs("@.log"), &[3], &crash);
     assert_eq!(
         outcome(&one),
         (Verdict::Degraded, vec![Working, Working, Down])
@@ -44,7 +46,7 @@ fn recovery_is_advised_only_if_a_majority_has_crashed() {
             .unwrap()
             .contains("replace recover")
     );
-    let two = with_line(HEALTHY.logs("@.log"), &[2, 3], &crash);
+    let two = diagnose_with_appended_line(HEALTHY.logs("@.log"), &[2, 3], &crash);
     assert_eq!(
         outcome(&two),
         (Verdict::QuorumLost, vec![Unknown, Down, Down])
@@ -97,7 +99,7 @@ fn etcdctl_on_an_isolated_node_does_not_mean_a_lost_quorum() {
     let mut files = HEALTHY.logs("@.log");
     files[0].1 = TWO_LOST.log(1).into();
     files.push(file("status", TWO_LOST.output("endpoint-status.json")));
-    let report = with_line(files, &[2, 3], &last_line("info", "compact tree index"));
+    let report = diagnose_with_appended_line(files, &[2, 3], &last_line("info", "compact tree index"));
     assert_unknown(&report, 4, "disagree about m2, m3");
 }
 
@@ -107,6 +109,6 @@ fn a_forced_member_beside_its_former_peers_is_not_healthy() {
         "info",
         "866b099dbb43bd6a switched to configuration voters=(9685845996646677866)",
     );
-    let report = with_line(HEALTHY.logs("@.log"), &[1], &forced);
+    let report = diagnose_with_appended_line(HEALTHY.logs("@.log"), &[1], &forced);
     assert_unknown(&report, 1, "the cluster has split");
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the diagnosis of saved etcdctl output, alone and together with logs.
+
 use super::*;
 
 #[test]

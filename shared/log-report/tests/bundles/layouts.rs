@@ -1,25 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests that etcd's logs are found in each collector's bundle layout and in each archive format.
+
 use super::*;
 
 /// The crash of an application's own etcd, which must not be read.
-const OTHER: &str = "2020-01-01 00:00:00.000000 C | etcdmain: walpb: crc mismatch\n";
+const UNRELATED_CRASH: &str = "2020-01-01 00:00:00.000000 C | etcdmain: walpb: crc mismatch\n";
 
 fn bundles(stage: &Stage) -> Vec<Files> {
-    let with = |log: &str, other: &str, outputs: &[(&str, &str)]| {
+    let bundle = |log: &str, other: &str, outputs: &[(&str, &str)]| {
         let outputs = outputs
             .iter()
             .map(|(path, name)| file(path, stage.output(name)));
         stage
             .logs(log)
             .into_iter()
-            .chain([file(other, OTHER)])
+            .chain([file(other, UNRELATED_CRASH)])
             .chain(outputs)
             .collect()
     };
     vec![
-        with("@.txt", "pod.yaml", &[]),
-        with(
+        bundle("@.txt", "pod.yaml", &[]),
+        bundle(
             "m1/rke2/podlogs/kube-system-etcd-@",
             "m1/rke2/podlogs/cattle-system-rancher-0",
             &[
@@ -27,18 +29,18 @@ fn bundles(stage: &Stage) -> Vec<Files> {
                 ("m1/etcd/endpointstatus", "endpoint-status.table"),
             ],
         ),
-        with(
+        bundle(
             "@/rke2/podlogs/kube-system_etcd-@_0a1b/etcd/0.log",
             "m1/rke2/podlogs/shop_etcd-0_0a1b/etcd/0.log",
             &[],
         ),
-        with(
+        bundle(
             "@/rke/containerlogs/etcd",
             "m1/rancher/containerlogs/server-1",
             &[],
         ),
-        with("@/journald/k3s", "m1/systemlogs/syslog", &[]),
-        with(
+        bundle("@/journald/k3s", "m1/systemlogs/syslog", &[]),
+        bundle(
             "image/namespaces/openshift-etcd/pods/etcd-@/etcd/etcd/logs/current.log",
             "image/namespaces/openshift-etcd/pods/etcd-m1/etcd-metrics/etcd-metrics/logs/current.log",
             &[
@@ -49,12 +51,12 @@ fn bundles(stage: &Stage) -> Vec<Files> {
                 ),
             ],
         ),
-        with(
+        bundle(
             "@/service-logs/etcd.log",
             "m1/kubernetes-logs/kube-system/cilium-etcd.log",
             &[],
         ),
-        with(
+        bundle(
             "sos-@/sos_commands/etcd/journalctl_--no-pager_--unit_etcd",
             "sos-m1/sos_logs/sos.log",
             &[(
@@ -62,7 +64,7 @@ fn bundles(stage: &Stage) -> Vec<Files> {
                 "member-list.simple",
             )],
         ),
-        with(
+        bundle(
             "sos-@/sos_strings/kubernetes/var.log.pods.kube-system_etcd-@_0a1b.etcd.0.log.tailed",
             "sos-m1/sos_strings/kubernetes/var.log.pods.shop_etcd-0_0a1b.etcd.0.log.tailed",
             &[(
@@ -70,7 +72,7 @@ fn bundles(stage: &Stage) -> Vec<Files> {
                 "member-list.simple",
             )],
         ),
-        with(
+        bundle(
             "sos-@/sos_commands/logs/journalctl_--no-pager",
             "sos-m1/sos_logs/sos.log",
             &[],
@@ -119,7 +121,7 @@ fn the_bundles_of_several_nodes_are_read_together() {
 #[test]
 fn the_crash_of_a_previous_container_is_history() {
     let mut files = HEALTHY.logs("podlogs/kube-system-etcd-@");
-    files.push(file("podlogs/kube-system-etcd-m1-previous", OTHER));
+    files.push(file("podlogs/kube-system-etcd-m1-previous", UNRELATED_CRASH));
     HEALTHY.check(&as_directory(&files).unwrap());
 }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests bundles that exceed a limit, are truncated or contain links.
+
 use super::*;
 
 fn header(kind: tar::EntryType, size: u64) -> Vec<u8> {

@@ -19,6 +19,7 @@ use log_report::Report;
 
 type Files = Vec<(String, Vec<u8>)>;
 
+/// A point in the recording, with the conclusion that is expected there.
 struct Stage {
     name: &'static str,
     /// The length of each member's log at this stage.
