@@ -76,7 +76,7 @@ pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
 /// Lists the cached member and node names. It adds the context's current nodes if the API server
 /// responds quickly and needs no interactive login.
 pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<CompletionCandidate> {
-    let known = cached_topologies();
+    let topologies = cached_topologies();
     let selection = KubeOptions {
         kubeconfig,
         context,
@@ -84,18 +84,18 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
     };
     let current = kubernetes::current_context(&selection).ok().flatten();
     // If this context is cached, the clusters of other contexts are irrelevant.
-    let of_context: Vec<Topology> = known
+    let context_topologies: Vec<Topology> = topologies
         .iter()
         .filter(|topology| current.as_ref().is_some_and(|c| topology.is_of(c)))
         .cloned()
         .collect();
-    let known = if of_context.is_empty() {
-        known
+    let topologies = if context_topologies.is_empty() {
+        topologies
     } else {
-        of_context
+        context_topologies
     };
     let mut names = BTreeMap::new();
-    for topology in &known {
+    for topology in &topologies {
         for member in &topology.members {
             let urls = member.peer_urls.join(",");
             names.insert(member.name.clone(), format!("member at {urls}"));
@@ -107,8 +107,8 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
         }
     }
     names.remove("");
-    let live = cli::completion::run_with_timeout(kubernetes::etcd_node_names(&selection));
-    for (node, address) in live.unwrap_or_default() {
+    let live_nodes = cli::completion::run_with_timeout(kubernetes::etcd_node_names(&selection));
+    for (node, address) in live_nodes.unwrap_or_default() {
         names
             .entry(node)
             .or_insert_with(|| format!("node at {address}"));

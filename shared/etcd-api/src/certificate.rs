@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Extracts the names, validity period and key usage of an X.509 certificate.
+
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use diagnosis::model::CertificateFacts;
@@ -44,10 +46,10 @@ pub fn certificate_facts(der: &[u8]) -> Result<CertificateFacts, String> {
 }
 
 fn ip_text(bytes: &[u8]) -> Option<String> {
-    if let Ok(four) = <[u8; 4]>::try_from(bytes) {
-        return Some(Ipv4Addr::from(four).to_string());
+    if let Ok(ipv4) = <[u8; 4]>::try_from(bytes) {
+        return Some(Ipv4Addr::from(ipv4).to_string());
     }
     <[u8; 16]>::try_from(bytes)
         .ok()
-        .map(|sixteen| Ipv6Addr::from(sixteen).to_string())
+        .map(|ipv6| Ipv6Addr::from(ipv6).to_string())
 }

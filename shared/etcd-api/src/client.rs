@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The gRPC calls to one etcd member, each with a timeout.
+
 use std::time::Duration;
 
 use diagnosis::model::{
@@ -93,22 +95,22 @@ impl EtcdClient {
     }
 
     pub async fn status(&self) -> Result<Status, EtcdError> {
-        let s: wire::StatusResponse = self
+        let response: wire::StatusResponse = self
             .unary("/etcdserverpb.Maintenance/Status", "status", wire::Empty {})
             .await?;
         Ok(Status {
-            header: header(s.header),
-            version: s.version,
-            db_size_bytes: s.db_size,
-            db_size_in_use_bytes: s.db_size_in_use,
-            db_size_quota_bytes: s.db_size_quota,
-            leader: MemberId(s.leader),
-            raft_index: s.raft_index,
-            raft_term: s.raft_term,
-            raft_applied_index: s.raft_applied_index,
-            errors: s.errors,
-            is_learner: s.is_learner,
-            storage_version: s.storage_version,
+            header: convert_header(response.header),
+            version: response.version,
+            db_size_bytes: response.db_size,
+            db_size_in_use_bytes: response.db_size_in_use,
+            db_size_quota_bytes: response.db_size_quota,
+            leader: MemberId(response.leader),
+            raft_index: response.raft_index,
+            raft_term: response.raft_term,
+            raft_applied_index: response.raft_applied_index,
+            errors: response.errors,
+            is_learner: response.is_learner,
+            storage_version: response.storage_version,
         })
     }
 
@@ -126,10 +128,10 @@ impl EtcdClient {
         } else {
             "a linearizable read"
         };
-        let answer: wire::RangeResponse =
+        let response: wire::RangeResponse =
             self.unary("/etcdserverpb.KV/Range", call, request).await?;
         Ok(ReadProbe {
-            header: header(answer.header),
+            header: convert_header(response.header),
         })
     }
 
@@ -147,10 +149,10 @@ impl EtcdClient {
     }
 
     pub async fn put(&self, request: wire::PutRequest) -> Result<ResponseHeader, EtcdError> {
-        let answer: wire::HeaderOnly = self
+        let response: wire::HeaderOnly = self
             .unary("/etcdserverpb.KV/Put", "a write", request)
             .await?;
-        Ok(header(answer.header))
+        Ok(convert_header(response.header))
     }
 
     /// Lists the members. Servers before 3.5 ignore `linearizable` and answer from their local state.
@@ -159,7 +161,7 @@ impl EtcdClient {
         linearizable: bool,
     ) -> Result<(ResponseHeader, Vec<ListedMember>), EtcdError> {
         let request = wire::MemberListRequest { linearizable };
-        let answer: wire::MemberListResponse = self
+        let response: wire::MemberListResponse = self
             .unary(
                 "/etcdserverpb.Cluster/MemberList",
                 "the member list",
@@ -167,8 +169,8 @@ impl EtcdClient {
             )
             .await?;
         Ok((
-            header(answer.header),
-            answer.members.into_iter().map(member).collect(),
+            convert_header(response.header),
+            response.members.into_iter().map(member).collect(),
         ))
     }
 
@@ -182,38 +184,38 @@ impl EtcdClient {
             peer_urls,
             is_learner,
         };
-        let answer: wire::MemberAddResponse = self
+        let response: wire::MemberAddResponse = self
             .unary("/etcdserverpb.Cluster/MemberAdd", "member add", request)
             .await?;
-        let members = answer.members.into_iter().map(member).collect();
-        Ok((member(answer.member.unwrap_or_default()), members))
+        let members = response.members.into_iter().map(member).collect();
+        Ok((member(response.member.unwrap_or_default()), members))
     }
 
     /// Removes a member, and returns the new member list.
     pub async fn member_remove(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
-        let answer: wire::MemberListResponse = self
+        let response: wire::MemberListResponse = self
             .unary(
                 "/etcdserverpb.Cluster/MemberRemove",
                 "member remove",
                 request,
             )
             .await?;
-        Ok(answer.members.into_iter().map(member).collect())
+        Ok(response.members.into_iter().map(member).collect())
     }
 
     /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and
     /// 3.6.6.
     pub async fn member_promote(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
         let request = wire::MemberIdRequest { id: id.0 };
-        let answer: wire::MemberListResponse = self
+        let response: wire::MemberListResponse = self
             .unary(
                 "/etcdserverpb.Cluster/MemberPromote",
                 "member promote",
                 request,
             )
             .await?;
-        Ok(answer.members.into_iter().map(member).collect())
+        Ok(response.members.into_iter().map(member).collect())
     }
 
     pub async fn alarms(&self) -> Result<Vec<Alarm>, EtcdError> {
@@ -229,6 +231,7 @@ impl EtcdClient {
             AlarmKind::Other => 0,
         };
         let request = wire::AlarmRequest {
+            // etcd's `AlarmAction.DEACTIVATE`.
             action: 2,
             member_id: alarm.member_id.0,
             alarm: kind,
@@ -241,7 +244,7 @@ impl EtcdClient {
         request: wire::AlarmRequest,
         call: &str,
     ) -> Result<Vec<Alarm>, EtcdError> {
-        let answer: wire::AlarmResponse = self
+        let response: wire::AlarmResponse = self
             .unary("/etcdserverpb.Maintenance/Alarm", call, request)
             .await?;
         let kind = |number| match number {
@@ -249,7 +252,7 @@ impl EtcdClient {
             2 => AlarmKind::Corrupt,
             _ => AlarmKind::Other,
         };
-        let alarms = answer.alarms.iter();
+        let alarms = response.alarms.iter();
         Ok(alarms
             .map(|a| Alarm {
                 member_id: MemberId(a.member_id),
@@ -261,14 +264,14 @@ impl EtcdClient {
     /// Hashes this member's keys at `revision`.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKv, EtcdError> {
         let request = wire::HashKvRequest { revision };
-        let answer: wire::HashKvResponse = self
+        let response: wire::HashKvResponse = self
             .unary("/etcdserverpb.Maintenance/HashKV", "HashKV", request)
             .await?;
         Ok(HashKv {
-            header: header(answer.header),
+            header: convert_header(response.header),
             revision,
-            hash: answer.hash,
-            compact_revision: answer.compact_revision,
+            hash: response.hash,
+            compact_revision: response.compact_revision,
         })
     }
 
@@ -308,10 +311,10 @@ impl EtcdClient {
             ttl_seconds: ttl.as_secs().try_into().unwrap_or(i64::MAX),
             id: 0,
         };
-        let answer: wire::LeaseResponse = self
+        let response: wire::LeaseResponse = self
             .unary("/etcdserverpb.Lease/LeaseGrant", "lease grant", request)
             .await?;
-        Ok(answer.id)
+        Ok(response.id)
     }
 
     /// Renews a lease once and returns its remaining seconds, which are 0 or less if it has expired.
@@ -324,21 +327,21 @@ impl EtcdClient {
         let mut grpc = self.grpc();
         let path = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseKeepAlive");
         let work = async {
-            grpc.ready().await.map_err(|_| self.broken(call))?;
+            grpc.ready().await.map_err(|_| self.connection_error(call))?;
             let mut stream = grpc
                 .streaming(request, path, codec)
                 .await
-                .map_err(|status| self.failed(call, &status))?
+                .map_err(|status| self.status_error(call, &status))?
                 .into_inner();
-            let answer = stream
+            let response = stream
                 .message()
                 .await
-                .map_err(|status| self.failed(call, &status))?;
-            Ok(answer.map_or(0, |lease| lease.ttl_seconds))
+                .map_err(|status| self.status_error(call, &status))?;
+            Ok(response.map_or(0, |lease| lease.ttl_seconds))
         };
         timeout(self.call_timeout, work)
             .await
-            .unwrap_or_else(|_| Err(self.timed_out(call)))
+            .unwrap_or_else(|_| Err(self.timeout_error(call)))
     }
 
     pub async fn lease_revoke(&self, id: i64) -> Result<(), EtcdError> {
@@ -367,17 +370,17 @@ impl EtcdClient {
         let (mut grpc, client) = (self.grpc(), self.clone());
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
         let work = async {
-            grpc.ready().await.map_err(|_| self.broken(call))?;
+            grpc.ready().await.map_err(|_| self.connection_error(call))?;
             grpc.streaming(request, path, codec)
                 .await
-                .map_err(|status| self.failed(call, &status))
+                .map_err(|status| self.status_error(call, &status))
         };
         let response = timeout(self.call_timeout, work)
             .await
-            .map_err(|_| self.timed_out(call))??;
+            .map_err(|_| self.timeout_error(call))??;
         Ok(response
             .into_inner()
-            .map_err(move |status| client.failed(call, &status))
+            .map_err(move |status| client.status_error(call, &status))
             .boxed())
     }
 
@@ -389,28 +392,28 @@ impl EtcdClient {
         let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Snapshot");
         let request = self.request(wire::Empty {});
         let work = async {
-            grpc.ready().await.map_err(|_| self.broken(call))?;
-            let answer = grpc
+            grpc.ready().await.map_err(|_| self.connection_error(call))?;
+            let response = grpc
                 .server_streaming(request, path, codec)
                 .await
-                .map_err(|status| self.failed(call, &status))?;
+                .map_err(|status| self.status_error(call, &status))?;
             Ok(SnapshotStream {
                 client: self.clone(),
-                stream: answer.into_inner(),
+                stream: response.into_inner(),
             })
         };
         timeout(self.call_timeout, work)
             .await
-            .unwrap_or_else(|_| Err(self.timed_out(call)))
+            .unwrap_or_else(|_| Err(self.timeout_error(call)))
     }
 
     /// Converts the status of a failed call, preferring the connection's own error.
-    fn failed(&self, call: &str, status: &tonic::Status) -> EtcdError {
+    fn status_error(&self, call: &str, status: &tonic::Status) -> EtcdError {
         let endpoint = self.connection.endpoint.to_string();
         EtcdError::from_status(&endpoint, call, status, self.connection.first_error())
     }
 
-    fn timed_out(&self, call: &str) -> EtcdError {
+    fn timeout_error(&self, call: &str) -> EtcdError {
         EtcdError::NoAnswer {
             endpoint: self.connection.endpoint.to_string(),
             call: call.to_owned(),
@@ -418,7 +421,7 @@ impl EtcdClient {
         }
     }
 
-    fn broken(&self, call: &str) -> EtcdError {
+    fn connection_error(&self, call: &str) -> EtcdError {
         self.connection
             .first_error()
             .unwrap_or_else(|| EtcdError::Broken {
@@ -441,6 +444,7 @@ impl EtcdClient {
         request
     }
 
+    /// Sends one request to the gRPC method `path`. `call` names the request in error messages.
     async fn unary<Q, A>(&self, path: &'static str, call: &str, message: Q) -> Result<A, EtcdError>
     where
         Q: prost::Message + 'static,
@@ -450,19 +454,19 @@ impl EtcdClient {
         let mut grpc = self.grpc();
         let request = self.request(message);
         let work = async {
-            grpc.ready().await.map_err(|_| self.broken(call))?;
+            grpc.ready().await.map_err(|_| self.connection_error(call))?;
             grpc.unary(request, PathAndQuery::from_static(path), codec)
                 .await
                 .map(tonic::Response::into_inner)
-                .map_err(|status| self.failed(call, &status))
+                .map_err(|status| self.status_error(call, &status))
         };
         timeout(self.call_timeout, work)
             .await
-            .unwrap_or_else(|_| Err(self.timed_out(call)))
+            .unwrap_or_else(|_| Err(self.timeout_error(call)))
     }
 }
 
-fn header(header: Option<wire::Header>) -> ResponseHeader {
+fn convert_header(header: Option<wire::Header>) -> ResponseHeader {
     let h = header.unwrap_or_default();
     ResponseHeader {
         cluster_id: ClusterId(h.cluster_id),
@@ -494,8 +498,8 @@ impl SnapshotStream {
     pub async fn next(&mut self) -> Result<Option<(Vec<u8>, u64)>, EtcdError> {
         let message = timeout(self.client.call_timeout, self.stream.message())
             .await
-            .map_err(|_| self.client.timed_out("snapshot"))?
-            .map_err(|status| self.client.failed("snapshot", &status))?;
+            .map_err(|_| self.client.timeout_error("snapshot"))?
+            .map_err(|status| self.client.status_error("snapshot", &status))?;
         Ok(message.map(|m| (m.blob, m.remaining_bytes)))
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Opens TCP, TLS and gRPC connections to a member, directly or through a tunnel.
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -118,9 +120,9 @@ impl Dialer {
                 .map_err(|error| EtcdError::from_stream(&name, "the TLS handshake", &error))?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         };
-        let allowed = self.dial_timeout();
-        timeout(allowed, open).await.unwrap_or_else(|_| {
-            let (endpoint, timeout) = (name.clone(), allowed);
+        let time_limit = self.dial_timeout();
+        timeout(time_limit, open).await.unwrap_or_else(|_| {
+            let (endpoint, timeout) = (name.clone(), time_limit);
             Err(if is_connected.load(Ordering::Relaxed) {
                 EtcdError::HandshakeTimeout { endpoint, timeout }
             } else {
@@ -135,9 +137,9 @@ impl Dialer {
         let first_error: FirstError = Arc::new(Mutex::new(None));
         let stream = self.stream(endpoint, true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
-        let once = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
+        let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {
-            let taken = once.lock().ok().and_then(|mut slot| slot.take());
+            let taken = unused_stream.lock().ok().and_then(|mut slot| slot.take());
             // Never reconnect, because a second attempt could silently reach another server.
             async move { taken.ok_or_else(|| std::io::Error::other("the connection was closed")) }
         });
@@ -155,19 +157,19 @@ impl Dialer {
             .initial_stream_window_size(Some(4 * 1024 * 1024))
             .initial_connection_window_size(Some(8 * 1024 * 1024))
             .buffer_size(Some(64));
-        let allowed = self.dial_timeout();
-        let channel = timeout(allowed, target.connect_with_connector(connector))
+        let time_limit = self.dial_timeout();
+        let channel = timeout(time_limit, target.connect_with_connector(connector))
             .await
             .map_err(|_| EtcdError::DialTimeout {
                 endpoint: name.clone(),
-                timeout: allowed,
+                timeout: time_limit,
             })?
             .map_err(|_| {
-                let known = first_error
+                let recorded_error = first_error
                     .lock()
                     .ok()
                     .and_then(|first_error| first_error.clone());
-                known.unwrap_or_else(|| EtcdError::NotEtcd {
+                recorded_error.unwrap_or_else(|| EtcdError::NotEtcd {
                     endpoint: name.clone(),
                     why: "it does not support HTTP/2".to_owned(),
                 })

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses and formats etcd endpoints.
+
 use std::fmt;
 
 use url::Url;
@@ -19,25 +21,25 @@ impl Endpoint {
     /// Reads `https://host:port`, `http://host:port` or, as etcdctl does, `host:port`
     /// (TLS when `default_tls`). Without a port it is 2379.
     pub fn parse(text: &str, default_tls: bool) -> Result<Self, EtcdError> {
-        let bad = |why: &str| EtcdError::BadEndpoint {
+        let invalid = |why: &str| EtcdError::BadEndpoint {
             text: text.to_owned(),
             why: why.to_owned(),
         };
         let trimmed = text.trim();
         if trimmed.is_empty() {
-            return Err(bad("it is empty"));
+            return Err(invalid("it is empty"));
         }
-        let full = if trimmed.contains("://") {
+        let with_scheme = if trimmed.contains("://") {
             trimmed.to_owned()
         } else {
             format!("{}://{trimmed}", if default_tls { "https" } else { "http" })
         };
-        let url = Url::parse(&full).map_err(|error| bad(&error.to_string()))?;
+        let url = Url::parse(&with_scheme).map_err(|error| invalid(&error.to_string()))?;
         let tls = match url.scheme() {
             "https" => true,
             "http" => false,
-            "unix" | "unixs" => return Err(bad("unix sockets are not supported")),
-            _ => return Err(bad("the scheme must be http or https")),
+            "unix" | "unixs" => return Err(invalid("unix sockets are not supported")),
+            _ => return Err(invalid("the scheme must be http or https")),
         };
         if !url.username().is_empty() || url.password().is_some() {
             return Err(EtcdError::BadEndpoint {
@@ -51,12 +53,12 @@ impl Endpoint {
             .trim_matches(['[', ']'])
             .to_owned();
         if host.is_empty() {
-            return Err(bad("it has no host"));
+            return Err(invalid("it has no host"));
         }
         // `url` drops the scheme's default port (443 or 80), so check the text too.
         let port = url
             .port()
-            .or_else(|| explicit_default_port(&full))
+            .or_else(|| explicit_default_port(&with_scheme))
             .unwrap_or(2379);
         Ok(Self { tls, host, port })
     }
@@ -71,8 +73,8 @@ impl Endpoint {
     }
 }
 
-fn explicit_default_port(full: &str) -> Option<u16> {
-    let rest = full.split_once("://")?.1;
+fn explicit_default_port(with_scheme: &str) -> Option<u16> {
+    let rest = with_scheme.split_once("://")?.1;
     let authority = rest.split(['/', '?', '#']).next()?;
     authority.rsplit_once(':')?.1.parse().ok()
 }

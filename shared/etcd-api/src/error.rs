@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Classifies the network, TLS and gRPC errors of calls to etcd.
+
 use std::error::Error;
 use std::time::Duration;
 
@@ -126,7 +128,7 @@ impl EtcdError {
         let endpoint = endpoint.to_owned();
         match error {
             rustls::Error::InvalidCertificate(certificate) => {
-                let (kind, why) = certificate_class(certificate);
+                let (kind, why) = classify_certificate_error(certificate);
                 Self::ServerCertificate {
                     endpoint,
                     kind,
@@ -199,7 +201,7 @@ impl EtcdError {
             return Self::Server {
                 endpoint: endpoint.to_owned(),
                 call: call.to_owned(),
-                kind: server_class(message, status.code()),
+                kind: classify_server_error(message, status.code()),
                 message: message.to_owned(),
             };
         }
@@ -234,7 +236,7 @@ impl EtcdError {
             code => Self::Server {
                 endpoint: endpoint.to_owned(),
                 call: call.to_owned(),
-                kind: server_class(message, code),
+                kind: classify_server_error(message, code),
                 message: message.to_owned(),
             },
         }
@@ -249,7 +251,7 @@ fn is_etcd_message(message: &str) -> bool {
         || message.contains("context deadline exceeded")
 }
 
-fn server_class(message: &str, code: tonic::Code) -> ProbeErrorKind {
+fn classify_server_error(message: &str, code: tonic::Code) -> ProbeErrorKind {
     let has = |text: &str| message.contains(text);
     if has("no leader") || has("leader changed") || has("request timed out") {
         ProbeErrorKind::NoLeader
@@ -273,7 +275,7 @@ fn server_class(message: &str, code: tonic::Code) -> ProbeErrorKind {
     }
 }
 
-fn certificate_class(error: &CertificateError) -> (ProbeErrorKind, String) {
+fn classify_certificate_error(error: &CertificateError) -> (ProbeErrorKind, String) {
     match error {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => (
             ProbeErrorKind::CertificateExpired,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Keeps the first read error of a stream, which the HTTP/2 layer would otherwise hide.
+
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -29,7 +31,7 @@ impl<S> ErrorRecorder<S> {
         }
     }
 
-    fn remember(&self, error: &io::Error) {
+    fn record(&self, error: &io::Error) {
         if let Ok(mut first_error) = self.first_error.lock()
             && first_error.is_none()
         {
@@ -46,7 +48,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ErrorRecorder<S> {
     ) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.inner).poll_read(cx, buf);
         if let Poll::Ready(Err(error)) = &result {
-            self.remember(error);
+            self.record(error);
         }
         result
     }

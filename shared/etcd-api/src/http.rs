@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A minimal HTTP/1 client for pages such as `/health` and `/metrics`.
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -76,25 +78,25 @@ impl HttpConnection {
         let request = http::Request::get(path)
             .header(http::header::HOST, endpoint.authority())
             .body(Empty::<Bytes>::new())
-            .map_err(|error| broken(endpoint, call, error.to_string()))?;
+            .map_err(|error| connection_error(endpoint, call, error.to_string()))?;
         let began = std::time::Instant::now();
-        let answer = self
+        let response = self
             .sender
             .send_request(request)
             .await
             .map_err(|error| from_hyper(endpoint, call, &error))?;
         let (received, took) = (Timestamp::now(), began.elapsed());
-        let status = answer.status().as_u16();
-        let date = answer
+        let status = response.status().as_u16();
+        let date = response
             .headers()
             .get(http::header::DATE)
             .and_then(|value| value.to_str().ok())
             .and_then(|text| jiff::fmt::rfc2822::parse(text).ok())
             .map(|zoned| zoned.timestamp());
-        let body = Limited::new(answer.into_body(), MAX_PAGE_BYTES)
+        let body = Limited::new(response.into_body(), MAX_PAGE_BYTES)
             .collect()
             .await
-            .map_err(|error| broken(endpoint, call, error.to_string()))?
+            .map_err(|error| connection_error(endpoint, call, error.to_string()))?
             .to_bytes();
         Ok(HttpPage {
             status,
@@ -114,7 +116,7 @@ impl Drop for HttpConnection {
     }
 }
 
-fn broken(endpoint: &Endpoint, call: &str, why: String) -> EtcdError {
+fn connection_error(endpoint: &Endpoint, call: &str, why: String) -> EtcdError {
     EtcdError::Broken {
         endpoint: endpoint.to_string(),
         call: call.to_owned(),
@@ -137,5 +139,5 @@ fn from_hyper(endpoint: &Endpoint, call: &str, error: &hyper::Error) -> EtcdErro
         };
     }
     let why = "the server closed it without responding".to_owned();
-    broken(endpoint, call, why)
+    connection_error(endpoint, call, why)
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcd's `/metrics` page.
+
 use std::collections::BTreeMap;
 
 /// The series that the rules read; the rest of the page (Go runtime, gRPC per method) is dropped.

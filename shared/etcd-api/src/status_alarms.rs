@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads a member's alarms from its status response.
+
 use diagnosis::model::{Alarm, AlarmKind, MemberId, Status, Version};
 
 /// The first release whose status names the alarms.
@@ -16,8 +18,8 @@ pub fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
     if (version.major, version.minor) < ALARMS_IN_STATUS_SINCE {
         return None;
     }
-    let named = status.errors.iter().filter(|text| text.contains("alarm:"));
-    named.map(|text| parse_alarm(text)).collect()
+    let alarm_texts = status.errors.iter().filter(|text| text.contains("alarm:"));
+    alarm_texts.map(|text| parse_alarm(text)).collect()
 }
 
 /// Parses text such as `memberID:10501334649042878790 alarm:NOSPACE `.
@@ -55,7 +57,7 @@ mod tests {
 
     #[test]
     fn every_alarm_is_read_with_its_member() {
-        let seen = status(
+        let alarmed = status(
             "3.5.16",
             &[
                 "memberID:10501334649042878790 alarm:NOSPACE ",
@@ -71,7 +73,7 @@ mod tests {
             alarm(10_501_334_649_042_878_790, AlarmKind::NoSpace),
             alarm(3, AlarmKind::Corrupt),
         ];
-        assert_eq!(alarms_of(&seen), Some(wanted));
+        assert_eq!(alarms_of(&alarmed), Some(wanted));
     }
 
     #[test]

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Records the certificate chain that a server presents, even if it fails verification.
+
 use std::sync::{Arc, Mutex};
 
 use diagnosis::model::TlsObservation;
@@ -50,12 +52,12 @@ impl TlsProbe {
             .with_tls(Arc::new(config))
             .stream(endpoint, false)
             .await;
-        let taken = recorder
+        let recorded = recorder
             .chain
             .lock()
             .ok()
             .and_then(|mut chain| chain.take());
-        let facts = match (taken, &stream) {
+        let facts = match (recorded, &stream) {
             (Some((chain, verified)), _) => Ok(TlsObservation {
                 chain: chain
                     .iter()

@@ -14,7 +14,7 @@ struct Rule {
 /// The permissions of one access method, cluster-wide and in the namespace of the etcd pods.
 struct Role {
     name: &'static str,
-    what: &'static str,
+    description: &'static str,
     cluster: &'static [Rule],
     namespace: &'static [Rule],
 }
@@ -57,7 +57,7 @@ const ROLES: &[(Via, Role)] = &[
         Via::Api,
         Role {
             name: "kubectl-etcd-api",
-            what: "--via api: finds etcd through the API and connects directly with your certificates.",
+            description: "--via api: finds etcd through the API and connects directly with your certificates.",
             cluster: NODES,
             namespace: VIEW,
         },
@@ -66,7 +66,7 @@ const ROLES: &[(Via, Role)] = &[
         Via::ApiPortforward,
         Role {
             name: "kubectl-etcd-api-portforward",
-            what: "--via api-portforward: connects through the API server with your certificates.",
+            description: "--via api-portforward: connects through the API server with your certificates.",
             cluster: NODES,
             namespace: FORWARD,
         },
@@ -75,7 +75,7 @@ const ROLES: &[(Via, Role)] = &[
         Via::ApiExec,
         Role {
             name: "kubectl-etcd-api-exec",
-            what: "--via api-exec: runs etcdctl in the etcd pods, and forwards their metrics port. Anyone who can exec \
+            description: "--via api-exec: runs etcdctl in the etcd pods, and forwards their metrics port. Anyone who can exec \
                    into those pods can read every Secret in the cluster.",
             cluster: NODES,
             namespace: EXEC,
@@ -85,7 +85,7 @@ const ROLES: &[(Via, Role)] = &[
         Via::ApiHelper,
         Role {
             name: "kubectl-etcd-api-helper",
-            what: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
+            description: "--via api-helper and kubectl etcd-replace: creates a privileged pod. Anyone who \
                    can create one has root access to every node.",
             cluster: NODES,
             namespace: HELPER,
@@ -104,10 +104,10 @@ pub fn cluster_roles(only: Option<Via>) -> String {
             text,
             "---\n# {}\n# Bind it for the whole cluster:\n#   kubectl create clusterrolebinding {name} \
              --clusterrole={name} --user=NAME\n",
-            role.what,
+            role.description,
             name = role.name
         );
-        document(&mut text, role.name, role.cluster);
+        write_cluster_role(&mut text, role.name, role.cluster);
         let name = format!("{}-pods", role.name);
         let _ = write!(
             text,
@@ -115,12 +115,12 @@ pub fn cluster_roles(only: Option<Via>) -> String {
              OpenShift):\n#   kubectl \
              create rolebinding {name} -n kube-system --clusterrole={name} --user=NAME\n"
         );
-        document(&mut text, &name, role.namespace);
+        write_cluster_role(&mut text, &name, role.namespace);
     }
     text
 }
 
-fn document(text: &mut String, name: &str, rules: &[Rule]) {
+fn write_cluster_role(text: &mut String, name: &str, rules: &[Rule]) {
     let _ = write!(
         text,
         "apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata:\n  name: {name}\nrules:\n"

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The errors of loading certificates and keys.
+
 use base::error::{Explain, Kind};
 
 /// Unusable TLS files. `role` is the kind of content, such as `private key`, and `origin` is the file

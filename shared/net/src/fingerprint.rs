@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Short SHA-256 digests that identify clusters and CAs.
+
 use sha2::{Digest as _, Sha256};
 
 /// Returns a short digest of values that are too long or too sensitive to store. The boundaries between

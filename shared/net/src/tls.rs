@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds rustls client configurations from PEM certificates and keys.
+
 use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -61,12 +63,12 @@ impl TlsMaterial {
     /// Whether a server that trusts `ca` would accept `cert` now.
     pub fn has_valid_certificate(&self) -> bool {
         let verify = || {
-            let roots = Arc::new(roots(self.ca.as_ref()?).ok()?);
+            let roots = Arc::new(root_store(self.ca.as_ref()?).ok()?);
             let provider = Arc::new(ring::default_provider());
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
                 .build()
                 .ok()?;
-            let chain = certificates("certificate", self.cert.as_ref()?).ok()?;
+            let chain = parse_certificates("certificate", self.cert.as_ref()?).ok()?;
             let (leaf, issuers) = chain.split_first()?;
             verifier
                 .verify_client_cert(leaf, issuers, UnixTime::now())
@@ -107,9 +109,9 @@ pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
             lacks: "certificate",
         }),
         (Some(cert), Some(key)) => {
-            let chain = certificates("certificate", cert)?;
+            let chain = parse_certificates("certificate", cert)?;
             builder
-                .with_client_auth_cert(chain, private_key(key)?)
+                .with_client_auth_cert(chain, parse_private_key(key)?)
                 .map_err(|error| match error {
                     rustls::Error::InconsistentKeys(_) => TlsError::Mismatch {
                         cert: cert.origin.clone(),
@@ -127,7 +129,7 @@ pub fn server_verifier(material: &TlsMaterial) -> Result<Arc<dyn ServerCertVerif
     Ok(match (&material.ca, material.insecure) {
         (_, true) => Arc::new(AcceptAny { provider }),
         (Some(ca), false) => {
-            WebPkiServerVerifier::builder_with_provider(Arc::new(roots(ca)?), provider)
+            WebPkiServerVerifier::builder_with_provider(Arc::new(root_store(ca)?), provider)
                 .build()
                 .map_err(|error| TlsError::Unusable {
                     why: error.to_string(),
@@ -146,7 +148,7 @@ fn unusable(error: rustls::Error) -> TlsError {
     }
 }
 
-fn roots(ca: &Pem) -> Result<RootCertStore, TlsError> {
+fn root_store(ca: &Pem) -> Result<RootCertStore, TlsError> {
     let mut store = RootCertStore::empty();
     for certificate in ca_certificates(ca)? {
         store.add(certificate).map_err(|error| TlsError::Invalid {
@@ -160,13 +162,13 @@ fn roots(ca: &Pem) -> Result<RootCertStore, TlsError> {
 
 /// Parses a CA file. Fails if it has no certificate or a malformed one.
 pub fn ca_certificates(ca: &Pem) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    certificates("CA certificate", ca)
+    parse_certificates("CA certificate", ca)
 }
 
-fn certificates(role: &'static str, pem: &Pem) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn parse_certificates(role: &'static str, pem: &Pem) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let list = CertificateDer::pem_slice_iter(&pem.text)
         .collect::<Result<Vec<_>, _>>()
-        // The parser's own text could quote a line, and a key may stand in the same file.
+        // The parser's own text could quote a line, and the same file may contain a key.
         .map_err(|_| TlsError::Invalid {
             role,
             origin: pem.origin.clone(),
@@ -181,7 +183,7 @@ fn certificates(role: &'static str, pem: &Pem) -> Result<Vec<CertificateDer<'sta
     Ok(list)
 }
 
-fn private_key(pem: &Pem) -> Result<PrivateKeyDer<'static>, TlsError> {
+fn parse_private_key(pem: &Pem) -> Result<PrivateKeyDer<'static>, TlsError> {
     use rustls::pki_types::pem::Error;
     PrivateKeyDer::from_pem_slice(&pem.text).map_err(|error| match error {
         Error::NoItemsFound => TlsError::Empty {
@@ -299,18 +301,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_stands_in_a_broken_file_is_not_repeated() {
+    fn errors_do_not_quote_a_malformed_file() {
         let pem = Pem {
             origin: "client.pem".to_owned(),
             text: b"-----BEGIN PRIVATE KEY-----\\nc2VjcmV0".to_vec(),
         };
         for error in [
-            certificates("certificate", &pem).unwrap_err(),
-            private_key(&pem).unwrap_err(),
+            parse_certificates("certificate", &pem).unwrap_err(),
+            parse_private_key(&pem).unwrap_err(),
         ] {
             let text = format!("{error} {error:?}");
             assert!(text.contains("client.pem"), "{text}");
-            // As text or as a list of bytes.
+            // The content must not appear as a list of bytes either, where 45 is `-`.
             assert!(
                 text.contains("malformed PEM") && !text.contains("45, 45"),
                 "{text}"

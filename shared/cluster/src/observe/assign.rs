@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds one `MemberObservation` for each member from the probes, processes and nodes that were found.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use diagnosis::model::{
@@ -15,7 +17,8 @@ use super::reference_list::ReferenceList;
 /// A peer endpoint and the result of its TLS handshake.
 pub type PeerTls = (Endpoint, Probe<TlsObservation>);
 
-/// Matches probe results, processes and nodes to the listed members, without I/O.
+/// Matches probe results, processes and nodes to the listed members, without I/O. `named` are the
+/// endpoints that the user gave.
 pub(crate) fn assign(
     list: &ReferenceList,
     mut probes: Vec<EndpointProbes>,
@@ -25,13 +28,13 @@ pub(crate) fn assign(
     named: &[Endpoint],
 ) -> Vec<MemberObservation> {
     let endpoints = own_endpoints(&list.members);
-    let answers = answers_of(list, &endpoints, &mut probes);
+    let answers = take_member_answers(list, &endpoints, &mut probes);
     let nodes: Vec<Option<NodeObservation>> = list
         .members
         .iter()
-        .map(|member| node_of(member, &list.members, kubernetes))
+        .map(|member| find_node(member, &list.members, kubernetes))
         .collect();
-    let known: Vec<Listed<'_>> = list
+    let candidates: Vec<Listed<'_>> = list
         .members
         .iter()
         .zip(&endpoints)
@@ -42,10 +45,10 @@ pub(crate) fn assign(
             node: node.as_ref(),
         })
         .collect();
-    let owned = owners(&known, &mut processes);
+    let member_processes = owners(&candidates, &mut processes);
     let mut members = Vec::new();
     for (((member, answer), process), node) in
-        list.members.iter().zip(answers).zip(owned).zip(nodes)
+        list.members.iter().zip(answers).zip(member_processes).zip(nodes)
     {
         let peer = peer_tls
             .iter()
@@ -65,8 +68,8 @@ pub(crate) fn assign(
             .get("name")
             .unwrap_or(&process.name)
             .to_owned();
-        let own = client_endpoints(&process);
-        let answer = remove_first(&mut probes, |a| has_address(&own, &a.endpoint));
+        let client_urls = client_endpoints(&process);
+        let answer = remove_first(&mut probes, |result| has_address(&client_urls, &result.endpoint));
         members.push(MemberObservation {
             label,
             process: Some(process),
@@ -89,50 +92,50 @@ pub(crate) fn assign(
 
 /// Whether this is a client URL of a listed member.
 fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
-    let port = usual_port(&list.members);
+    let port = common_client_port(&list.members);
     let mut members = list.members.iter();
-    members.any(|member| has_address(&endpoints_of(member, port), endpoint))
+    members.any(|member| has_address(&member_endpoints(member, port), endpoint))
 }
 
 /// Matches responses to members by id first and by address second. A foreign server at a member's
 /// address is therefore matched only if no response has that member's id.
-fn answers_of(
+fn take_member_answers(
     list: &ReferenceList,
     endpoints: &[Vec<Endpoint>],
     probes: &mut Vec<EndpointProbes>,
 ) -> Vec<Option<EndpointProbes>> {
     let has_id_of = |member: &ListedMember, probes: &EndpointProbes| {
-        probes.header().is_some_and(|h| {
-            h.member_id == member.id && list.cluster_id.is_none_or(|c| c == h.cluster_id)
+        probes.header().is_some_and(|header| {
+            header.member_id == member.id && list.cluster_id.is_none_or(|c| c == header.cluster_id)
         })
     };
     let mut answers = Vec::new();
-    for (member, own) in list.members.iter().zip(endpoints) {
+    for (member, member_urls) in list.members.iter().zip(endpoints) {
         // Prefer the member's own address, because another member's address may lead to it too.
-        let answer = remove_first(probes, |a| {
-            has_id_of(member, a) && has_address(own, &a.endpoint)
+        let answer = remove_first(probes, |result| {
+            has_id_of(member, result) && has_address(member_urls, &result.endpoint)
         })
-        .or_else(|| remove_first(probes, |a| has_id_of(member, a)));
+        .or_else(|| remove_first(probes, |result| has_id_of(member, result)));
         answers.push(answer);
     }
-    for ((member, slot), own) in list.members.iter().zip(&mut answers).zip(endpoints) {
+    for ((member, slot), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
         if slot.is_none() {
-            *slot = remove_first(probes, |a| has_address(own, &a.endpoint)).or_else(|| {
+            *slot = remove_first(probes, |result| has_address(member_urls, &result.endpoint)).or_else(|| {
                 // A server that responds on another port of the host is not this member.
-                remove_first(probes, |a| {
-                    a.header().is_none() && same_host(member, own, &a.endpoint)
+                remove_first(probes, |result| {
+                    result.header().is_none() && same_host(member, member_urls, &result.endpoint)
                 })
             });
         }
     }
     // Members that were restored with etcd's default URL all have the same ids.
     let is_separate_restore = |probes: &EndpointProbes| {
-        let own = probes.member_list.value().map(|(_, own)| own);
-        list.members.len() == 1 && own.is_some_and(|own| own.len() == 1 && *own != list.members)
+        let reported = probes.member_list.value().map(|(_, members)| members);
+        list.members.len() == 1 && reported.is_some_and(|members| members.len() == 1 && *members != list.members)
     };
     // Any other answer that is left came from a member's second address, such as a load balancer.
-    probes.retain(|a| {
-        is_separate_restore(a) || !list.members.iter().any(|member| has_id_of(member, a))
+    probes.retain(|result| {
+        is_separate_restore(result) || !list.members.iter().any(|member| has_id_of(member, result))
     });
     answers
 }
@@ -152,14 +155,14 @@ fn member_observation(
     answer: Option<EndpointProbes>,
     listed: Option<ListedMember>,
 ) -> MemberObservation {
-    let learner = listed.as_ref().is_some_and(|member| member.is_learner);
+    let is_learner = listed.as_ref().is_some_and(|member| member.is_learner);
     let Some(probes) = answer else {
         return MemberObservation {
             listed,
             ..MemberObservation::default()
         };
     };
-    let linearizable_read = if learner && probes.linearizable_read.error().is_some() {
+    let linearizable_read = if is_learner && probes.linearizable_read.error().is_some() {
         Probe::Skipped {
             reason: "a learner does not serve linearizable reads".to_owned(),
         }
@@ -195,9 +198,9 @@ fn member_observation(
     }
 }
 
-fn remove_first<T>(list: &mut Vec<T>, test: impl Fn(&T) -> bool) -> Option<T> {
-    let at = list.iter().position(test)?;
-    Some(list.remove(at))
+fn remove_first<T>(list: &mut Vec<T>, predicate: impl Fn(&T) -> bool) -> Option<T> {
+    let index = list.iter().position(predicate)?;
+    Some(list.remove(index))
 }
 
 /// etcd's usual client port.
@@ -205,14 +208,14 @@ const CLIENT_PORT: u16 = 2379;
 
 /// Returns the endpoints at which to probe a member. A loopback or wildcard client URL gets the peer's
 /// host (k0s advertises https://127.0.0.1:2379). A member that never started gets the peer's host with
-/// `usual_port`.
-fn endpoints_of(member: &ListedMember, usual_port: u16) -> Vec<Endpoint> {
+/// `common_client_port`.
+fn member_endpoints(member: &ListedMember, common_client_port: u16) -> Vec<Endpoint> {
     let peers = peer_endpoints(member);
     let peer_host = peers
         .iter()
         .map(|p| &p.host)
         .find(|host| !is_loopback_or_wildcard(host));
-    let mut found = Vec::new();
+    let mut endpoints = Vec::new();
     for url in &member.client_urls {
         let Ok(mut endpoint) = Endpoint::parse(url, true) else {
             continue;
@@ -222,24 +225,24 @@ fn endpoints_of(member: &ListedMember, usual_port: u16) -> Vec<Endpoint> {
         {
             endpoint.host.clone_from(host);
         }
-        if !found.contains(&endpoint) {
-            found.push(endpoint);
+        if !endpoints.contains(&endpoint) {
+            endpoints.push(endpoint);
         }
     }
-    if found.is_empty()
+    if endpoints.is_empty()
         && let Some(peer) = peers.first()
     {
-        found.push(Endpoint {
+        endpoints.push(Endpoint {
             tls: peer.tls,
             host: peer.host.clone(),
-            port: usual_port,
+            port: common_client_port,
         });
     }
-    found
+    endpoints
 }
 
 /// Returns the client port that all members share, or else etcd's default.
-fn usual_port(list: &[ListedMember]) -> u16 {
+fn common_client_port(list: &[ListedMember]) -> u16 {
     let urls = list.iter().flat_map(|member| &member.client_urls);
     let ports: BTreeSet<u16> = urls
         .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.port))
@@ -253,43 +256,43 @@ fn usual_port(list: &[ListedMember]) -> u16 {
 /// Returns the endpoints of each member, without shared ones if it also has its own. Helm charts let
 /// every member advertise the Service, which leads to any of them.
 pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
-    let port = usual_port(list);
-    let mut all: Vec<Vec<Endpoint>> = list.iter().map(|m| endpoints_of(m, port)).collect();
-    let mut members: BTreeMap<String, usize> = BTreeMap::new();
-    for endpoint in all.iter().flatten() {
-        *members.entry(endpoint.authority()).or_default() += 1;
+    let port = common_client_port(list);
+    let mut by_member: Vec<Vec<Endpoint>> = list.iter().map(|m| member_endpoints(m, port)).collect();
+    let mut advertiser_counts: BTreeMap<String, usize> = BTreeMap::new();
+    for endpoint in by_member.iter().flatten() {
+        *advertiser_counts.entry(endpoint.authority()).or_default() += 1;
     }
-    for endpoints in &mut all {
-        let is_own = |endpoint: &Endpoint| members.get(&endpoint.authority()) == Some(&1);
-        if endpoints.iter().any(is_own) {
-            endpoints.retain(is_own);
+    for endpoints in &mut by_member {
+        let is_unshared = |endpoint: &Endpoint| advertiser_counts.get(&endpoint.authority()) == Some(&1);
+        if endpoints.iter().any(is_unshared) {
+            endpoints.retain(is_unshared);
         }
     }
-    all
+    by_member
 }
 
-fn has_address(own: &[Endpoint], endpoint: &Endpoint) -> bool {
-    own.iter()
+fn has_address(client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {
+    client_urls.iter()
         .any(|e| e.host == endpoint.host && e.port == endpoint.port)
 }
 
-fn same_host(member: &ListedMember, own: &[Endpoint], endpoint: &Endpoint) -> bool {
+fn same_host(member: &ListedMember, client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {
     !is_loopback_or_wildcard(&endpoint.host)
         && peer_endpoints(member)
             .iter()
-            .chain(own)
+            .chain(client_urls)
             .any(|e| e.host == endpoint.host)
 }
 
 /// Finds a member's node by address, or else by name if no other member has that name.
-fn node_of(
+fn find_node(
     member: &ListedMember,
     list: &[ListedMember],
     kubernetes: Option<&KubernetesObservation>,
 ) -> Option<NodeObservation> {
     let hosts: Vec<String> = peer_endpoints(member)
         .into_iter()
-        .chain(endpoints_of(member, CLIENT_PORT))
+        .chain(member_endpoints(member, CLIENT_PORT))
         .map(|e| e.host)
         .collect();
     let nodes = &kubernetes?.nodes;
@@ -298,10 +301,10 @@ fn node_of(
         .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
         .or_else(|| {
             let same_name = list.iter().filter(|other| other.name == member.name);
-            let is_alone = same_name.count() == 1;
+            let has_unique_name = same_name.count() == 1;
             nodes
                 .iter()
-                .find(|node| is_alone && node.name == member.name)
+                .find(|node| has_unique_name && node.name == member.name)
         })
         .cloned()
 }
@@ -354,12 +357,12 @@ mod tests {
 
     #[test]
     fn a_shared_address_belongs_to_no_member() {
-        let own: Vec<Vec<String>> = own_endpoints(&list().members)
+        let client_urls: Vec<Vec<String>> = own_endpoints(&list().members)
             .into_iter()
-            .map(|own| own.iter().map(ToString::to_string).collect())
+            .map(|client_urls| client_urls.iter().map(ToString::to_string).collect())
             .collect();
         let expected = [1, 2, 3].map(|id| vec![format!("http://etcd-{id}.headless:2379")]);
-        assert_eq!(own, expected);
+        assert_eq!(client_urls, expected);
         // A shared endpoint is kept if the members have no other.
         let mut only = list().members;
         for member in &mut only {
@@ -369,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_answer_of_a_member_makes_no_other_member_of_it() {
+    fn a_member_that_answers_at_two_addresses_appears_once() {
         let silent = EndpointProbes::not_probed(
             Endpoint::parse("http://etcd-2.headless:2379", false).unwrap(),
         );
@@ -386,14 +389,14 @@ mod tests {
 
     #[test]
     fn a_silent_address_is_kept_if_it_was_named_and_is_not_listed() {
-        let at = |url| Endpoint::parse(url, false).unwrap();
+        let parse_endpoint = |url| Endpoint::parse(url, false).unwrap();
         let (balancer, other) = ("http://balancer:2379", "http://other:2379");
         let mut probes = vec![answer(balancer, 2)];
         probes.extend([1, 2, 3].map(|id| answer(&format!("http://etcd-{id}.headless:2379"), id)));
         probes.extend(
-            [SERVICE, other, "http://guessed:2379"].map(|url| EndpointProbes::not_probed(at(url))),
+            [SERVICE, other, "http://guessed:2379"].map(|url| EndpointProbes::not_probed(parse_endpoint(url))),
         );
-        let named = [balancer, SERVICE, other].map(at);
+        let named = [balancer, SERVICE, other].map(parse_endpoint);
         let members = assign(&list(), probes, Vec::new(), &[], None, &named);
         let labels: Vec<_> = members.iter().map(|m| m.label.as_str()).collect();
         assert_eq!(labels, ["etcd-1", "etcd-2", "etcd-3", "other:2379"]);
@@ -403,9 +406,9 @@ mod tests {
 
     #[test]
     fn an_address_that_leads_to_another_member_is_reported() {
-        let astray = || answer("http://etcd-3.headless:2379", 2);
+        let misrouted = || answer("http://etcd-3.headless:2379", 2);
         let right = || answer("http://etcd-2.headless:2379", 2);
-        for probes in [vec![astray(), right()], vec![right(), astray()]] {
+        for probes in [vec![misrouted(), right()], vec![right(), misrouted()]] {
             let got = endpoints(probes);
             assert_eq!(got[2].as_deref(), Some("http://etcd-3.headless:2379"));
         }
@@ -413,7 +416,7 @@ mod tests {
 
     #[test]
     fn a_server_on_another_port_is_not_the_silent_member() {
-        let stranger = |url: &str| {
+        let foreign_answer = |url: &str| {
             let mut answer = answer(url, 9);
             if let Probe::Answered { value, .. } = &mut answer.serializable_read {
                 value.header.cluster_id = ClusterId(2);
@@ -423,7 +426,7 @@ mod tests {
         let probes = |port| {
             vec![
                 answer("http://etcd-1.headless:2379", 1),
-                stranger(&format!("http://etcd-2.headless:{port}")),
+                foreign_answer(&format!("http://etcd-2.headless:{port}")),
                 answer("http://etcd-3.headless:2379", 3),
             ]
         };
@@ -439,12 +442,12 @@ mod tests {
             member.client_urls = vec![format!("http://{}:2383", member.name)];
         }
         members[1].client_urls.clear();
-        let own = own_endpoints(&members);
-        assert_eq!(own[1][0].to_string(), "http://etcd-2.headless:2383");
+        let client_urls = own_endpoints(&members);
+        assert_eq!(client_urls[1][0].to_string(), "http://etcd-2.headless:2383");
     }
 
     #[test]
-    fn members_with_one_name_have_labels_of_their_own() {
+    fn members_with_the_same_name_get_distinct_labels() {
         let mut list = list();
         list.members[1].name = "etcd-1".to_owned();
         let members = assign(&list, Vec::new(), Vec::new(), &[], None, &[]);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Runs the probes of all members, and assembles their results into an `Observation`.
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +48,7 @@ pub struct ObserveOptions {
     pub only_known: bool,
 }
 
+/// The output of one of the collector's background tasks.
 enum TaskResult {
     EndpointProbes(Box<EndpointProbes>),
     Peer(PeerTls),
@@ -60,17 +63,17 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let (notify, response_receiver) = mpsc::unbounded_channel();
     let mut collector = Collector {
         prober,
-        hash: !options.without_hash,
+        wants_hashes: !options.without_hash,
         tasks: JoinSet::new(),
         started: HashSet::new(),
         pending: 0,
-        reached: Vec::new(),
+        responses: Vec::new(),
         response_sender: notify,
         response_receiver,
         probes: Vec::new(),
         hashes: Vec::new(),
         hash_revisions: None,
-        follows_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
+        probes_process_endpoints: matches!(access.report.via, Via::Docker | Via::Ssh)
             && !options.only_known,
         peers: Vec::new(),
         processes: Vec::new(),
@@ -113,7 +116,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let hash_revision = list.cluster_id.and_then(|id| hash_revisions.get(&id));
     let hash_revision = hash_revision.copied();
     let hashes = std::mem::take(&mut collector.hashes);
-    let silent: Vec<Endpoint> = collector
+    let unresponsive: Vec<Endpoint> = collector
         .probes
         .iter()
         .filter(|probes| probes.header().is_none())
@@ -128,7 +131,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         collector.kubernetes.as_ref(),
         &expected.named.endpoints,
     );
-    let notes = named::silent_listed_urls(&silent, &members);
+    let notes = named::silent_listed_urls(&unresponsive, &members);
     collector.notes.extend(notes);
     // Without an answer there is no list to compare a node with, and the notes report its failure.
     if members.iter().any(MemberObservation::answered) {
@@ -177,23 +180,24 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         kubernetes: collector.kubernetes,
         manifest_folders,
     };
-    super::window::add(&mut observation, &listeners, &collector.reached, options).await;
+    super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {
-        super::history_hashes::add(&mut observation, &collector.prober, &collector.reached).await;
+        super::history_hashes::add(&mut observation, &collector.prober, &collector.responses).await;
     }
     Ok(observation)
 }
 
+/// Starts a probe for each endpoint that becomes known, and collects the results.
 struct Collector {
     prober: Prober,
-    hash: bool,
+    wants_hashes: bool,
     tasks: JoinSet<TaskResult>,
     /// The client and peer endpoints whose probes have started.
     started: HashSet<String>,
     /// The number of endpoints whose gRPC calls have not finished.
     pending: usize,
     /// The endpoints whose gRPC calls have succeeded or failed.
-    reached: Vec<Arc<FirstResponse>>,
+    responses: Vec<Arc<FirstResponse>>,
     response_sender: mpsc::UnboundedSender<FirstResponse>,
     response_receiver: mpsc::UnboundedReceiver<FirstResponse>,
     probes: Vec<EndpointProbes>,
@@ -201,7 +205,7 @@ struct Collector {
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
     /// Whether the endpoints come from processes, so that a late process can add more.
-    follows_processes: bool,
+    probes_process_endpoints: bool,
     peers: Vec<PeerTls>,
     processes: Vec<ProcessObservation>,
     kubernetes: Option<KubernetesObservation>,
@@ -211,6 +215,7 @@ struct Collector {
 }
 
 impl Collector {
+    /// Probes the seeds and the members that they list, until all probes and sources have finished.
     async fn run(&mut self, seeds: Vec<Endpoint>, mut access: Access) {
         for seed in seeds {
             self.probe(seed);
@@ -220,25 +225,25 @@ impl Collector {
         let mut processes_open = true;
         let mut hash_deadline: Option<Instant> = None;
         loop {
-            while let Ok(reached) = self.response_receiver.try_recv() {
-                if self.record_response(reached) && hash_deadline.is_none() {
+            while let Ok(response) = self.response_receiver.try_recv() {
+                if self.record_response(response) && hash_deadline.is_none() {
                     hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
                 }
             }
-            let hashing = self.hash && self.hash_revisions.is_none() && hash_deadline.is_some();
-            if self.tasks.is_empty() && !processes_open && kubernetes.is_none() && !hashing {
+            let needs_hash_revision = self.wants_hashes && self.hash_revisions.is_none() && hash_deadline.is_some();
+            if self.tasks.is_empty() && !processes_open && kubernetes.is_none() && !needs_hash_revision {
                 break;
             }
-            if self.tasks.is_empty() && processes_open && !hashing {
+            if self.tasks.is_empty() && processes_open && !needs_hash_revision {
                 access.silent.notify(self.silent_hosts());
             }
-            if hashing && self.pending == 0 {
-                self.fix_hash_revisions();
+            if needs_hash_revision && self.pending == 0 {
+                self.choose_revisions_and_hash();
                 continue;
             }
             let hash_wait = async {
                 match hash_deadline {
-                    Some(at) if hashing => tokio::time::sleep_until(at).await,
+                    Some(deadline) if needs_hash_revision => tokio::time::sleep_until(deadline).await,
                     _ => std::future::pending().await,
                 }
             };
@@ -255,17 +260,17 @@ impl Collector {
                         self.record_result(done);
                     }
                 }
-                Some(reached) = self.response_receiver.recv() => {
-                    if self.record_response(reached) && hash_deadline.is_none() {
+                Some(response) = self.response_receiver.recv() => {
+                    if self.record_response(response) && hash_deadline.is_none() {
                         hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
                     }
                 }
-                arrival = access.processes.recv(), if processes_open => match arrival {
-                    Some(arrival) => self.record_process(arrival),
+                result = access.processes.recv(), if processes_open => match result {
+                    Some(result) => self.record_process(result),
                     None => processes_open = false,
                 },
-                arrival = kube => {
-                    match arrival {
+                result = kube => {
+                    match result {
                         Some(SourceResult::Found(found)) => {
                             self.notes.extend(found.notes.iter().cloned());
                             self.kubernetes = Some(found);
@@ -281,7 +286,7 @@ impl Collector {
                     }
                     kubernetes = None;
                 }
-                () = hash_wait => self.fix_hash_revisions(),
+                () = hash_wait => self.choose_revisions_and_hash(),
             }
         }
     }
@@ -293,7 +298,7 @@ impl Collector {
             let response_sender = self.response_sender.clone();
             self.tasks.spawn(async move {
                 // The receiver is only dropped after the observation has ended.
-                let notify = |reached| drop(response_sender.send(reached));
+                let notify = |response| drop(response_sender.send(response));
                 TaskResult::EndpointProbes(Box::new(
                     prober.probe_and_notify(endpoint, notify).await,
                 ))
@@ -309,10 +314,10 @@ impl Collector {
     }
 
     fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
-        let begun = endpoints
+        let is_started = endpoints
             .iter()
             .any(|e| self.started.contains(&e.authority()));
-        if let (false, Some(first)) = (begun, endpoints.into_iter().next()) {
+        if let (false, Some(first)) = (is_started, endpoints.into_iter().next()) {
             self.probe(first);
         }
         for peer in peer_endpoints(member) {
@@ -330,18 +335,18 @@ impl Collector {
     }
 
     /// Records an endpoint's gRPC result, and returns whether it responded.
-    fn record_response(&mut self, reached: FirstResponse) -> bool {
+    fn record_response(&mut self, response: FirstResponse) -> bool {
         self.pending = self.pending.saturating_sub(1);
-        self.probe_members(&reached.list);
-        let answers = reached.header.is_some();
-        let reached = Arc::new(reached);
-        if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, reached.header) {
+        self.probe_members(&response.list);
+        let has_answered = response.header.is_some();
+        let response = Arc::new(response);
+        if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, response.header) {
             let revision = revisions.entry(header.cluster_id);
             let revision = *revision.or_insert(header.revision);
-            self.spawn_hash(&reached, revision);
+            self.spawn_hash(&response, revision);
         }
-        self.reached.push(reached);
-        answers
+        self.responses.push(response);
+        has_answered
     }
 
     fn record_result(&mut self, done: TaskResult) {
@@ -368,8 +373,8 @@ impl Collector {
                 )
             })
         };
-        let silent = self.probes.iter().filter(is_silent);
-        silent.map(|probes| probes.endpoint.host.clone()).collect()
+        let unresponsive = self.probes.iter().filter(is_silent);
+        unresponsive.map(|probes| probes.endpoint.host.clone()).collect()
     }
 
     /// Probes the members again and replaces their results.
@@ -389,12 +394,12 @@ impl Collector {
         }
     }
 
-    fn record_process(&mut self, arrival: SourceResult<ProcessObservation>) {
-        match arrival {
+    fn record_process(&mut self, result: SourceResult<ProcessObservation>) {
+        match result {
             SourceResult::Found(process) => {
                 // The first engine to respond may have a member that formed its own cluster and lists
                 // no others.
-                if self.follows_processes {
+                if self.probes_process_endpoints {
                     for endpoint in endpoints_of(&process.config) {
                         self.probe(endpoint);
                     }
@@ -416,32 +421,32 @@ impl Collector {
 
     /// Chooses a revision that all responding members of a cluster have reached, and requests their
     /// hashes.
-    fn fix_hash_revisions(&mut self) {
+    fn choose_revisions_and_hash(&mut self) {
         let headers = |is_alone: bool| {
             let members = self
-                .reached
+                .responses
                 .iter()
-                .filter(move |r| (r.list.len() == 1) == is_alone);
-            members.filter_map(|reached| reached.header)
+                .filter(move |response| (response.list.len() == 1) == is_alone);
+            members.filter_map(|response| response.header)
         };
         // A member that started over alone can have the cluster's id and a long compacted revision.
         let mut revisions = common_revisions(headers(true));
         revisions.extend(common_revisions(headers(false)));
-        for reached in self.reached.clone() {
-            let cluster = reached.header.map(|header| header.cluster_id);
+        for response in self.responses.clone() {
+            let cluster = response.header.map(|header| header.cluster_id);
             if let Some(revision) = cluster.and_then(|cluster| revisions.get(&cluster)) {
-                self.spawn_hash(&reached, *revision);
+                self.spawn_hash(&response, *revision);
             }
         }
         self.hash_revisions = Some(revisions);
     }
 
-    fn spawn_hash(&mut self, reached: &Arc<FirstResponse>, revision: i64) {
+    fn spawn_hash(&mut self, response: &Arc<FirstResponse>, revision: i64) {
         let prober = self.prober.clone();
-        let reached = Arc::clone(reached);
+        let response = Arc::clone(response);
         self.tasks.spawn(async move {
-            let hash = prober.hash(&reached, revision).await;
-            TaskResult::Hash(reached.endpoint.clone(), hash)
+            let hash = prober.hash(&response, revision).await;
+            TaskResult::Hash(response.endpoint.clone(), hash)
         });
     }
 }

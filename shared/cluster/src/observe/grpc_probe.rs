@@ -14,11 +14,11 @@ use super::probe::{failed, timed};
 use super::{Prober, no_quorum};
 
 impl Prober {
-    /// Makes all gRPC calls. If the linearizable read cannot succeed, `give_up` gets the reason.
+    /// Makes all gRPC calls. If the linearizable read cannot succeed, the sender gets the reason.
     pub(super) async fn grpc(
         &self,
         endpoint: &Endpoint,
-        give_up: oneshot::Sender<String>,
+        no_quorum_sender: oneshot::Sender<String>,
     ) -> GrpcAnswers {
         let mut client = match EtcdClient::connect(&self.dialer, endpoint, self.call_timeout).await
         {
@@ -40,7 +40,7 @@ impl Prober {
             let alarms = alarms(&client, &status).await;
             (status, alarms)
         };
-        let local = async {
+        let local_calls = async {
             tokio::join!(
                 status_and_alarms,
                 timed(client.read(true)),
@@ -48,28 +48,29 @@ impl Prober {
             )
         }
         .shared();
+        // A leader id of 0 means that the member has no leader.
         let no_quorum_reason = async {
-            let ((status, _), _, list) = local.clone().await;
-            let own = status
+            let ((status, _), _, list) = local_calls.clone().await;
+            let member_id = status
                 .value()
                 .filter(|status| status.leader.0 == 0)?
                 .header
                 .member_id;
-            no_quorum::reason(self, endpoint, own, &list.value()?.1).await
+            no_quorum::reason(self, endpoint, member_id, &list.value()?.1).await
         };
         let read = async {
             tokio::select! {
                 biased;
                 read = self.linearizable_read(&client) => read,
                 Some(reason) = no_quorum_reason => {
-                    let _ = give_up.send(reason.clone());
+                    let _ = no_quorum_sender.send(reason.clone());
                     Probe::failed(ProbeErrorKind::NoLeader, reason)
                 }
             }
         };
         let (((mut status, alarms), serializable_read, member_list), linearizable_read) =
-            tokio::join!(local.clone(), read);
-        drop(local);
+            tokio::join!(local_calls.clone(), read);
+        drop(local_calls);
         // A successful read proves that there is a leader, so this status predates its election.
         if linearizable_read.value().is_some() && status.value().is_some_and(|s| s.leader.0 == 0) {
             status = timed(client.status()).await;
@@ -86,8 +87,8 @@ impl Prober {
 
     /// Performs a linearizable read, with retries for an election or a slow cluster.
     pub(super) async fn linearizable_read(&self, client: &EtcdClient) -> Probe<ReadProbe> {
-        let read = |left| {
-            let client = client.with_timeout(left);
+        let read = |remaining| {
+            let client = client.with_timeout(remaining);
             async move { client.read(false).await }
         };
         match first_answer(self.call_timeout, HEDGE_DELAY, read).await {
@@ -129,13 +130,13 @@ pub(super) struct GrpcAnswers {
 }
 
 impl GrpcAnswers {
-    /// Asks what needs no quorum after a login has timed out. Even a rejection shows that etcd runs.
+    /// Makes the calls that need no quorum after a login timeout. Even a rejection shows that etcd runs.
     async fn without_login(client: EtcdClient, timeout: &EtcdError) -> Self {
-        let quick = client.with_timeout(HEDGE_DELAY);
+        let short_timeout_client = client.with_timeout(HEDGE_DELAY);
         let (status, serializable_read, member_list) = tokio::join!(
-            timed(quick.status()),
-            timed(quick.read(true)),
-            timed(quick.member_list(false)),
+            timed(short_timeout_client.status()),
+            timed(short_timeout_client.read(true)),
+            timed(short_timeout_client.member_list(false)),
         );
         Self {
             status,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Hedges a read: sends it again while earlier attempts are pending, and takes the first response.
+
 use std::time::Duration;
 
 use diagnosis::model::ProbeErrorKind;
@@ -25,24 +27,24 @@ pub(crate) async fn first_answer<T, F>(
 where
     F: Future<Output = Result<T, EtcdError>>,
 {
-    let end = Instant::now() + total;
+    let deadline = Instant::now() + total;
     let send = || {
         let began = Instant::now();
-        let answer = read(end.saturating_duration_since(began));
+        let answer = read(deadline.saturating_duration_since(began));
         async move { (answer.await, began.elapsed()) }
     };
     let mut in_flight = FuturesUnordered::new();
     in_flight.push(send());
-    let mut next = Instant::now() + hedge_delay;
+    let mut next_attempt_at = Instant::now() + hedge_delay;
     loop {
         let error = tokio::select! {
             Some((answer, took)) = in_flight.next() => match answer {
                 Ok(answer) => return Ok((answer, took)),
                 Err(error) => error,
             },
-            () = sleep_until(next), if next < end => {
+            () = sleep_until(next_attempt_at), if next_attempt_at < deadline => {
                 in_flight.push(send());
-                next = Instant::now() + hedge_delay;
+                next_attempt_at = Instant::now() + hedge_delay;
                 continue;
             }
         };
@@ -50,7 +52,7 @@ where
             error.class(),
             ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
         );
-        if !is_transient || Instant::now() + RETRY_DELAY >= end {
+        if !is_transient || Instant::now() + RETRY_DELAY >= deadline {
             return Err(with_total_timeout(total, error));
         }
         if in_flight.is_empty() {
@@ -80,7 +82,7 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    fn silence(timeout: Duration) -> EtcdError {
+    fn no_answer_error(timeout: Duration) -> EtcdError {
         EtcdError::NoAnswer {
             endpoint: "e".to_owned(),
             call: "a linearizable read".to_owned(),
@@ -90,10 +92,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_late_answer_counts() {
-        let slow = |left| async move {
-            tokio::time::timeout(left, sleep(MS * 120))
+        let slow = |remaining| async move {
+            tokio::time::timeout(remaining, sleep(MS * 120))
                 .await
-                .map_err(|_| silence(left))
+                .map_err(|_| no_answer_error(remaining))
         };
         assert!(first_answer(MS * 2000, MS * 20, slow).await.is_ok());
         let error = first_answer(MS * 60, MS * 20, slow).await.unwrap_err();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Further hashes of members that hold different data. They show whether one has all of the
-//! writes of another. A cluster that agrees is asked nothing.
+//! Requests further hashes from members that hold different data. They show whether one member has all
+//! the writes of another. Nothing is requested if the members agree.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use super::{FirstResponse, Prober};
 pub(super) async fn add(
     observation: &mut Observation,
     prober: &Prober,
-    reached: &[Arc<FirstResponse>],
+    responses: &[Arc<FirstResponse>],
 ) {
     for (endpoint, revision) in ClusterView::new(observation).hashes_to_request() {
-        let connection = reached
+        let connection = responses
             .iter()
-            .find(|it| it.endpoint.to_string() == endpoint);
+            .find(|response| response.endpoint.to_string() == endpoint);
         let mut members = observation.members.iter_mut();
         let member = members.find(|member| member.endpoint.as_ref() == Some(&endpoint));
         let Some((connection, member)) = connection.zip(member) else {

@@ -20,9 +20,10 @@ use super::Prober;
 use crate::access::DiscoveredNodes;
 use crate::access::api::etcdctl::RANCHER_METRICS_URL;
 
-const ONLY_LOOPBACK: &str =
+const LOOPBACK_ONLY_REASON: &str =
     "etcd serves HTTP only on its node's loopback address, which `--ssh` can reach";
 
+/// Finds and reaches the HTTP listeners of the members.
 pub(super) struct HttpListeners<'a> {
     pub prober: &'a Prober,
     pub nodes: &'a DiscoveredNodes,
@@ -48,7 +49,7 @@ impl HttpListeners<'_> {
             .filter_map(|listener| self.route(member, listener));
         let routes: Vec<_> = routes.collect();
         if routes.is_empty() && !listeners.is_empty() {
-            let reason = || ONLY_LOOPBACK.to_owned();
+            let reason = || LOOPBACK_ONLY_REASON.to_owned();
             member.metrics = Probe::Skipped { reason: reason() };
             member.http_health = Probe::Skipped { reason: reason() };
             member.http_readyz = Probe::Skipped { reason: reason() };
@@ -73,15 +74,15 @@ impl HttpListeners<'_> {
 
     /// Reads a member's metrics again, in the way that worked before.
     pub async fn metrics_again(&self, member: &MemberObservation) -> Option<MetricSample> {
-        let own = Endpoint::parse(member.endpoint.as_deref()?, true).ok()?;
+        let client_endpoint = Endpoint::parse(member.endpoint.as_deref()?, true).ok()?;
         let url = member.metrics.value()?.url.strip_suffix("/metrics")?;
         let listener = Endpoint::parse(url, true).ok()?;
-        if listener == own || self.prober.etcdctl.is_some() {
-            return self.prober.sample(&own).await.ok();
+        if listener == client_endpoint || self.prober.etcdctl.is_some() {
+            return self.prober.sample(&client_endpoint).await.ok();
         }
         match self.route(member, &listener) {
             Some((prober, endpoint)) => prober.sample(&endpoint).await.ok(),
-            None if listener.host == own.host => self.prober.sample(&listener).await.ok(),
+            None if listener.host == client_endpoint.host => self.prober.sample(&listener).await.ok(),
             None => None,
         }
     }
@@ -122,7 +123,7 @@ impl HttpListeners<'_> {
             ));
         }
         let machine = self.nodes.machine(&member.process.as_ref()?.seen_on)?;
-        prober.dialer = prober.dialer.over(Arc::new(FromNode(machine)));
+        prober.dialer = prober.dialer.over(Arc::new(NodeStreams(machine)));
         Some((prober, listener.clone()))
     }
 }
@@ -135,10 +136,10 @@ pub(super) fn is_from(sample: &MetricSample, id: MemberId) -> bool {
 }
 
 /// Opens every connection from one node.
-struct FromNode(Arc<dyn Machine>);
+struct NodeStreams(Arc<dyn Machine>);
 
 #[async_trait]
-impl StreamFactory for FromNode {
+impl StreamFactory for NodeStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let stream = self
             .0

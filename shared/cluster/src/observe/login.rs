@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use super::hedged_read::{HEDGE_DELAY, first_answer};
 use crate::access::Login;
 
+/// An etcd user whose token is shared among the probes of all members.
 #[derive(Clone)]
 pub struct SharedLogin {
     login: Login,
@@ -30,8 +31,8 @@ impl SharedLogin {
         client: &EtcdClient,
         timeout: Duration,
     ) -> Result<EtcdClient, EtcdError> {
-        let attempt = |left| async move {
-            let (mut client, login) = (client.with_timeout(left), &self.login);
+        let attempt = |remaining| async move {
+            let (mut client, login) = (client.with_timeout(remaining), &self.login);
             client.authenticate(&login.name, &login.password).await?;
             Ok(client.with_timeout(timeout))
         };

@@ -52,23 +52,23 @@ fn runs_on(
     };
     let clients = listed.client_urls.iter();
     let clients = clients.filter_map(|url| Endpoint::parse(url, true).ok());
-    let mut own: Vec<String> = clients
+    let mut member_names: Vec<String> = clients
         .chain(peer_endpoints(listed))
         .map(|endpoint| endpoint.host)
         .collect();
     // RKE1 names a member after its node, with this prefix.
-    own.extend(listed.name.strip_prefix("etcd-").map(str::to_owned));
-    own.push(listed.name.clone());
+    member_names.extend(listed.name.strip_prefix("etcd-").map(str::to_owned));
+    member_names.push(listed.name.clone());
     if let Some(node) = &member.node {
-        own.push(node.name.clone());
-        own.extend(node.addresses.iter().cloned());
+        member_names.push(node.name.clone());
+        member_names.extend(node.addresses.iter().cloned());
     }
     let mut names = node
         .names
         .iter()
         .filter(|name| !is_loopback_or_wildcard(name));
     names.any(|name| {
-        own.contains(name) || distribution.is_some_and(|it| it.is_same_node(&listed.name, name))
+        member_names.contains(name) || distribution.is_some_and(|distribution| distribution.is_same_node(&listed.name, name))
     })
 }
 

@@ -18,7 +18,7 @@ type Address = (String, u16);
 
 /// The addresses that a process or a member list gives for its cluster.
 #[derive(Clone, Debug, Default)]
-struct Addresses {
+struct ClusterAddresses {
     peers: BTreeSet<Address>,
     clients: BTreeSet<Address>,
 }
@@ -34,42 +34,42 @@ pub(crate) fn exclude_other_clusters(
     processes: &mut Vec<ProcessObservation>,
     probes: &mut Vec<EndpointProbes>,
 ) -> Option<String> {
-    let mut clusters: Vec<Addresses> = Vec::new();
-    let of_processes = processes.iter().map(Addresses::of_process);
-    let of_answers = probes.iter().map(Addresses::of_answer);
-    let of_known = std::iter::once(Addresses::of_list(known));
-    for addresses in of_processes.chain(of_answers).chain(of_known) {
+    let mut clusters: Vec<ClusterAddresses> = Vec::new();
+    let process_addresses = processes.iter().map(ClusterAddresses::from_process);
+    let probe_addresses = probes.iter().map(ClusterAddresses::from_probes);
+    let known_addresses = std::iter::once(ClusterAddresses::from_member_list(known));
+    for addresses in process_addresses.chain(probe_addresses).chain(known_addresses) {
         merge_cluster(&mut clusters, addresses);
     }
     // A loopback endpoint is in no cluster's addresses, but the list that it answers with is.
     let answers = probes
         .iter()
         .filter(|answer| named.contains(&answer.endpoint));
-    let answers: Vec<Addresses> = answers.map(Addresses::of_answer).collect();
-    let is_named = |cluster: &Addresses| {
+    let answers: Vec<ClusterAddresses> = answers.map(ClusterAddresses::from_probes).collect();
+    let is_named = |cluster: &ClusterAddresses| {
         let mut named = named.iter().map(address);
         named.any(|address| cluster.clients.contains(&address))
-            || answers.iter().any(|answer| cluster.shares(answer))
+            || answers.iter().any(|answer| cluster.overlaps(answer))
     };
-    let best = clusters.iter().map(Addresses::port).min();
+    let preferred_port = clusters.iter().map(ClusterAddresses::port_rank).min();
     let (target, others): (Vec<_>, Vec<_>) = clusters.into_iter().partition(|cluster| {
         if named.is_empty() {
-            Some(cluster.port()) == best
+            Some(cluster.port_rank()) == preferred_port
         } else {
             is_named(cluster)
         }
     });
-    let neighbours: Vec<Addresses> = others
+    let neighbours: Vec<ClusterAddresses> = others
         .into_iter()
-        .filter(|other| target.iter().any(|target| other.runs_beside(target)))
+        .filter(|other| target.iter().any(|target| other.shares_host_but_no_port(target)))
         .collect();
     if neighbours.is_empty() {
         return None;
     }
     let is_neighbour =
-        |addresses: Addresses| neighbours.iter().any(|other| other.shares(&addresses));
-    processes.retain(|process| !is_neighbour(Addresses::of_process(process)));
-    probes.retain(|answer| !is_neighbour(Addresses::of_answer(answer)));
+        |addresses: ClusterAddresses| neighbours.iter().any(|other| other.overlaps(&addresses));
+    processes.retain(|process| !is_neighbour(ClusterAddresses::from_process(process)));
+    probes.retain(|answer| !is_neighbour(ClusterAddresses::from_probes(answer)));
     let clients = neighbours.iter().flat_map(|other| &other.clients);
     let clients: Vec<String> = clients.map(authority).collect();
     Some(format!(
@@ -80,12 +80,12 @@ pub(crate) fn exclude_other_clusters(
 }
 
 /// Merges `new` with every cluster that shares an address with it.
-fn merge_cluster(clusters: &mut Vec<Addresses>, mut new: Addresses) {
+fn merge_cluster(clusters: &mut Vec<ClusterAddresses>, mut new: ClusterAddresses) {
     if new.peers.is_empty() && new.clients.is_empty() {
         return;
     }
     clusters.retain_mut(|cluster| {
-        let is_same = cluster.shares(&new);
+        let is_same = cluster.overlaps(&new);
         if is_same {
             new.peers.append(&mut cluster.peers);
             new.clients.append(&mut cluster.clients);
@@ -95,8 +95,8 @@ fn merge_cluster(clusters: &mut Vec<Addresses>, mut new: Addresses) {
     clusters.push(new);
 }
 
-impl Addresses {
-    fn of_process(process: &ProcessObservation) -> Self {
+impl ClusterAddresses {
+    fn from_process(process: &ProcessObservation) -> Self {
         let setting = |flag: &str| process.config.get(flag).unwrap_or_default();
         let members = setting("initial-cluster").split(',');
         let peers = members.filter_map(|pair| Some(pair.split_once('=')?.1));
@@ -109,18 +109,18 @@ impl Addresses {
         }
     }
 
-    fn of_answer(probes: &EndpointProbes) -> Self {
-        let mut found = match probes.member_list.value() {
-            Some((_, list)) => Self::of_list(list),
+    fn from_probes(probes: &EndpointProbes) -> Self {
+        let mut addresses = match probes.member_list.value() {
+            Some((_, list)) => Self::from_member_list(list),
             None => Self::default(),
         };
         if !is_loopback_or_wildcard(&probes.endpoint.host) {
-            found.clients.insert(address(&probes.endpoint));
+            addresses.clients.insert(address(&probes.endpoint));
         }
-        found
+        addresses
     }
 
-    fn of_list(list: &[ListedMember]) -> Self {
+    fn from_member_list(list: &[ListedMember]) -> Self {
         let text = String::as_str;
         Self {
             peers: routable_addresses(list.iter().flat_map(|member| &member.peer_urls).map(text)),
@@ -130,12 +130,12 @@ impl Addresses {
         }
     }
 
-    fn shares(&self, other: &Self) -> bool {
+    fn overlaps(&self, other: &Self) -> bool {
         !self.peers.is_disjoint(&other.peers) || !self.clients.is_disjoint(&other.clients)
     }
 
     /// Returns a sort key for the client port that puts etcd's default first.
-    fn port(&self) -> (bool, u16) {
+    fn port_rank(&self) -> (bool, u16) {
         let ports = self.clients.iter().map(|(_, port)| *port);
         let ports = ports.map(|port| (port != CLIENT_PORT, port));
         ports.min().unwrap_or((true, u16::MAX))
@@ -143,17 +143,17 @@ impl Addresses {
 
     /// Whether this cluster shares a host with `other`, but no port. A shared port indicates a
     /// misconfigured member instead. If `other` is only a silent endpoint, its cluster is unknown.
-    fn runs_beside(&self, other: &Self) -> bool {
+    fn shares_host_but_no_port(&self, other: &Self) -> bool {
         if other.peers.is_empty() {
             return false;
         }
         let all = |one: &Self| one.peers.union(&one.clients).cloned().collect::<Vec<_>>();
         let (own, others) = (all(self), all(other));
-        let has = |test: fn(&Address, &Address) -> bool| {
+        let any_pair = |test: fn(&Address, &Address) -> bool| {
             own.iter()
                 .any(|own| others.iter().any(|other| test(own, other)))
         };
-        has(|own, other| own.0 == other.0) && !has(|own, other| own.1 == other.1)
+        any_pair(|own, other| own.0 == other.0) && !any_pair(|own, other| own.1 == other.1)
     }
 }
 
@@ -212,7 +212,7 @@ mod tests {
 
     const ALL: &[usize] = &[1, 2, 3];
 
-    fn left(
+    fn remaining_after_exclusion(
         named: &[&str],
         processes: Vec<ProcessObservation>,
     ) -> (Vec<String>, Vec<String>, bool) {
@@ -233,23 +233,23 @@ mod tests {
     #[test]
     fn a_second_cluster_is_excluded_even_on_a_node_where_it_runs_alone() {
         let both = || {
-            let of = |port, peer| move |index| process(index, ALL, port, peer);
-            let events = [1, 2, 3].map(of(2383, 2382));
-            let main = [1, 3].map(of(2379, 2380));
+            let with_ports = |port, peer| move |index| process(index, ALL, port, peer);
+            let events = [1, 2, 3].map(with_ports(2383, 2382));
+            let main = [1, 3].map(with_ports(2379, 2380));
             events.into_iter().chain(main).collect::<Vec<_>>()
         };
-        let (names, probes, told) = left(&[], both());
+        let (names, probes, has_note) = remaining_after_exclusion(&[], both());
         assert_eq!(names, ["etcd-2379"; 2]);
         assert_eq!(probes, ["10.0.0.2:2379"]);
-        assert!(told);
+        assert!(has_note);
         // Naming an endpoint of the other cluster makes it the target.
-        let (names, probes, _) = left(&["https://10.0.0.1:2383"], both());
+        let (names, probes, _) = remaining_after_exclusion(&["https://10.0.0.1:2383"], both());
         assert_eq!(names, ["etcd-2383"; 3]);
         assert_eq!(probes, ["10.0.0.2:2383"]);
     }
 
     #[test]
-    fn a_member_that_was_started_wrongly_stays() {
+    fn a_misconfigured_member_is_not_excluded() {
         let main = |index| process(index, ALL, 2379, 2380);
         // The member lists only itself, in one case with a peer port that the others do not know.
         for peer in [2380, 2390] {

@@ -13,34 +13,34 @@ use futures_util::future::join_all;
 use super::Prober;
 use super::assign::own_endpoints;
 
-/// Returns why the member `own` cannot get a leader, or `None` if it may get one.
+/// Returns why the member at `endpoint` cannot get a leader, or `None` if it may get one.
 pub(super) async fn reason(
     prober: &Prober,
     endpoint: &Endpoint,
-    own: MemberId,
+    member_id: MemberId,
     list: &[ListedMember],
 ) -> Option<String> {
     let members = list.iter().zip(own_endpoints(list));
     let mut dials = Vec::new();
-    for (member, endpoints) in members.filter(|(member, _)| !member.is_learner && member.id != own)
+    for (member, endpoints) in members.filter(|(member, _)| !member.is_learner && member.id != member_id)
     {
         dials.push(async move {
-            is_closed(prober, endpoints.first()?)
+            is_unreachable(prober, endpoints.first()?)
                 .await
                 .then_some(member.id)
         });
     }
-    let closed: Vec<_> = join_all(dials).await.into_iter().flatten().collect();
-    let voters = list.iter().filter(|member| !member.is_learner).count();
+    let unreachable: Vec<_> = join_all(dials).await.into_iter().flatten().collect();
+    let voter_count = list.iter().filter(|member| !member.is_learner).count();
     let sample = prober.sample(endpoint).await.ok()?;
-    let missing = missing_voters(&sample, own, &closed, voters)?;
+    let missing = missing_voters(&sample, member_id, &unreachable, voter_count)?;
     Some(format!(
-        "{endpoint} has no leader and cannot elect one, because it has no connection to {missing} of the {voters} voters"
+        "{endpoint} has no leader and cannot elect one, because it has no connection to {missing} of the {voter_count} voters"
     ))
 }
 
 /// Whether no connection can be opened. A starting member accepts one long before it answers.
-async fn is_closed(prober: &Prober, endpoint: &Endpoint) -> bool {
+async fn is_unreachable(prober: &Prober, endpoint: &Endpoint) -> bool {
     use ProbeErrorKind::{DialTimeout, NoRoute, Other, Refused};
     let mut error = prober.dialer.stream(endpoint, false).await.err();
     // A member in a crash loop resets the connections that it accepted before it failed.
@@ -53,14 +53,14 @@ async fn is_closed(prober: &Prober, endpoint: &Endpoint) -> bool {
     )
 }
 
-/// Counts the `closed` voters to which the member has no connection, if the rest are no quorum.
+/// Counts the `unreachable` voters to which the member has no connection, if the rest are no quorum.
 fn missing_voters(
     sample: &MetricSample,
-    own: MemberId,
-    closed: &[MemberId],
-    voters: usize,
+    member_id: MemberId,
+    unreachable: &[MemberId],
+    voter_count: usize,
 ) -> Option<usize> {
-    let prefix = format!("etcd_network_active_peers{{Local=\"{own}\",");
+    let prefix = format!("etcd_network_active_peers{{Local=\"{member_id}\",");
     // A peer that never connected has no series. Without any series, the connections are unknown.
     sample
         .values
@@ -70,9 +70,9 @@ fn missing_voters(
         let connections = sample.values.get(&format!("{prefix}Remote=\"{peer}\"}}"));
         connections.is_none_or(|count| *count == 0.0)
     };
-    let missing = closed.iter().filter(is_missing).count();
+    let missing = unreachable.iter().filter(is_missing).count();
     let is_leaderless = sample.values.get("etcd_server_has_leader") == Some(&0.0);
-    (is_leaderless && voters.saturating_sub(missing) < quorum_size(voters)).then_some(missing)
+    (is_leaderless && voter_count.saturating_sub(missing) < quorum_size(voter_count)).then_some(missing)
 }
 
 #[cfg(test)]
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     /// `connections` are those of member 1 to the members 2, 3 and so on.
-    fn missing(has_leader: u8, connections: &[u8], closed: &[u64], voters: usize) -> Option<usize> {
+    fn missing(has_leader: u8, connections: &[u8], unreachable: &[u64], voter_count: usize) -> Option<usize> {
         let mut page = format!("etcd_server_has_leader {has_leader}\n");
         for (peer, count) in (2..).zip(connections) {
             page +=
@@ -90,8 +90,8 @@ mod tests {
             values: etcd_api::parse_metrics(&page),
             ..MetricSample::default()
         };
-        let closed: Vec<_> = closed.iter().copied().map(MemberId).collect();
-        missing_voters(&sample, MemberId(1), &closed, voters)
+        let unreachable: Vec<_> = unreachable.iter().copied().map(MemberId).collect();
+        missing_voters(&sample, MemberId(1), &unreachable, voter_count)
     }
 
     #[test]

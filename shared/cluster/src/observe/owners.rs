@@ -16,33 +16,33 @@ pub struct Listed<'a> {
 }
 
 /// A process that has not been matched to a member yet.
-struct Unclaimed {
+struct UnmatchedProcess {
     process: ProcessObservation,
     /// The member id in its log, which is parsed only if no URL matches.
-    logged: OnceCell<Option<MemberId>>,
+    logged_member_id: OnceCell<Option<MemberId>>,
 }
 
 /// The tests that match a process to a member, most reliable first. etcd keeps only peer URLs unique,
 /// so two members can have the same name.
-const MATCHERS: &[fn(&Unclaimed, &Listed<'_>) -> bool] = &[
-    |p, listed| p.advertises_peer_url(listed),
-    |p, listed| p.clients().iter().any(|own| listed.endpoints.contains(own)),
-    |p, listed| p.logged() == Some(listed.member.id),
-    |p, listed| {
-        let name = p.process.config.get("name");
+const MATCHERS: &[fn(&UnmatchedProcess, &Listed<'_>) -> bool] = &[
+    |candidate, listed| candidate.advertises_peer_url(listed),
+    |candidate, listed| candidate.clients().iter().any(|configured| listed.endpoints.contains(configured)),
+    |candidate, listed| candidate.logged_member_id() == Some(listed.member.id),
+    |candidate, listed| {
+        let name = candidate.process.config.get("name");
         listed.member.is_started() && name == Some(&listed.member.name)
     },
     // A new member that was started with a wrong URL or name still matches by host.
-    |p, listed| {
+    |candidate, listed| {
         let peers = peer_endpoints(listed.member);
-        let is_there = |own: &Endpoint| peers.iter().any(|peer| peer.host == own.host);
-        !listed.member.is_started() && p.clients().iter().any(is_there)
+        let is_same_host = |configured: &Endpoint| peers.iter().any(|peer| peer.host == configured.host);
+        !listed.member.is_started() && candidate.clients().iter().any(is_same_host)
     },
     // A pod whose settings are in a file on the node (RKE2) can only match by node.
-    |p, listed| {
+    |candidate, listed| {
         let node = listed.node.map(|node| &node.name);
-        let is_there = p.process.node.is_some() && p.process.node.as_ref() == node;
-        is_there && p.process.config.get("name").is_none()
+        let is_same_host = candidate.process.node.is_some() && candidate.process.node.as_ref() == node;
+        is_same_host && candidate.process.config.get("name").is_none()
     },
 ];
 
@@ -52,57 +52,58 @@ pub fn owners(
     list: &[Listed<'_>],
     processes: &mut Vec<ProcessObservation>,
 ) -> Vec<Option<ProcessObservation>> {
-    let mut owned: Vec<Option<ProcessObservation>> = list.iter().map(|_| None).collect();
-    let mut unclaimed: Vec<Unclaimed> = std::mem::take(processes)
+    let mut matched: Vec<Option<ProcessObservation>> = list.iter().map(|_| None).collect();
+    let mut unmatched: Vec<UnmatchedProcess> = std::mem::take(processes)
         .into_iter()
-        .map(|process| Unclaimed {
+        .map(|process| UnmatchedProcess {
             process,
-            logged: OnceCell::new(),
+            logged_member_id: OnceCell::new(),
         })
         .collect();
     for (rank, matches) in MATCHERS.iter().enumerate() {
-        for (at, listed) in list.iter().enumerate() {
-            let has_one = owned.get(at).is_none_or(Option::is_some);
-            if has_one || unclaimed.is_empty() {
+        for (member_index, listed) in list.iter().enumerate() {
+            let is_matched = matched.get(member_index).is_none_or(Option::is_some);
+            if is_matched || unmatched.is_empty() {
                 continue;
             }
-            let matches_only_this = |p: &Unclaimed| {
-                matches(p, listed)
-                    && list.iter().filter(|other| matches(p, other)).count() == 1
+            // Rank 0 is the match by peer URL.
+            let matches_only_this = |candidate: &UnmatchedProcess| {
+                matches(candidate, listed)
+                    && list.iter().filter(|other| matches(candidate, other)).count() == 1
                     // A weaker test never overrides another member's peer URL.
-                    && (rank == 0 || !list.iter().any(|other| p.advertises_peer_url(other)))
+                    && (rank == 0 || !list.iter().any(|other| candidate.advertises_peer_url(other)))
             };
-            let claimed: Vec<usize> = (0..unclaimed.len())
-                .filter(|index| unclaimed.get(*index).is_some_and(matches_only_this))
+            let matching_indexes: Vec<usize> = (0..unmatched.len())
+                .filter(|index| unmatched.get(*index).is_some_and(matches_only_this))
                 .collect();
             // Processes with the same peer URL are runs of one member. Other ties are ambiguous.
-            let best = match claimed.as_slice() {
+            let best = match matching_indexes.as_slice() {
                 [one] => Some(*one),
-                _ if rank == 0 => claimed.iter().copied().max_by_key(|index| {
+                _ if rank == 0 => matching_indexes.iter().copied().max_by_key(|index| {
                     (
-                        unclaimed.get(*index).map(Unclaimed::is_alive),
+                        unmatched.get(*index).map(UnmatchedProcess::is_alive),
                         Reverse(*index),
                     )
                 }),
                 _ => None,
             };
-            if let (Some(index), Some(slot)) = (best, owned.get_mut(at)) {
-                *slot = Some(unclaimed.remove(index).process);
+            if let (Some(index), Some(slot)) = (best, matched.get_mut(member_index)) {
+                *slot = Some(unmatched.remove(index).process);
             }
         }
     }
-    processes.extend(unclaimed.into_iter().map(|p| p.process));
-    owned
+    processes.extend(unmatched.into_iter().map(|candidate| candidate.process));
+    matched
 }
 
-impl Unclaimed {
+impl UnmatchedProcess {
     fn advertises_peer_url(&self, listed: &Listed<'_>) -> bool {
-        let own = endpoints(&self.process, &["initial-advertise-peer-urls"]);
+        let configured = endpoints(&self.process, &["initial-advertise-peer-urls"]);
         let peers = peer_endpoints(listed.member);
-        own.iter().any(|own| {
+        configured.iter().any(|configured| {
             peers
                 .iter()
-                .any(|peer| (&peer.host, peer.port) == (&own.host, own.port))
+                .any(|peer| (&peer.host, peer.port) == (&configured.host, configured.port))
         })
     }
 
@@ -110,9 +111,9 @@ impl Unclaimed {
         client_endpoints(&self.process)
     }
 
-    fn logged(&self) -> Option<MemberId> {
+    fn logged_member_id(&self) -> Option<MemberId> {
         *self
-            .logged
+            .logged_member_id
             .get_or_init(|| logged_identity(&self.process)?.member_id?.parse().ok())
     }
 
@@ -162,7 +163,7 @@ mod tests {
     use diagnosis::testing as build;
 
     /// Returns a list in which two members have the same name, which etcd permits.
-    fn twins() -> Vec<ListedMember> {
+    fn list_with_duplicate_name() -> Vec<ListedMember> {
         let twin = |index| ListedMember {
             name: "etcd1".to_owned(),
             ..build::listed(index)
@@ -179,7 +180,7 @@ mod tests {
     }
 
     /// Returns the `seen_on` of each member's process, followed by those of the unmatched processes.
-    fn seen(list: &[ListedMember], mut processes: Vec<ProcessObservation>) -> Vec<String> {
+    fn match_results(list: &[ListedMember], mut processes: Vec<ProcessObservation>) -> Vec<String> {
         let endpoints: Vec<Vec<Endpoint>> = list
             .iter()
             .map(|m| {
@@ -198,25 +199,25 @@ mod tests {
                 node: None,
             })
             .collect();
-        let owned = owners(&listed, &mut processes);
-        let owned = owned
+        let matched = owners(&listed, &mut processes);
+        let matched = matched
             .into_iter()
-            .map(|p| p.map_or("-".to_owned(), |p| p.seen_on));
-        owned
-            .chain(processes.into_iter().map(|p| format!("left {}", p.seen_on)))
+            .map(|candidate| candidate.map_or("-".to_owned(), |candidate| candidate.seen_on));
+        matched
+            .chain(processes.into_iter().map(|candidate| format!("left {}", candidate.seen_on)))
             .collect()
     }
 
     #[test]
-    fn of_two_members_with_one_name_each_has_its_own_process_or_none() {
+    fn members_with_the_same_name_never_get_each_others_process() {
         let named = "--name=etcd1";
         let second = "--initial-advertise-peer-urls=https://10.0.0.2:2380";
         // The first member's engine does not respond.
         let by_url = vec![process("b", &[named, second])];
-        assert_eq!(seen(&twins(), by_url), ["-", "b", "-"]);
+        assert_eq!(match_results(&list_with_duplicate_name(), by_url), ["-", "b", "-"]);
         let client = "--advertise-client-urls=https://10.0.0.2:2379";
         let by_client = vec![process("b", &[named, client])];
-        assert_eq!(seen(&twins(), by_client), ["-", "b", "-"]);
+        assert_eq!(match_results(&list_with_duplicate_name(), by_client), ["-", "b", "-"]);
 
         let mut by_log = process("b", &[named]);
         let line = format!(
@@ -229,25 +230,25 @@ mod tests {
             lines: vec![line],
         };
         by_log.log = Probe::answered(tail, Duration::ZERO);
-        assert_eq!(seen(&twins(), vec![by_log]), ["-", "b", "-"]);
+        assert_eq!(match_results(&list_with_duplicate_name(), vec![by_log]), ["-", "b", "-"]);
 
         let ambiguous = vec![process("b", &[named])];
-        assert_eq!(seen(&twins(), ambiguous), ["-", "-", "-", "left b"]);
+        assert_eq!(match_results(&list_with_duplicate_name(), ambiguous), ["-", "-", "-", "left b"]);
         let unique = vec![process("c", &["--name=etcd-n3"])];
-        assert_eq!(seen(&twins(), unique), ["-", "-", "c"]);
+        assert_eq!(match_results(&list_with_duplicate_name(), unique), ["-", "-", "c"]);
     }
 
     #[test]
     fn a_running_process_is_preferred_to_an_exited_one() {
-        let own = [
+        let configured = [
             "--name=etcd-n3",
             "--initial-advertise-peer-urls=https://10.0.0.3:2380",
         ];
         let old = ProcessObservation {
             state: ProcessState::Exited,
-            ..process("old", &own)
+            ..process("old", &configured)
         };
-        let found = seen(&twins(), vec![old, process("new", &own)]);
+        let found = match_results(&list_with_duplicate_name(), vec![old, process("new", &configured)]);
         assert_eq!(found, ["-", "-", "new", "left old"]);
     }
 }

@@ -18,22 +18,22 @@ const LINK_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn test(
     machine: &dyn Machine,
     from: &MemberObservation,
-    all: &[MemberObservation],
+    members: &[MemberObservation],
 ) -> Vec<PeerLink> {
-    let peers = all.iter().filter_map(|it| it.listed.as_ref());
+    let peers = members.iter().filter_map(|member| member.listed.as_ref());
     let peers = peers.filter(|peer| Some(peer.id) != from.id());
     let links =
-        join_all(peers.map(|peer| timeout(LINK_TEST_TIMEOUT, test_one(machine, peer)))).await;
+        join_all(peers.map(|peer| timeout(LINK_TEST_TIMEOUT, test_link(machine, peer)))).await;
     links.into_iter().flatten().flatten().collect()
 }
 
-async fn test_one(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLink> {
+async fn test_link(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLink> {
     // etcd tries every URL and address of a peer, so the failure of one of several proves nothing.
     let [url] = &peer.peer_urls[..] else {
         return None;
     };
     let endpoint = Endpoint::parse(url, true).ok()?;
-    let address = only_address(machine, &endpoint.host).await?.to_string();
+    let address = resolve_single_address(machine, &endpoint.host).await?.to_string();
     let output = machine
         .run_helper(&["link", &address, &endpoint.port.to_string()], &[])
         .await
@@ -45,7 +45,7 @@ async fn test_one(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLink
     })
 }
 
-async fn only_address(machine: &dyn Machine, host: &str) -> Option<IpAddr> {
+async fn resolve_single_address(machine: &dyn Machine, host: &str) -> Option<IpAddr> {
     let addresses = machine.resolve(host).await.ok()?;
     addresses.first().copied().filter(|_| addresses.len() == 1)
 }
@@ -66,7 +66,7 @@ mod tests {
             peer_urls: vec![format!("https://{}", socket.local_addr().unwrap())],
             ..ListedMember::default()
         };
-        let test = async || test_one(machine.as_ref(), &peer).await.unwrap().result;
+        let test = async || test_link(machine.as_ref(), &peer).await.unwrap().result;
         assert_eq!(test().await, LinkResult::Refused);
         let _listener = socket.listen(1).unwrap();
         let result = test().await;

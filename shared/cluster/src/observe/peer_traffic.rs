@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Whether the peers of a silent member still receive messages from it.
+//! Whether the peers still receive messages from a silent member, which is one that answers no probe.
 //!
 //! `etcd_network_active_peers` is not enough, because a member can still report a connection a minute
 //! after the machine at its other end is gone.
@@ -30,6 +30,8 @@ pub(super) async fn measure(listeners: &HttpListeners<'_>, members: &mut [Member
     }
 }
 
+/// Polls the peers' counters of bytes received from `member`. Returns `None` if that is unnecessary or
+/// impossible.
 async fn is_heard(
     listeners: &HttpListeners<'_>,
     members: &[MemberObservation],
@@ -51,26 +53,26 @@ async fn is_heard(
     // The first samples were taken before the wait for the silent member, so that time counts too.
     let earliest = peers.iter().map(|peer| earliest_sample(listeners, peer));
     let earliest = earliest.collect::<Option<Vec<_>>>()?;
-    let first = Vec::from_iter(earliest.iter().map(|sample| received_bytes(sample, id)));
+    let bytes_before = Vec::from_iter(earliest.iter().map(|sample| received_bytes(sample, id)));
     let samples = earliest.iter().map(|sample| sample.taken_at);
-    let sampled = samples.collect::<Option<Vec<_>>>()?.into_iter().max()?;
-    let age = Duration::try_from(Timestamp::now().duration_since(sampled)).unwrap_or_default();
-    let end = Instant::now() + TRAFFIC_WINDOW.saturating_sub(age);
+    let sampled_at = samples.collect::<Option<Vec<_>>>()?.into_iter().max()?;
+    let age = Duration::try_from(Timestamp::now().duration_since(sampled_at)).unwrap_or_default();
+    let deadline = Instant::now() + TRAFFIC_WINDOW.saturating_sub(age);
     loop {
-        let is_last = Instant::now() >= end;
-        let again = peers.iter().map(|peer| listeners.metrics_again(peer));
-        let again: Option<Vec<_>> = join_all(again)
+        let is_last = Instant::now() >= deadline;
+        let current = peers.iter().map(|peer| listeners.metrics_again(peer));
+        let current: Option<Vec<_>> = join_all(current)
             .await
             .into_iter()
             .map(|sample| Some(received_bytes(&sample?, id)))
             .collect();
-        if again? != first {
+        if current? != bytes_before {
             return Some(true);
         }
         if is_last {
             return Some(false);
         }
-        tokio::time::sleep(POLL_INTERVAL.min(end.saturating_duration_since(Instant::now()))).await;
+        tokio::time::sleep(POLL_INTERVAL.min(deadline.saturating_duration_since(Instant::now()))).await;
     }
 }
 
@@ -78,13 +80,13 @@ fn earliest_sample(
     listeners: &HttpListeners<'_>,
     peer: &MemberObservation,
 ) -> Option<MetricSample> {
-    let (id, own) = (peer.id()?, &peer.metrics.value()?.now);
+    let (id, probe_sample) = (peer.id()?, &peer.metrics.value()?.now);
     let early = listeners.nodes.early_samples();
     Some(
         early
             .iter()
             .find(|sample| is_from(sample, id))
-            .unwrap_or(own)
+            .unwrap_or(probe_sample)
             .clone(),
     )
 }

@@ -42,11 +42,11 @@ impl Prober {
             Ok(opened) => opened,
             Err(reason) => return Probe::Skipped { reason },
         };
-        let first = match HttpConnection::over(stream, &listener).await {
+        let sample = match HttpConnection::over(stream, &listener).await {
             Ok(mut connection) => self.scrape(&mut connection, &listener).await,
             Err(error) => Err(error),
         };
-        metrics_probe(first, &listener)
+        metrics_probe(sample, &listener)
     }
 }
 

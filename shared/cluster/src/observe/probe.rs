@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Probes one endpoint over gRPC, HTTP and TLS.
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -100,7 +102,7 @@ pub struct FirstResponse {
 
 impl EndpointProbes {
     /// Sets the result of every gRPC call to the same error.
-    fn all_failed(&mut self, error: &ProbeError) {
+    fn fail_all_grpc_calls(&mut self, error: &ProbeError) {
         fn failed<T>(error: &ProbeError) -> Probe<T> {
             Probe::Failed {
                 error: error.clone(),
@@ -184,9 +186,9 @@ impl Prober {
         if let Some(etcdctl) = &self.etcdctl {
             return self.probe_in_pod(etcdctl, endpoint, notify).await;
         }
-        let (give_up, given_up) = oneshot::channel();
+        let (no_quorum_sender, no_quorum) = oneshot::channel();
         let grpc = async {
-            let answers = self.grpc(&endpoint, give_up).await;
+            let answers = self.grpc(&endpoint, no_quorum_sender).await;
             notify(FirstResponse {
                 endpoint: endpoint.clone(),
                 header: header(
@@ -200,7 +202,7 @@ impl Prober {
             });
             answers
         };
-        let (grpc, http) = tokio::join!(grpc, self.http_until(&endpoint, given_up));
+        let (grpc, http) = tokio::join!(grpc, self.http_until(&endpoint, no_quorum));
         let mut probes = EndpointProbes {
             endpoint,
             status: grpc.status,
@@ -225,18 +227,18 @@ impl Prober {
     }
 
     /// Reads the HTTP pages. `/readyz` includes a linearizable read, so it is not awaited after
-    /// `given_up` says why that must fail.
+    /// `no_quorum` says why that must fail.
     async fn http_until(
         &self,
         endpoint: &Endpoint,
-        given_up: oneshot::Receiver<String>,
+        no_quorum: oneshot::Receiver<String>,
     ) -> HttpAnswers {
-        let (offer, idle) = oneshot::channel();
+        let (idle_sender, idle) = oneshot::channel();
         let readyz = async {
             let page = tokio::select! {
                 biased;
                 page = self.readyz(endpoint, idle) => page,
-                Ok(reason) = given_up => return Probe::failed(ProbeErrorKind::NoLeader, reason),
+                Ok(reason) = no_quorum => return Probe::failed(ProbeErrorKind::NoLeader, reason),
             };
             match page {
                 // `/readyz` was added in 3.4.29 and 3.5.11.
@@ -250,7 +252,7 @@ impl Prober {
                 Err(error) => failed(&error),
             }
         };
-        let (pages, readyz) = tokio::join!(self.pages(endpoint, offer), readyz);
+        let (pages, readyz) = tokio::join!(self.probe_tls_metrics_and_health(endpoint, idle_sender), readyz);
         let (health, clock_offset_seconds) = match pages.health {
             Ok((page, took)) => {
                 let offset = health_page::clock_offset(&page);
@@ -269,9 +271,9 @@ impl Prober {
     }
 
     /// Queries the HashKV at `revision` of a member that has responded.
-    pub async fn hash(&self, reached: &FirstResponse, revision: i64) -> Probe<HashKv> {
-        match (&self.etcdctl, &reached.client) {
-            (Some(etcdctl), _) => etcdctl.hash(&reached.endpoint, revision).await,
+    pub async fn hash(&self, response: &FirstResponse, revision: i64) -> Probe<HashKv> {
+        match (&self.etcdctl, &response.client) {
+            (Some(etcdctl), _) => etcdctl.hash(&response.endpoint, revision).await,
             (None, Some(client)) => self.hash_with_retries(client, revision).await,
             (None, None) => Probe::NotTried,
         }
@@ -313,8 +315,8 @@ impl Prober {
     }
 
     /// Probes TLS, `/metrics` and `/health` on one connection, because a handshake costs more than the
-    /// requests. If they succeed, the connection is sent to `offer` for reuse.
-    async fn pages(&self, endpoint: &Endpoint, offer: oneshot::Sender<HttpConnection>) -> Pages {
+    /// requests. If they succeed, the connection is sent to `idle_sender` for reuse.
+    async fn probe_tls_metrics_and_health(&self, endpoint: &Endpoint, idle_sender: oneshot::Sender<HttpConnection>) -> ConnectionProbes {
         let began = Instant::now();
         let (client_tls, stream) = if endpoint.tls {
             let trust = if self.skips_verification {
@@ -335,24 +337,24 @@ impl Prober {
             Ok(stream) => HttpConnection::over(stream, endpoint).await,
             Err(error) => Err(error),
         };
-        let first = match &mut connection {
+        let metrics_sample = match &mut connection {
             Ok(connection) => self.scrape(connection, endpoint).await,
             Err(error) => Err(error.clone()),
         };
         // `/health` comes last, because it waits for a quorum and may use its whole timeout. It gets a
         // new connection if the first one broke.
-        let health = match (&mut connection, &first) {
+        let health = match (&mut connection, &metrics_sample) {
             (Err(error), _) => Err(error.clone()),
             (Ok(connection), Ok(_)) => self.get(connection, "/health").await,
             // The timeout has already been spent.
             (_, Err(error @ EtcdError::NoAnswer { .. })) => Err(error.clone()),
-            (_, Err(_)) => self.page(endpoint, "/health").await,
+            (_, Err(_)) => self.get_on_new_connection(endpoint, "/health").await,
         };
-        let idle = connection.ok().filter(|_| first.is_ok() && health.is_ok());
-        drop(idle.map(|connection| offer.send(connection)));
-        Pages {
+        let idle = connection.ok().filter(|_| metrics_sample.is_ok() && health.is_ok());
+        drop(idle.map(|connection| idle_sender.send(connection)));
+        ConnectionProbes {
             client_tls,
-            metrics: metrics_probe(first, endpoint),
+            metrics: metrics_probe(metrics_sample, endpoint),
             health,
         }
     }
@@ -372,10 +374,10 @@ impl Prober {
                 result => return result,
             }
         }
-        self.page(endpoint, PATH).await
+        self.get_on_new_connection(endpoint, PATH).await
     }
 
-    async fn page(
+    async fn get_on_new_connection(
         &self,
         endpoint: &Endpoint,
         path: &str,
@@ -394,6 +396,7 @@ impl Prober {
         Ok((page, began.elapsed()))
     }
 
+    /// Reads and parses `/metrics` on an open connection.
     pub(super) async fn scrape(
         &self,
         connection: &mut HttpConnection,
@@ -433,16 +436,16 @@ impl Prober {
         if let Some(alert) = probes.http_health.error()
             && alert.kind == ProbeErrorKind::ClientCertificate
         {
-            probes.all_failed(&alert.clone());
+            probes.fail_all_grpc_calls(&alert.clone());
             return;
         }
         let endpoint = probes.endpoint.clone();
         let name = endpoint.to_string();
         let is_plain_http = error.kind == ProbeErrorKind::PlainHttp;
-        let found = if is_plain_http {
+        let server_error = if is_plain_http {
             None
         } else {
-            match self.page(&endpoint, "/version").await {
+            match self.get_on_new_connection(&endpoint, "/version").await {
                 Ok((page, _)) => not_etcd_v3(&name, &page),
                 Err(_) if !endpoint.tls => {
                     let tls = Endpoint {
@@ -458,8 +461,8 @@ impl Prober {
                 Err(_) => None,
             }
         };
-        if let Some(error) = found {
-            probes.all_failed(&error.probe());
+        if let Some(error) = server_error {
+            probes.fail_all_grpc_calls(&error.probe());
         }
     }
 }
@@ -497,7 +500,7 @@ pub(super) struct HttpAnswers {
 }
 
 /// The results from one HTTP connection.
-struct Pages {
+struct ConnectionProbes {
     client_tls: Probe<TlsObservation>,
     metrics: Probe<Metrics>,
     health: Result<(HttpPage, Duration), EtcdError>,
@@ -541,6 +544,7 @@ pub(super) fn failed<T>(error: &EtcdError) -> Probe<T> {
     }
 }
 
+/// Awaits a call, and records its result and duration as a probe.
 pub(super) async fn timed<T>(call: impl Future<Output = Result<T, EtcdError>>) -> Probe<T> {
     let began = Instant::now();
     match call.await {

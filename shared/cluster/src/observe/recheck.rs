@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Probes the members a second time if the first results may show an election or another transient
+//! state.
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,7 +15,7 @@ use super::reference_list::ReferenceList;
 use super::{EndpointProbes, Prober};
 
 /// The note for an election that finished during the check, and so does not affect the result.
-const ELECTED_MEANWHILE: &str =
+const LEADER_ELECTED_NOTE: &str =
     "the members had no leader at first, but elected one during the check";
 
 /// Why the members must be probed again before any conclusion is drawn.
@@ -35,10 +38,10 @@ pub struct Recheck {
 /// Returns a reason to recheck if the first results may show only a transient state.
 pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<RecheckReason> {
     let voters: Vec<_> = list.members.iter().filter(|m| !m.is_learner).collect();
-    let own: Vec<&EndpointProbes> = probes
+    let voter_probes: Vec<&EndpointProbes> = probes
         .iter()
-        .filter(|a| {
-            a.header().is_some_and(|h| {
+        .filter(|result| {
+            result.header().is_some_and(|h| {
                 Some(h.cluster_id) == list.cluster_id && voters.iter().any(|v| v.id == h.member_id)
             })
         })
@@ -52,23 +55,23 @@ pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<Rec
         })
     };
     // A member may have been probed at two addresses.
-    let headers = own.iter().filter_map(|a| a.header());
+    let headers = voter_probes.iter().filter_map(|result| result.header());
     let answering: BTreeSet<_> = headers.map(|header| header.member_id).collect();
     let is_majority = answering.len() > voters.len() / 2;
-    if !voters.is_empty() && is_majority && own.iter().all(without_leader) {
+    if !voters.is_empty() && is_majority && voter_probes.iter().all(without_leader) {
         return Some(RecheckReason::NoLeader);
     }
-    answers_conflict(&own).then_some(RecheckReason::Contradiction)
+    answers_conflict(&voter_probes).then_some(RecheckReason::Contradiction)
 }
 
 /// Whether the diagnosis would report different leaders, terms or lists.
-fn answers_conflict(own: &[&EndpointProbes]) -> bool {
-    let statuses = own.iter().filter_map(|a| Some((a, a.status.value()?)));
+fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
+    let statuses = voter_probes.iter().filter_map(|result| Some((result, result.status.value()?)));
     let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
     // A member without a quorum may be in a term of its own for as long as it is cut off.
-    let confirmed = statuses.filter(|(a, _)| a.linearizable_read.value().is_some());
+    let confirmed = statuses.filter(|(result, _)| result.linearizable_read.value().is_some());
     let terms: BTreeSet<u64> = confirmed.map(|(_, status)| status.raft_term).collect();
-    let lists = own.iter().filter_map(|a| a.member_list.value());
+    let lists = voter_probes.iter().filter_map(|result| result.member_list.value());
     let lists: BTreeSet<String> = lists.map(|(_, list)| list_text(list)).collect();
     let leaders = leaders.iter().filter(|leader| leader.0 != 0).count();
     leaders > 1 || terms.len() > 1 || lists.len() > 1
@@ -77,7 +80,7 @@ fn answers_conflict(own: &[&EndpointProbes]) -> bool {
 /// Probes the responding members again. Without a leader, it first waits up to one call timeout for a
 /// linearizable read, and refreshes only their status if none succeeds.
 pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
-    let answering: Vec<&EndpointProbes> = probes.iter().filter(|a| a.header().is_some()).collect();
+    let answering: Vec<&EndpointProbes> = probes.iter().filter(|result| result.header().is_some()).collect();
     let waited = prober.call_timeout;
     if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
         return Recheck {
@@ -88,20 +91,20 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
             )),
         };
     }
-    let again: FuturesUnordered<_> = answering
+    let repeated: FuturesUnordered<_> = answering
         .iter()
         .map(|probes| prober.probe(probes.endpoint.clone()))
         .collect();
     Recheck {
-        answers: again.collect().await,
-        note: (reason == RecheckReason::NoLeader).then(|| ELECTED_MEANWHILE.to_owned()),
+        answers: repeated.collect().await,
+        note: (reason == RecheckReason::NoLeader).then(|| LEADER_ELECTED_NOTE.to_owned()),
     }
 }
 
 /// Refreshes the status in each result. A slow cluster still has its leader and the term of the first
 /// responses, whereas one without a quorum has lost its leader by now.
 async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
-    let again: FuturesUnordered<_> = answering
+    let repeated: FuturesUnordered<_> = answering
         .iter()
         .map(|probes| async move {
             let mut probes = EndpointProbes::clone(probes);
@@ -111,13 +114,13 @@ async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
             probes
         })
         .collect();
-    again.collect().await
+    repeated.collect().await
 }
 
 /// Whether any member serves a linearizable read. With etcdctl there is no connection to wait on, so it
 /// returns true and all probes are repeated.
 async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
-    let clients: Vec<_> = answering.iter().filter_map(|a| a.client.as_ref()).collect();
+    let clients: Vec<_> = answering.iter().filter_map(|result| result.client.as_ref()).collect();
     if clients.is_empty() {
         return true;
     }
@@ -190,9 +193,9 @@ mod tests {
         let twice = [answer(1, no_leader()), answer(1, no_leader())];
         assert_eq!(reason_for(&list(), &twice), None);
         // A member of another cluster does not count towards the majority.
-        let stranger = answer(9, no_leader());
+        let foreign = answer(9, no_leader());
         assert_eq!(
-            reason_for(&list(), &[answer(1, no_leader()), stranger]),
+            reason_for(&list(), &[answer(1, no_leader()), foreign]),
             None
         );
     }
@@ -205,7 +208,7 @@ mod tests {
     }
 
     /// Returns the results of a member that has a quorum.
-    fn telling(member: u64, leader: u64, term: u64, listed: u64) -> EndpointProbes {
+    fn member_reporting(member: u64, leader: u64, term: u64, listed: u64) -> EndpointProbes {
         let read = Probe::answered(ReadProbe::default(), Duration::ZERO);
         let mut probes = answer(member, read);
         let header = probes.serializable_read.value().unwrap().header;
@@ -226,20 +229,20 @@ mod tests {
 
     #[test]
     fn members_that_contradict_each_other_are_asked_once_more() {
-        let first = telling(1, 1, 7, 1);
+        let first = member_reporting(1, 1, 7, 1);
         for (second, want) in [
-            (telling(2, 1, 7, 1), None),
-            (telling(2, 2, 7, 1), Some(RecheckReason::Contradiction)),
-            (telling(2, 1, 8, 1), Some(RecheckReason::Contradiction)),
-            (telling(2, 1, 7, 2), Some(RecheckReason::Contradiction)),
+            (member_reporting(2, 1, 7, 1), None),
+            (member_reporting(2, 2, 7, 1), Some(RecheckReason::Contradiction)),
+            (member_reporting(2, 1, 8, 1), Some(RecheckReason::Contradiction)),
+            (member_reporting(2, 1, 7, 2), Some(RecheckReason::Contradiction)),
             // A member without a leader is a different finding.
-            (telling(2, 0, 7, 1), None),
+            (member_reporting(2, 0, 7, 1), None),
         ] {
             assert_eq!(reason_for(&list(), &[first.clone(), second]), want);
         }
         let cut_off = EndpointProbes {
             linearizable_read: no_leader(),
-            ..telling(2, 0, 9, 1)
+            ..member_reporting(2, 0, 9, 1)
         };
         assert_eq!(reason_for(&list(), &[first, cut_off]), None);
     }

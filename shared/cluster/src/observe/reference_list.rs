@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Chooses which member list to trust when the members disagree or do not answer.
+
 use std::collections::BTreeMap;
 
 use diagnosis::model::{AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation};
@@ -38,23 +40,23 @@ pub fn choose(
     }
     let ineligible: Vec<ClusterId> = clusters
         .iter()
-        .filter(|(cluster, own)| {
+        .filter(|(cluster, candidate)| {
             let mut others = clusters.iter().filter(|(other, _)| other != cluster);
             others.any(|(_, others)| {
-                is_superseded(own, others)
-                    || (is_lone_former_member(own, others) && !is_superseded(others, own))
+                is_superseded(candidate, others)
+                    || (is_lone_former_member(candidate, others) && !is_superseded(others, candidate))
             })
         })
         .map(|(cluster, _)| *cluster)
         .collect();
     clusters.retain(|cluster, _| !ineligible.contains(cluster));
     let best = clusters.into_iter().max_by_key(|(_, answers)| {
-        let known = |list: &[ListedMember]| {
+        let count_cached = |list: &[ListedMember]| {
             let is_known = |member: &&ListedMember| cached.iter().any(|old| old.id == member.id);
             list.iter().filter(is_known).count()
         };
         (
-            lists(answers).map(known).max(),
+            lists(answers).map(count_cached).max(),
             answers.iter().any(|answer| has_quorum(answer)),
             answers.len(),
             lists(answers).map(<[_]>::len).max(),
@@ -97,9 +99,9 @@ fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
             .is_some_and(|(new, old)| supersedes(new, old))
 }
 
-/// Whether `own` is a one-member cluster whose peer URL is in a longer list of `others`.
-fn is_lone_former_member(own: &[&EndpointProbes], others: &[&EndpointProbes]) -> bool {
-    lists(own).all(|list| match list {
+/// Whether `candidate` is a one-member cluster whose peer URL is in a longer list of `others`.
+fn is_lone_former_member(candidate: &[&EndpointProbes], others: &[&EndpointProbes]) -> bool {
+    lists(candidate).all(|list| match list {
         [alone] => lists(others).any(|others| {
             let mut urls = others.iter().flat_map(|member| &member.peer_urls);
             others.len() > 1 && urls.any(|url| alone.peer_urls.contains(url))
@@ -170,17 +172,17 @@ pub(crate) fn replaced_cluster_note(
 ) -> Option<String> {
     let cached = &earlier.members;
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
-    let is_same = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
-    let is_larger = list.cluster_id.is_some() && cached.len() > list.members.len();
+    let is_still_listed = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
+    let was_larger = list.cluster_id.is_some() && cached.len() > list.members.len();
     let shares_address = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
     let headers = probes.iter().filter_map(EndpointProbes::header);
-    let own = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
-    let revision = own.map(|header| header.revision).max();
+    let cluster_headers = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
+    let revision = cluster_headers.map(|header| header.revision).max();
     if revision.is_some_and(|revision| supersedes(revision, earlier.revision)) {
         return None;
     }
-    let went_back = revision < Some(earlier.revision);
-    if !is_larger || !shares_address || (cached.iter().any(is_same) && !went_back) {
+    let revision_decreased = revision < Some(earlier.revision);
+    if !was_larger || !shares_address || (cached.iter().any(is_still_listed) && !revision_decreased) {
         return None;
     }
     let names: Vec<String> = cached.iter().map(ListedMember::label).collect();
@@ -210,14 +212,14 @@ fn sorted(mut members: Vec<ListedMember>) -> Vec<ListedMember> {
 /// Builds a list from the processes' `--initial-cluster`, with the ids that a first start derives from
 /// it. The membership may have changed since then.
 fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
-    let described = processes
+    let with_ids = processes
         .iter()
         .filter_map(|p| Some((p, bootstrap_ids(&p.config)?)));
-    let Some((process, ids)) = described.max_by_key(|(_, ids)| ids.members.len()) else {
+    let Some((process, ids)) = with_ids.max_by_key(|(_, ids)| ids.members.len()) else {
         return ReferenceList::default();
     };
     let urls = parse_initial_cluster(process.config.get("initial-cluster").unwrap_or_default());
-    let own = |name: &str| {
+    let process_named = |name: &str| {
         processes
             .iter()
             .find(|p| p.config.get("name") == Some(name))
@@ -225,7 +227,7 @@ fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
     let members = ids.members.iter().map(|(name, id)| ListedMember {
         id: *id,
         name: name.clone(),
-        client_urls: own(name)
+        client_urls: process_named(name)
             .and_then(|p| p.config.get("advertise-client-urls"))
             .map(|urls| urls.split(',').map(str::to_owned).collect())
             .unwrap_or_default(),
@@ -332,7 +334,7 @@ mod tests {
     }
 
     /// Returns a response from cluster 8, which was bootstrapped at the address of member 2.
-    fn stranger() -> EndpointProbes {
+    fn rebootstrapped_member() -> EndpointProbes {
         let mut probes = probes(2, &[2], true);
         if let Probe::Answered { value, .. } = &mut probes.member_list {
             value.0.cluster_id = ClusterId(8);
@@ -343,13 +345,13 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_of_one_never_stands_for_the_one_that_lists_its_address() {
+    fn a_one_member_cluster_is_ignored_if_another_lists_its_address() {
         let with_quorum = [probes(1, &[1, 2, 3], true), probes(3, &[1, 2, 3], true)];
         let without = [probes(1, &[1, 2, 3], false)];
         for others in [&with_quorum[..], &without[..]] {
-            for at in 0..=others.len() {
+            for index in 0..=others.len() {
                 let mut answers = others.to_vec();
-                answers.insert(at, stranger());
+                answers.insert(index, rebootstrapped_member());
                 // The result is the same if an earlier run cached the one-member cluster.
                 let remembered = ListedMember {
                     id: MemberId(82),
@@ -362,14 +364,14 @@ mod tests {
             }
         }
         // A one-member cluster is accepted if no other cluster lists it.
-        let list = choose(&[stranger()], &[], &[]);
+        let list = choose(&[rebootstrapped_member()], &[], &[]);
         assert_eq!(list.cluster_id, Some(ClusterId(8)));
     }
 
     #[test]
     fn a_smaller_cluster_at_a_cached_address_is_reported() {
         let known: Vec<ListedMember> = [1, 2, 3].map(entry).to_vec();
-        let told = |answer: EndpointProbes, members: &[ListedMember], revision: i64| {
+        let note_for = |answer: EndpointProbes, members: &[ListedMember], revision: i64| {
             let earlier = ExpectedCluster {
                 members: members.to_vec(),
                 revision,
@@ -378,14 +380,14 @@ mod tests {
             let probes = [answer];
             replaced_cluster_note(&choose(&probes, &[], members), &probes, &earlier)
         };
-        let note = told(stranger(), &known, 0).unwrap();
+        let note = note_for(rebootstrapped_member(), &known, 0).unwrap();
         assert!(note.contains("3 members (m1, m2, m3)"), "{note}");
-        assert_eq!(told(stranger(), &[], 0), None);
+        assert_eq!(note_for(rebootstrapped_member(), &[], 0), None);
         // A cluster that was shrunk on purpose keeps its revision. One that was bootstrapped again does
         // not.
         let smaller = || probes(1, &[1, 2], true);
         let revision = smaller().header().unwrap().revision;
-        assert_eq!(told(smaller(), &known, revision), None);
-        assert!(told(smaller(), &known, revision + 1).is_some());
+        assert_eq!(note_for(smaller(), &known, revision), None);
+        assert!(note_for(smaller(), &known, revision + 1).is_some());
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Stores each member's metrics between runs.
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -36,7 +38,7 @@ impl SampleCache {
         let before: Option<MetricSample> = fs::read_to_string(&file)
             .ok()
             .and_then(|text| serde_json::from_str(&text).ok());
-        let useful = before.filter(|before| comparable(before, now));
+        let previous = before.filter(|before| comparable(before, now));
         if fs::create_dir_all(&self.directory).is_ok()
             && let Ok(text) = serde_json::to_string(now)
         {
@@ -45,16 +47,16 @@ impl SampleCache {
                 .join(format!(".{member}.{}", std::process::id()));
             let _ = fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, &file));
         }
-        useful
+        previous
     }
 }
 
 /// Whether two samples come from the same run of a process, and are a useful time apart.
 fn comparable(before: &MetricSample, now: &MetricSample) -> bool {
-    let (Some(then), Some(at)) = (before.taken_at, now.taken_at) else {
+    let (Some(earlier), Some(later)) = (before.taken_at, now.taken_at) else {
         return false;
     };
-    let age = at.duration_since(then);
+    let age = later.duration_since(earlier);
     (before.process_start_seconds - now.process_start_seconds).abs() < 0.5
         && (MIN_AGE..=MAX_AGE).contains(&age)
 }
@@ -67,16 +69,16 @@ mod tests {
     fn only_a_sample_of_the_same_process_and_a_useful_age_is_used() {
         let directory = tempfile::tempdir().unwrap();
         let cache = SampleCache::at(directory.path());
-        let at = |second: i64, start: f64| MetricSample {
+        let sample_at = |second: i64, start: f64| MetricSample {
             taken_at: jiff::Timestamp::from_second(second).ok(),
             process_start_seconds: start,
             ..MetricSample::default()
         };
         let id = MemberId(1);
-        assert_eq!(cache.exchange(id, &at(1000, 5.0)), None, "nothing before");
-        assert_eq!(cache.exchange(id, &at(1060, 5.0)), Some(at(1000, 5.0)));
-        assert_eq!(cache.exchange(id, &at(1061, 5.0)), None, "too young");
-        assert_eq!(cache.exchange(id, &at(1090, 6.0)), None, "restarted");
-        assert_eq!(cache.exchange(id, &at(9999, 6.0)), None, "too old");
+        assert_eq!(cache.exchange(id, &sample_at(1000, 5.0)), None, "nothing before");
+        assert_eq!(cache.exchange(id, &sample_at(1060, 5.0)), Some(sample_at(1000, 5.0)));
+        assert_eq!(cache.exchange(id, &sample_at(1061, 5.0)), None, "too young");
+        assert_eq!(cache.exchange(id, &sample_at(1090, 6.0)), None, "restarted");
+        assert_eq!(cache.exchange(id, &sample_at(9999, 6.0)), None, "too old");
     }
 }

@@ -20,65 +20,65 @@ use super::http_listener::HttpListeners;
 use super::{FirstResponse, ObserveOptions, node_load, peer_links};
 use crate::access::DiscoveredNodes;
 
-const WINDOW: Duration = Duration::from_secs(3);
-const READ_PAUSE: Duration = Duration::from_millis(100);
+const DEFAULT_WINDOW: Duration = Duration::from_secs(3);
+const READ_INTERVAL: Duration = Duration::from_millis(100);
 /// How long after the end of the window a read may answer.
 const READ_GRACE: Duration = Duration::from_millis(300);
 /// etcd counts a sync when it ends, so a stalled one is awaited for this many seconds.
 const STALL_SECONDS: usize = 5;
 
-/// Adds a measurement to each member, if the user asked for one or the first look calls for one.
+/// Adds a measurement to each member, if the user asked for one or the probes show signs of slowness.
 pub(super) async fn add(
     observation: &mut Observation,
     listeners: &HttpListeners<'_>,
-    reached: &[Arc<FirstResponse>],
+    responses: &[Arc<FirstResponse>],
     options: &ObserveOptions,
 ) {
     let view = ClusterView::new(observation);
-    let investigates = options.investigate.is_some();
-    let automatic = || (investigates && signs::needs_window(&view)).then_some(WINDOW);
-    let Some(length) = options.sample.or_else(automatic) else {
+    let may_investigate = options.investigate.is_some();
+    let automatic = || (may_investigate && signs::needs_window(&view)).then_some(DEFAULT_WINDOW);
+    let Some(window) = options.sample.or_else(automatic) else {
         return;
     };
     if let Some(progress) = &options.investigate {
         progress.notify_one();
     }
-    let tests_links = investigates && signs::needs_link_test(&view);
-    let (all, limit) = (
+    let tests_links = may_investigate && signs::needs_link_test(&view);
+    let (all_members, limit) = (
         &observation.members,
-        length.saturating_add(listeners.prober.call_timeout),
+        window.saturating_add(listeners.prober.call_timeout),
     );
-    let results = join_all(all.iter().map(async |member| {
-        let machine = machine_of(listeners.nodes, member).filter(|_| investigates);
-        let response = reached
+    let results = join_all(all_members.iter().map(async |member| {
+        let machine = machine_of(listeners.nodes, member).filter(|_| may_investigate);
+        let response = responses
             .iter()
-            .find(|it| Some(it.endpoint.to_string()) == member.endpoint);
+            .find(|response| Some(response.endpoint.to_string()) == member.endpoint);
         let client = response
-            .and_then(|it| it.client.as_ref())
+            .and_then(|response| response.client.as_ref())
             .filter(|_| !member.is_learner());
         let (sample, reads, node, links) = tokio::join!(
             async {
-                sleep(length).await;
+                sleep(window).await;
                 listeners.metrics_again(member).await
             },
-            async { Some(time_reads(client?, length).await) },
+            async { Some(time_reads(client?, window).await) },
             async {
                 timeout(
                     limit,
-                    node_load::measure(machine.as_deref()?, member, length),
+                    node_load::measure(machine.as_deref()?, member, window),
                 )
                 .await
                 .ok()?
             },
             async {
                 Some(
-                    peer_links::test(machine.as_deref().filter(|_| tests_links)?, member, all)
+                    peer_links::test(machine.as_deref().filter(|_| tests_links)?, member, all_members)
                         .await,
                 )
             },
         );
         let measurement = Measurement {
-            seconds: length.as_secs_f64(),
+            seconds: window.as_secs_f64(),
             has_metrics: sample.is_some(),
             reads: reads.unwrap_or_default(),
             node,
@@ -90,6 +90,7 @@ pub(super) async fn add(
     for (member, (sample, measurement)) in observation.members.iter_mut().zip(results) {
         member.measurement = Some(measurement);
         if let (Probe::Answered { value, .. }, Some(sample)) = (&mut member.metrics, sample) {
+            // Shift the samples, which are `earlier`, `before` and `now` from oldest to newest.
             value.earlier = value
                 .before
                 .replace(std::mem::replace(&mut value.now, sample));
@@ -98,7 +99,7 @@ pub(super) async fn add(
     for _ in 0..STALL_SECONDS {
         let stalled = signs::stalled_members(&ClusterView::new(observation));
         let members = observation.members.iter_mut();
-        let members = members.filter(|it| it.id().is_some_and(|id| stalled.contains(&id)));
+        let members = members.filter(|member| member.id().is_some_and(|id| stalled.contains(&id)));
         let answers = join_all(members.map(async |member| {
             sleep(Duration::from_secs(1)).await;
             let sample = listeners.metrics_again(member).await?;
@@ -119,27 +120,28 @@ fn machine_of(nodes: &DiscoveredNodes, member: &MemberObservation) -> Option<Arc
     let seen_on = member
         .process
         .as_ref()
-        .and_then(|it| nodes.machine(&it.seen_on));
+        .and_then(|process| nodes.machine(&process.seen_on));
     seen_on.or_else(|| {
         nodes
             .all()
             .into_iter()
-            .find(|it| it.is_called(name))?
+            .find(|node| node.is_called(name))?
             .machine
             .ok()
     })
 }
 
-async fn time_reads(client: &EtcdClient, length: Duration) -> Vec<ReadTimes> {
+/// Times pairs of linearizable and serializable reads until the window ends.
+async fn time_reads(client: &EtcdClient, window: Duration) -> Vec<ReadTimes> {
     let (start, mut reads) = (Instant::now(), Vec::new());
-    while let Some(left) = length.checked_sub(start.elapsed()) {
-        let (began, client) = (Instant::now(), client.with_timeout(left + READ_GRACE));
+    while let Some(remaining) = window.checked_sub(start.elapsed()) {
+        let (began, client) = (Instant::now(), client.with_timeout(remaining + READ_GRACE));
         let read = async |is_serializable| {
             let error = client
                 .read(is_serializable)
                 .await
                 .err()
-                .map(|it| it.class());
+                .map(|error| error.class());
             let has_waited = matches!(
                 error,
                 None | Some(ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader)
@@ -154,7 +156,7 @@ async fn time_reads(client: &EtcdClient, length: Duration) -> Vec<ReadTimes> {
                 serializable_seconds,
             });
         }
-        sleep_until(began + READ_PAUSE).await;
+        sleep_until(began + READ_INTERVAL).await;
     }
     reads
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Selects the crashed members whose data files are worth checking.
+
 use diagnosis::model::{
     Assessment, Finding, MemberId, MemberObservation, ProcessObservation, ProcessState, Subject,
 };
@@ -25,7 +27,7 @@ pub(super) fn candidates(assessment: &Assessment) -> Vec<Candidate> {
 
 fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candidate> {
     let process = member.process.as_ref()?;
-    let is_dead = match process.state {
+    let has_crashed = match process.state {
         ProcessState::Exited | ProcessState::Restarting => true,
         // A crash loop can be observed during one of its short runs.
         ProcessState::Running => process.restart_count.is_some_and(|count| count > 0),
@@ -37,8 +39,8 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
     };
     let finding = findings
         .iter()
-        .position(|finding| finding.subject == subject && blames_files(finding))?;
-    is_dead.then(|| Candidate {
+        .position(|finding| finding.subject == subject && reports_damaged_files(finding))?;
+    has_crashed.then(|| Candidate {
         finding,
         member: member.id(),
         process: process.clone(),
@@ -47,12 +49,12 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
 
 /// Whether a finding's log signatures concern the database, the raft snapshots or the WAL (groups A to
 /// C of the catalogue).
-fn blames_files(finding: &Finding) -> bool {
+fn reports_damaged_files(finding: &Finding) -> bool {
     let Ok(catalogue) = catalogue() else {
         return false;
     };
     std::iter::once(&finding.id)
         .chain(&finding.echoes)
         .filter_map(|id| catalogue.get(id.as_str()))
-        .any(|known| matches!(known.group, 'A'..='C') && known.severity >= Severity::Error)
+        .any(|signature| matches!(signature.group, 'A'..='C') && signature.severity >= Severity::Error)
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Copies a member's database out of a container through its Docker engine.
+
 use std::fs::File;
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -12,7 +14,7 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
 /// The space that must remain free in the temporary directory.
-const SPARE_BYTES: u64 = 64 * 1024 * 1024;
+const MIN_FREE_BYTES: u64 = 64 * 1024 * 1024;
 /// How many chunks of the stream may wait to be written.
 const QUEUED_CHUNKS: usize = 16;
 
@@ -43,35 +45,35 @@ pub(super) async fn copy_file(
         return Err(CopyError::TooLarge { bytes });
     }
     let free = free_bytes(&std::env::temp_dir())?;
-    if free.is_some_and(|free| free < bytes.saturating_add(SPARE_BYTES)) {
+    if free.is_some_and(|free| free < bytes.saturating_add(MIN_FREE_BYTES)) {
         return Err(CopyError::NoSpace { bytes });
     }
     let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
-    let (parts, waiting) = mpsc::channel(QUEUED_CHUNKS);
-    let (done, copied) = oneshot::channel();
+    let (chunks, receiver) = mpsc::channel(QUEUED_CHUNKS);
+    let (result_sender, copied) = oneshot::channel();
     // Disk writes block, and must not delay the other members.
     std::thread::Builder::new().spawn(move || {
-        let parts = ChunkReader {
-            waiting,
-            part: Bytes::new(),
+        let chunks = ChunkReader {
+            receiver,
+            chunk: Bytes::new(),
         };
         // The receiver is gone if the deadline has passed.
-        let _ = done.send(unpack(parts, limit_bytes));
+        let _ = result_sender.send(unpack(chunks, limit_bytes));
     })?;
-    while let Some(part) = stream.next().await {
+    while let Some(chunk) = stream.next().await {
         // The writer stops early only after an error, which is returned below.
-        if parts.send(part?).await.is_err() {
+        if chunks.send(chunk?).await.is_err() {
             break;
         }
     }
-    drop(parts);
+    drop(chunks);
     let copied = copied.await;
     Ok(copied.map_err(|_| io::Error::other("writing the file was interrupted"))??)
 }
 
 /// Extracts the first file of a tar archive.
-fn unpack(parts: ChunkReader, limit_bytes: u64) -> io::Result<File> {
-    let mut archive = tar::Archive::new(parts);
+fn unpack(chunks: ChunkReader, limit_bytes: u64) -> io::Result<File> {
+    let mut archive = tar::Archive::new(chunks);
     for entry in archive.entries()? {
         let entry = entry?;
         if entry.header().entry_type().is_file() {
@@ -104,20 +106,20 @@ fn unlinked_file() -> io::Result<File> {
 
 /// A blocking reader for the chunks of an async stream.
 struct ChunkReader {
-    waiting: mpsc::Receiver<Bytes>,
-    part: Bytes,
+    receiver: mpsc::Receiver<Bytes>,
+    chunk: Bytes,
 }
 
 impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.part.is_empty() {
-            match self.waiting.blocking_recv() {
-                Some(part) => self.part = part,
+        while self.chunk.is_empty() {
+            match self.receiver.blocking_recv() {
+                Some(chunk) => self.chunk = chunk,
                 None => return Ok(0),
             }
         }
-        let bytes = self.part.len().min(buffer.len());
-        self.part
+        let bytes = self.chunk.len().min(buffer.len());
+        self.chunk
             .copy_to_slice(buffer.get_mut(..bytes).unwrap_or_default());
         Ok(bytes)
     }

@@ -13,7 +13,7 @@ const MAX_NAMES: usize = 3;
 
 /// Describes the check of a data directory, as sentences for a finding's evidence.
 pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
-    let mut found = report.database.as_ref().map(describe_database);
+    let mut sentences = report.database.as_ref().map(describe_database);
     let wal = report.wal.iter().flat_map(|wal| &wal.faults);
     let snapshots = report
         .raft_snapshots
@@ -25,9 +25,9 @@ pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
         return Vec::new();
     }
     if !faults.is_empty() && report.database.as_ref().is_some_and(is_sound) {
-        found = None;
+        sentences = None;
     }
-    found.into_iter().flatten().chain(faults).collect()
+    sentences.into_iter().flatten().chain(faults).collect()
 }
 
 /// Describes the check of a database.
@@ -43,9 +43,9 @@ pub(super) fn describe_database(report: &DbReport) -> Vec<String> {
         .faults
         .iter()
         .filter(|fault| fault.severity == Severity::Damage);
-    let mut found: Vec<String> = damages.take(MAX_FAULTS).map(describe_fault).collect();
-    found.extend(report.lost.as_ref().and_then(describe_loss));
-    found.iter().map(|text| printable(text)).collect()
+    let mut sentences: Vec<String> = damages.take(MAX_FAULTS).map(describe_fault).collect();
+    sentences.extend(report.lost.as_ref().and_then(describe_loss));
+    sentences.iter().map(|text| printable(text)).collect()
 }
 
 /// Describes the damage in the WAL or the raft snapshots.
@@ -91,9 +91,9 @@ fn describe_loss(lost: &LostData) -> Option<String> {
     let resources = lost.resources.iter().take(MAX_RESOURCES).map(|resource| {
         let names = resource.examples.iter().take(MAX_NAMES);
         let names: Vec<String> = names
-            .map(|one| match &one.namespace {
-                Some(namespace) => format!("{namespace}/{}", one.name),
-                None => one.name.clone(),
+            .map(|object| match &object.namespace {
+                Some(namespace) => format!("{namespace}/{}", object.name),
+                None => object.name.clone(),
             })
             .collect();
         let more = if resource.objects > names.len() as u64 {

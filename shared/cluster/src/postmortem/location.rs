@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Finds where a crashed member's data files can be read: locally, over ssh or through Docker.
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +57,7 @@ pub(super) async fn find(
     if let Some(machine) = nodes.machine(&process.seen_on) {
         let (mut data_dir, mut wal_dir) = (data_dir, wal_dir);
         if process.kind == ProcessKind::DockerContainer {
-            let container = container_on(&machine, process.id.as_ref()?).await?;
+            let container = read_container_definition(&machine, process.id.as_ref()?).await?;
             let mounts = mounts(&container);
             data_dir = host_path(&mounts, &data_dir)?;
             wal_dir = wal_dir.and_then(|wal_dir| host_path(&mounts, &wal_dir));
@@ -64,9 +66,9 @@ pub(super) async fn find(
         let wal = wal_dir
             .clone()
             .unwrap_or_else(|| format!("{data_dir}/member/wal"));
-        if let (Some(found), Some(own)) =
+        if let (Some(wal_member_id), Some(expected_id)) =
             (wal_owner(machine.as_ref(), &wal).await, candidate.member)
-            && found != own.0
+            && wal_member_id != expected_id.0
         {
             return None;
         }
@@ -108,7 +110,7 @@ fn absolute_path(process: &ProcessObservation, flag: &str) -> Option<String> {
 }
 
 /// Reads a container's definition, from Docker's files if the engine does not answer.
-async fn container_on(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
+async fn read_container_definition(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
     if let Some(engine) = machine.docker_engine().await
         && let Ok(container) = engine
             .with_deadline(Duration::from_secs(3))
@@ -153,12 +155,12 @@ impl DataLocation {
         let Self::Local { .. } = self else {
             return true;
         };
-        let own = candidate.member.map(|member| member.0);
-        own.is_some() && self.member() == own
+        let expected_id = candidate.member.map(|member| member.0);
+        expected_id.is_some() && self.wal_member() == expected_id
     }
 
     /// Reads the member id from a local WAL.
-    fn member(&self) -> Option<u64> {
+    fn wal_member(&self) -> Option<u64> {
         let Self::Local { data_dir, wal_dir } = self else {
             return None;
         };

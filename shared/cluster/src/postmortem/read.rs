@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks the files of crashed members within time and size limits, and adds the results as evidence.
+
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
@@ -44,7 +46,7 @@ pub struct PostmortemOptions {
 /// unreadable file adds either nothing or the reason.
 pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptions) {
     let candidates = candidates(assessment);
-    let results = join_all(candidates.iter().map(|one| examine(one, options))).await;
+    let results = join_all(candidates.iter().map(|crashed| check_member_files(crashed, options))).await;
     for (candidate, evidence) in candidates.iter().zip(results) {
         if let Some(finding) = assessment.findings.get_mut(candidate.finding) {
             finding.evidence.extend(evidence);
@@ -52,7 +54,7 @@ pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptio
     }
 }
 
-async fn examine(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
+async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) -> Vec<Evidence> {
     let context = options.docker_context.as_deref();
     let location = timeout(
         READ_DEADLINE,
@@ -127,7 +129,7 @@ pub(super) async fn read_remote(
     let deadline = limit.map_or(READ_DEADLINE, |_| COPY_DEADLINE);
     let mut limit = limit.unwrap_or(SSH_LIMIT_BYTES);
     let check = async {
-        let database = fetch(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
+        let database = read_unchanged_file(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
         let mut report = check_source(
             &database.as_slice(),
             CheckOptions::for_this_machine(),
@@ -143,7 +145,7 @@ pub(super) async fn read_remote(
             .rev()
             .filter(|name| name.ends_with(".wal"))
         {
-            let Ok(bytes) = fetch(machine, &format!("{wal}/{name}"), limit).await else {
+            let Ok(bytes) = read_unchanged_file(machine, &format!("{wal}/{name}"), limit).await else {
                 break;
             };
             limit = limit.saturating_sub(bytes.len() as u64);
@@ -166,7 +168,7 @@ pub(super) async fn read_remote(
         .unwrap_or_else(|_| Ok(vec![timeout_message(deadline)]))
 }
 
-async fn fetch(machine: &dyn Machine, path: &str, limit: u64) -> Result<Vec<u8>, CopyError> {
+async fn read_unchanged_file(machine: &dyn Machine, path: &str, limit: u64) -> Result<Vec<u8>, CopyError> {
     let before = machine.metadata(path).await?;
     let bytes = before.size_bytes;
     if bytes > limit {
@@ -198,15 +200,15 @@ async fn on_thread(
     deadline: Duration,
     work: impl FnOnce() -> Vec<String> + Send + 'static,
 ) -> Vec<String> {
-    let (done, found) = oneshot::channel();
-    let begun = std::thread::Builder::new().spawn(move || {
-        let _ = done.send(work());
+    let (sender, result) = oneshot::channel();
+    let spawned = std::thread::Builder::new().spawn(move || {
+        let _ = sender.send(work());
     });
-    if begun.is_err() {
+    if spawned.is_err() {
         return Vec::new();
     }
-    match timeout(deadline, found).await {
-        Ok(found) => found.unwrap_or_default(),
+    match timeout(deadline, result).await {
+        Ok(result) => result.unwrap_or_default(),
         Err(_) => vec![timeout_message(deadline)],
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the evidence that damaged and intact data directories add to a finding.
+
 use std::fs;
 use std::path::Path;
 
@@ -114,7 +116,7 @@ fn evidence(mut assessment: Assessment) -> Vec<String> {
     let findings = assessment.findings.iter();
     findings
         .flat_map(|finding| &finding.evidence)
-        .map(|one| format!("{} ({})", one.text, one.source))
+        .map(|item| format!("{} ({})", item.text, item.source))
         .collect()
 }
 
@@ -123,6 +125,8 @@ fn the_damaged_page_is_reported_with_the_panic() {
     // The leaf of the bucket `key`: the one with the most elements.
     let mut page = 0;
     let dir = data_dir(|bytes| {
+        // Pages have 4096 bytes. A page's flags are at byte 8 (2 is a leaf), and its element count at
+        // byte 10.
         let leaves = (2..bytes.len() / 4096).filter(|page| bytes[page * 4096 + 8] == 2);
         page = leaves.max_by_key(|page| bytes[page * 4096 + 10]).unwrap();
         bytes[page * 4096 + 8] = 0x40;
@@ -202,8 +206,8 @@ async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk
     let wal = format!("{data}/member/wal");
     let machine = machine::local(&Default::default()).unwrap();
     let in_memory = super::read::read_remote(machine.as_ref(), &data, &wal, None).await;
-    let dead = assessment(dir.path(), ProcessState::Exited, LOG);
-    let on_disk = std::thread::spawn(|| evidence(dead)).join().unwrap();
+    let crashed = assessment(dir.path(), ProcessState::Exited, LOG);
+    let on_disk = std::thread::spawn(|| evidence(crashed)).join().unwrap();
     for found in [in_memory.unwrap(), on_disk].map(|found| found.join("\n")) {
         assert!(found.contains("has lost its latest writes"), "{found}");
         assert!(!found.contains("is sound"), "{found}");

@@ -24,6 +24,7 @@ pub(super) enum Member {
 }
 
 impl Member {
+    /// Returns how much one range request may read.
     pub fn limits(&self) -> PageLimits {
         match self {
             Self::Grpc(_) => PageLimits {
@@ -61,15 +62,15 @@ impl Member {
                     .await?)
             }
             Self::Etcdctl(etcdctl, endpoint) => {
-                let (limit, at) = (
+                let (limit, revision_flag) = (
                     format!("--limit={}", page.limit),
                     format!("--rev={}", revision.unwrap_or(0)),
                 );
                 let (start, end) = (
-                    argument(&page.start)?,
-                    page.end.as_deref().map(argument).transpose()?,
+                    key_argument(&page.start)?,
+                    page.end.as_deref().map(key_argument).transpose()?,
                 );
-                let mut command = vec!["get", "--consistency=s", &limit, &at];
+                let mut command = vec!["get", "--consistency=s", &limit, &revision_flag];
                 command.extend(revision.map(|_| "--keys-only"));
                 command.extend(end.is_none().then_some("--from-key"));
                 command.extend(["--", &start]);
@@ -102,24 +103,24 @@ impl Member {
         let request = format!("watch --prefix --rev={revision} \"\"\n");
         pipe.write_all(request.as_bytes())
             .await
-            .map_err(unreadable)?;
+            .map_err(unreadable_output_error)?;
         let responses = try_unfold((pipe, Vec::new()), |(mut pipe, mut buffer)| async move {
-            let count = pipe.read_buf(&mut buffer).await.map_err(unreadable)?;
-            let response = WatchResponse::take_from(&mut buffer).map_err(unreadable)?;
+            let count = pipe.read_buf(&mut buffer).await.map_err(unreadable_output_error)?;
+            let response = WatchResponse::take_from(&mut buffer).map_err(unreadable_output_error)?;
             Ok((count > 0).then_some((response, (pipe, buffer))))
         });
         Ok(responses.boxed_local())
     }
 
-    /// Returns the current revision. It fails if `at` has been compacted.
-    pub async fn revision(&self, at: Option<i64>) -> Result<i64, ShownError> {
+    /// Returns the current revision. It fails if `at_revision` has been compacted.
+    pub async fn revision(&self, at_revision: Option<i64>) -> Result<i64, ShownError> {
         let page = Page {
             start: b"health".to_vec(),
             end: Some(b"health\0".to_vec()),
             limit: 1,
         };
         Ok(self
-            .range(&page, at)
+            .range(&page, at_revision)
             .await?
             .header
             .unwrap_or_default()
@@ -152,10 +153,10 @@ async fn get(
     command: &[&str],
 ) -> Result<RangeResponse, ShownError> {
     let output = etcdctl.protobuf(endpoint, command).await?;
-    let response = RangeResponse::decode(&output[..]).map_err(unreadable)?;
+    let response = RangeResponse::decode(&output[..]).map_err(unreadable_output_error)?;
     // The count is the last field. Output that ends between two fields is still valid protobuf.
     if response.header.is_none() || response.count.unsigned_abs() < response.kvs.len() as u64 {
-        return Err(unreadable("it is incomplete"));
+        return Err(unreadable_output_error("it is incomplete"));
     }
     Ok(response)
 }
@@ -165,7 +166,7 @@ pub(super) fn is_compacted(error: &ShownError) -> bool {
 }
 
 /// Converts a key to an argument. That cannot contain NUL, so the key after `a` becomes `a\x01`.
-fn argument(key: &[u8]) -> Result<String, ShownError> {
+fn key_argument(key: &[u8]) -> Result<String, ShownError> {
     let key = key
         .strip_suffix(&[0])
         .map_or_else(|| key.to_vec(), |key| [key, &[1]].concat());
@@ -178,6 +179,6 @@ fn argument(key: &[u8]) -> Result<String, ShownError> {
         })
 }
 
-fn unreadable(cause: impl std::fmt::Display) -> ShownError {
+fn unreadable_output_error(cause: impl std::fmt::Display) -> ShownError {
     ShownError::unknown("cannot read the output of etcdctl").caused_by(cause)
 }

@@ -21,9 +21,9 @@ pub(super) async fn keys(
     report: &mut Report,
     progress: &dyn Fn(u64),
 ) -> Result<(), ShownError> {
-    let mut compacted = member.compact_revision().await?;
-    let used = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
-    let mut pager = Pager::new(member.limits(), used);
+    let mut compact_revision = member.compact_revision().await?;
+    let used_bytes = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
+    let mut pager = Pager::new(member.limits(), used_bytes);
     let (mut keys, mut has_failed) = (0, false);
     while let Some(page) = pager.page().cloned() {
         let response = match member.range(&page, None).await {
@@ -34,26 +34,26 @@ pub(super) async fn keys(
             response => response?,
         };
         has_failed = false;
-        let earlier = match at_compaction(member, &response.kvs, compacted).await {
+        let pairs_at_compaction = match read_versions_at_compaction(member, &response.kvs, compact_revision).await {
             Err(error) if is_compacted(&error) => {
-                compacted = member.compact_revision().await?;
-                at_compaction(member, &response.kvs, compacted)
+                compact_revision = member.compact_revision().await?;
+                read_versions_at_compaction(member, &response.kvs, compact_revision)
                     .await
                     .unwrap_or_default()
             }
-            earlier => earlier?,
+            result => result?,
         };
         let mut tally = tally.borrow_mut();
         let mut sizes = Vec::new();
         for pair in &response.kvs {
             let current_bytes = (pair.key.len() + pair.value.len()) as u64;
-            let old_revisions = old_revisions(pair, &earlier, compacted);
+            let old_revisions = old_revisions(pair, &pairs_at_compaction, compact_revision);
             let estimate = current_bytes.saturating_mul(old_revisions);
             // An impossible estimate means that the value has grown. Its history then counts as other space.
-            let history_bytes = if estimate / 2 > used {
+            let history_bytes = if estimate / 2 > used_bytes {
                 0
             } else {
-                estimate.min(used)
+                estimate.min(used_bytes)
             };
             tally.add(
                 &pair.key,
@@ -66,7 +66,7 @@ pub(super) async fn keys(
             );
             sizes.push((&pair.key[..], current_bytes));
         }
-        let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |it| it.0));
+        let resource = tally.resource_prefix(sizes.last().map_or(&[][..], |last| last.0));
         // Some releases stop counting at the limit.
         let in_range = response
             .count
@@ -76,18 +76,18 @@ pub(super) async fn keys(
         keys += sizes.len() as u64;
         progress(keys);
     }
-    report.compact_revision = Some(compacted);
+    report.compact_revision = Some(compact_revision);
     Ok(())
 }
 
 /// Reads the versions that the keys which changed since the compaction had at that time.
-async fn at_compaction(
+async fn read_versions_at_compaction(
     member: &Member,
     pairs: &[KeyValue],
-    compacted: i64,
+    compact_revision: i64,
 ) -> Result<Vec<KeyValue>, ShownError> {
-    let is_needed = |it: &KeyValue| {
-        it.version > 2 && (it.create_revision..it.mod_revision).contains(&compacted)
+    let is_needed = |pair: &KeyValue| {
+        pair.version > 2 && (pair.create_revision..pair.mod_revision).contains(&compact_revision)
     };
     let (Some(first), Some(last)) = (
         pairs.iter().position(is_needed),
@@ -101,15 +101,15 @@ async fn at_compaction(
         // The range also has the keys that were deleted since.
         limit: 2 * pairs.len() as u64,
     };
-    Ok(member.range(&page, Some(compacted)).await?.kvs)
+    Ok(member.range(&page, Some(compact_revision)).await?.kvs)
 }
 
 /// Counts a key's stored old revisions: the growth of its version since the compaction.
-fn old_revisions(pair: &KeyValue, earlier: &[KeyValue], compacted: i64) -> u64 {
-    match earlier.binary_search_by(|it| it.key.cmp(&pair.key)) {
-        _ if pair.create_revision > compacted => pair.version.abs_diff(1),
-        Ok(index) => pair.version.abs_diff(earlier[index].version),
-        Err(_) => u64::from(pair.mod_revision > compacted),
+fn old_revisions(pair: &KeyValue, pairs_at_compaction: &[KeyValue], compact_revision: i64) -> u64 {
+    match pairs_at_compaction.binary_search_by(|old| old.key.cmp(&pair.key)) {
+        _ if pair.create_revision > compact_revision => pair.version.abs_diff(1),
+        Ok(index) => pair.version.abs_diff(pairs_at_compaction[index].version),
+        Err(_) => u64::from(pair.mod_revision > compact_revision),
     }
 }
 
@@ -122,9 +122,9 @@ pub(super) async fn writes(
     if duration.is_zero() {
         return Ok(None);
     }
-    let first = member.revision(None).await?;
-    let (began, mut seen) = (Instant::now(), first);
-    let mut watch = member.watch(first + 1).await?;
+    let start_revision = member.revision(None).await?;
+    let (began, mut last_seen_revision) = (Instant::now(), start_revision);
+    let mut watch = member.watch(start_revision + 1).await?;
     let deadline = Instant::now() + duration;
     while Instant::now() < deadline
         && let Ok(response) = timeout_at(deadline, watch.next()).await
@@ -137,19 +137,19 @@ pub(super) async fn writes(
                 _ => Change::Updated,
             };
             tally.borrow_mut().add_write(&pair.key, &pair.value, change);
-            seen = pair.mod_revision;
+            last_seen_revision = pair.mod_revision;
         }
     }
     drop(watch);
-    let last = member.revision(None).await?;
-    if seen == first && last > first {
+    let end_revision = member.revision(None).await?;
+    if last_seen_revision == start_revision && end_revision > start_revision {
         return Err(ShownError::unknown(
             "the watch delivered none of the writes in time",
         ));
     }
     // On a slow connection the watch falls behind, so its events cover only a part of the time.
-    let share = if last > seen {
-        (seen - first) as f64 / (last - first) as f64
+    let share = if end_revision > last_seen_revision {
+        (last_seen_revision - start_revision) as f64 / (end_revision - start_revision) as f64
     } else {
         1.0
     };

@@ -26,7 +26,7 @@ pub fn read_cluster(
     progress: &dyn Fn(u64),
 ) -> LocalBoxFuture<'_, Result<Report, ShownError>> {
     Box::pin(async move {
-        // Otherwise the kubeconfig may describe another cluster than the one that failed.
+        // If the user chose a target or a method, the kubeconfig may describe another cluster.
         let origins = [
             settings.endpoints_origin,
             settings.docker_origin,
@@ -48,14 +48,15 @@ pub fn read_cluster(
                     .push(format!("etcd itself was not read: {cause}."));
                 Ok(report)
             }
-            Err(second) => Err(error.caused_by(format!(
+            Err(metrics_error) => Err(error.caused_by(format!(
                 "the API server's metrics are not available either: {}",
-                second.message()
+                metrics_error.message()
             ))),
         }
     })
 }
 
+/// Scans one member. Clears `may_use_metrics` once a failure must not fall back to the API server.
 async fn from_member(
     settings: &Settings,
     sample: Duration,
@@ -73,7 +74,7 @@ async fn from_member(
         },
     )
     .await?;
-    let (endpoint, mut report) = choose(&observation)?;
+    let (endpoint, mut report) = choose_member(&observation)?;
     // etcd can be reached, so a later failure is an error, which the metrics would hide.
     *may_use_metrics = false;
     let member = match etcdctl {
@@ -101,14 +102,14 @@ async fn from_member(
 }
 
 /// Chooses a voter to read, preferably an up-to-date follower. A learner serves no watch.
-fn choose(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
+fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
     let view = ClusterView::new(observation);
-    let voters = view.own().filter(|it| !it.seen.is_learner());
+    let voters = view.own().filter(|member| !member.seen.is_learner());
     let best = voters
-        .filter_map(|it| Some((it, it.seen.status.value()?)))
-        .min_by_key(|(it, status)| {
+        .filter_map(|member| Some((member, member.seen.status.value()?)))
+        .min_by_key(|(member, status)| {
             (
-                it.seen.linearizable_read.value().is_none(),
+                member.seen.linearizable_read.value().is_none(),
                 status.leader == status.header.member_id,
             )
         });
@@ -116,17 +117,17 @@ fn choose(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
         let causes = observation
             .members
             .iter()
-            .filter_map(|it| it.status.error());
+            .filter_map(|member| member.status.error());
         let error = causes.fold(
             ShownError::unknown("no etcd member could be read"),
-            |error, it| error.caused_by(&it.message),
+            |error, cause| error.caused_by(&cause.message),
         );
         return Err(error.hinted(format!(
             "run `{}`, or name a snapshot file",
             view.commands().health_command()
         )));
     };
-    let (file, used) = (
+    let (file_size, used_size) = (
         status.db_size_bytes.unsigned_abs(),
         status.db_size_in_use_bytes.unsigned_abs(),
     );
@@ -150,14 +151,14 @@ fn choose(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
         source: Source::Member,
         source_name: member.label().to_owned(),
         quota_bytes,
-        has_alarm: view.alarms().iter().any(|it| it.kind == AlarmKind::NoSpace),
-        file_bytes: Some(file),
-        free_bytes: (used > 0).then(|| file.saturating_sub(used)),
+        has_alarm: view.alarms().iter().any(|alarm| alarm.kind == AlarmKind::NoSpace),
+        file_bytes: Some(file_size),
+        free_bytes: (used_size > 0).then(|| file_size.saturating_sub(used_size)),
         revision: Some(status.header.revision),
         notes: notes
             .iter()
-            .filter(|it| it.0)
-            .map(|it| it.1.to_owned())
+            .filter(|(applies, _)| *applies)
+            .map(|&(_, note)| note.to_owned())
             .collect(),
         ..Report::default()
     };

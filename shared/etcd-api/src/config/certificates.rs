@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Derives the likely paths of a client certificate from a server's settings.
+
 use diagnosis::model::EtcdConfig;
 
 /// Returns the candidate paths of a client's CA, certificate and key, best first.
@@ -10,7 +12,7 @@ pub fn certificate_paths(
     env: impl Fn(&str) -> Option<String>,
     config: &EtcdConfig,
 ) -> Vec<[String; 3]> {
-    let mut found = Vec::new();
+    let mut candidates = Vec::new();
     let config_ca = config.get("trusted-ca-file").map(str::to_owned);
     let ca = env("ETCDCTL_CACERT")
         .or_else(|| env("ETCDCTL_CA_FILE"))
@@ -18,7 +20,7 @@ pub fn certificate_paths(
     let cert = env("ETCDCTL_CERT").or_else(|| env("ETCDCTL_CERT_FILE"));
     let key = env("ETCDCTL_KEY").or_else(|| env("ETCDCTL_KEY_FILE"));
     if let (Some(ca), Some(cert), Some(key)) = (ca.clone(), cert, key) {
-        found.push([ca, cert, key]);
+        candidates.push([ca, cert, key]);
     }
     if let Some(directory) = config
         .config_file
@@ -28,7 +30,7 @@ pub fn certificate_paths(
         let file = |name: &str| format!("{directory}/tls/etcd/{name}");
         // RKE2 mounts only one of these pairs into its pods.
         for pair in ["server-client", "client"] {
-            found.push([
+            candidates.push([
                 file("server-ca.crt"),
                 file(&format!("{pair}.crt")),
                 file(&format!("{pair}.key")),
@@ -36,7 +38,7 @@ pub fn certificate_paths(
         }
     }
     let Some(ca) = config_ca.or(ca) else {
-        return found;
+        return candidates;
     };
     if let Some((directory, _)) = config
         .get("cert-file")
@@ -44,7 +46,7 @@ pub fn certificate_paths(
         && directory.ends_with("/etcd")
     {
         let file = |name: &str| format!("{directory}/{name}");
-        found.push([
+        candidates.push([
             ca.clone(),
             file("healthcheck-client.crt"),
             file("healthcheck-client.key"),
@@ -55,8 +57,8 @@ pub fn certificate_paths(
         ("cert-file", "key-file"),
     ] {
         if let (Some(cert), Some(key)) = (config.get(cert), config.get(key)) {
-            found.push([ca.clone(), cert.to_owned(), key.to_owned()]);
+            candidates.push([ca.clone(), cert.to_owned(), key.to_owned()]);
         }
     }
-    found
+    candidates
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Derives a cluster's client endpoints from one server's settings.
+
 use diagnosis::model::EtcdConfig;
 
 use crate::Endpoint;
@@ -13,20 +15,20 @@ pub fn endpoints_of(config: &EtcdConfig) -> Vec<Endpoint> {
             .filter_map(|url| Endpoint::parse(url, false).ok())
             .collect()
     };
-    let usable = |endpoint: &Endpoint| {
+    let is_routable = |endpoint: &Endpoint| {
         !matches!(
             endpoint.host.as_str(),
             "0.0.0.0" | "::" | "localhost" | "127.0.0.1" | "::1"
         )
     };
-    let mut own: Vec<Endpoint> = urls("advertise-client-urls");
-    own.extend(urls("listen-client-urls"));
-    own.retain(usable);
-    let Some(first) = own.first().cloned() else {
+    let mut client_urls: Vec<Endpoint> = urls("advertise-client-urls");
+    client_urls.extend(urls("listen-client-urls"));
+    client_urls.retain(is_routable);
+    let Some(first) = client_urls.first().cloned() else {
         return Vec::new();
     };
-    let mut found = vec![first.clone()];
-    let own_peers: Vec<String> = urls("initial-advertise-peer-urls")
+    let mut endpoints = vec![first.clone()];
+    let own_peer_hosts: Vec<String> = urls("initial-advertise-peer-urls")
         .into_iter()
         .map(|e| e.host)
         .collect();
@@ -37,16 +39,16 @@ pub fn endpoints_of(config: &EtcdConfig) -> Vec<Endpoint> {
         let Ok(peer) = Endpoint::parse(url, false) else {
             continue;
         };
-        if own_peers.contains(&peer.host) || peer.host == first.host || !usable(&peer) {
+        if own_peer_hosts.contains(&peer.host) || peer.host == first.host || !is_routable(&peer) {
             continue;
         }
-        found.push(Endpoint {
+        endpoints.push(Endpoint {
             tls: first.tls,
             host: peer.host,
             port: first.port,
         });
     }
-    found
+    endpoints
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcd's YAML configuration file.
+
 use diagnosis::model::EtcdConfig;
 use serde_json::Value;
 

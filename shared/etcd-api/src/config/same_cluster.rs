@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Decides which etcd servers on one host belong to the same cluster.
+
 use std::collections::BTreeSet;
 
 use diagnosis::model::EtcdConfig;
@@ -13,9 +15,9 @@ use crate::Endpoint;
 /// target is the cluster with the lowest port that is not for events.
 pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let rank = |config: &EtcdConfig| {
-        let own = client_ports(config);
-        let is_target = own.iter().any(|port| ports.contains(port));
-        (!is_target, is_for_events(config), own.first().copied())
+        let server_ports = client_ports(config);
+        let is_target = server_ports.iter().any(|port| ports.contains(port));
+        (!is_target, is_for_events(config), server_ports.first().copied())
     };
     let Some(main) = configs.iter().min_by_key(|config| rank(config)) else {
         return Vec::new();
@@ -46,10 +48,10 @@ pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
 
 /// Recognises the names that kubespray uses (roles/etcd/templates/etcd-events.env.j2).
 fn is_for_events(config: &EtcdConfig) -> bool {
-    let ends = |flag: &str, with: &str| config.get(flag).is_some_and(|value| value.ends_with(with));
+    let flag_ends_with = |flag: &str, suffix: &str| config.get(flag).is_some_and(|value| value.ends_with(suffix));
     config.get("initial-cluster-token") == Some("k8s_events_etcd")
-        || ends("name", "-events")
-        || ends("data-dir", "etcd-events")
+        || flag_ends_with("name", "-events")
+        || flag_ends_with("data-dir", "etcd-events")
 }
 
 fn client_ports(config: &EtcdConfig) -> BTreeSet<u16> {
@@ -61,14 +63,14 @@ fn client_ports(config: &EtcdConfig) -> BTreeSet<u16> {
 }
 
 fn peers(config: &EtcdConfig) -> BTreeSet<String> {
-    let of_list = config.get("initial-cluster").unwrap_or_default();
-    let of_list = of_list.split(',').filter_map(|pair| pair.split_once('='));
-    let own = config
+    let initial_cluster = config.get("initial-cluster").unwrap_or_default();
+    let initial_cluster = initial_cluster.split(',').filter_map(|pair| pair.split_once('='));
+    let advertised = config
         .get("initial-advertise-peer-urls")
         .unwrap_or_default();
-    of_list
+    initial_cluster
         .map(|(_, url)| url)
-        .chain(own.split(','))
+        .chain(advertised.split(','))
         .filter_map(|url| Endpoint::parse(url, false).ok())
         .map(|endpoint| endpoint.authority())
         .collect()
@@ -103,7 +105,7 @@ mod tests {
                 .insert("data-dir".to_owned(), "/var/lib/etcd".to_owned());
             config
         };
-        let (own_files, stranger) = (with_data(&main), with_data(&other));
+        let (own_files, foreign) = (with_data(&main), with_data(&other));
         type Case<'a> = (&'a [&'a EtcdConfig], &'a [u16], &'a [bool]);
         let cases: [Case<'_>; 8] = [
             (&[&events, &main], &[], &[false, true]),
@@ -113,7 +115,7 @@ mod tests {
             (&[&main], &[443], &[true]),
             (&[&other, &main], &[2379], &[false, true]),
             (&[&main, &no_flags], &[], &[true, true]),
-            (&[&stranger, &own_files], &[2379], &[true, true]),
+            (&[&foreign, &own_files], &[2379], &[true, true]),
         ];
         for (configs, ports, want) in cases {
             assert_eq!(

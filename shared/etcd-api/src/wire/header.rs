@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! The messages that all of etcd's services share.
+
 /// etcdserverpb.ResponseHeader.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub struct Header {

@@ -113,7 +113,7 @@ pub struct MoveLeaderRequest {
     pub target_id: u64,
 }
 
-/// Its `Debug` omits the password.
+/// The `Debug` output omits the password.
 #[derive(Clone, PartialEq, prost::Message)]
 #[prost(skip_debug)]
 pub struct AuthenticateRequest {

@@ -36,7 +36,7 @@ pub struct WatchResponse {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Event {
-    /// Its version is 0 after a deletion.
+    /// The key's version is 0 after a deletion.
     #[prost(message, optional, tag = "2")]
     pub kv: Option<KeyValue>,
 }
@@ -48,6 +48,7 @@ impl WatchResponse {
         fn after_field(bytes: &[u8]) -> Option<&[u8]> {
             let (tag, mut rest) = bytes.split_first()?;
             let number = prost::decode_length_delimiter(&mut rest).ok()?;
+            // The low three bits are the wire type. In type 2, the number is the length of a payload.
             rest.get(if tag & 7 == 2 { number } else { 0 }..)
         }
         let rest = std::iter::successors(Some(&buffer[..]), |rest| after_field(rest)).last();

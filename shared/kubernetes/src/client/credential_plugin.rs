@@ -55,17 +55,17 @@ pub async fn fetch(program: &str, exec: ExecConfig, user: &mut AuthInfo) -> Resu
     if !output.status.success() {
         return Err(format!("{PLUGIN} {}", exit_reason(&output)));
     }
-    let empty = || format!("{PLUGIN} returned no credentials");
+    let no_credentials = || format!("{PLUGIN} returned no credentials");
     let ExecCredential { status } = base::yaml::parse(&String::from_utf8_lossy(&output.stdout))
         .ok()
         .and_then(|value| serde_json::from_value(value).ok())
-        .ok_or_else(empty)?;
+        .ok_or_else(no_credentials)?;
     match status.client_certificate_data.zip(status.client_key_data) {
         Some((certificate, key)) if !key.is_empty() => {
             user.client_certificate_data = Some(STANDARD.encode(certificate));
             user.client_key_data = Some(STANDARD.encode(key).into());
         }
-        _ if status.token.is_none() => return Err(empty()),
+        _ if status.token.is_none() => return Err(no_credentials()),
         _ => {}
     }
     user.token = status.token.map(Into::into);
@@ -90,6 +90,7 @@ async fn run_in_background(mut command: Command) -> io::Result<Output> {
     output
 }
 
+/// Kills the process group with this id when it is dropped, on Unix.
 struct ProcessGroup(Option<u32>);
 
 #[cfg(unix)]

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Classifies the errors of the Kubernetes API, and keeps credentials out of their messages.
+
 use std::error::Error;
 
 use base::error::{Explain, Kind};
@@ -64,7 +66,7 @@ impl KubeError {
         let why = match error {
             // The parser's message quotes the surrounding lines, which can contain tokens and keys.
             KubeconfigError::Parse(error) => match error.location() {
-                Some(at) => format!("line {} is not valid", at.line()),
+                Some(location) => format!("line {} is not valid", location.line()),
                 None => "it is not a kubeconfig".to_owned(),
             },
             _ => root_cause(error),
@@ -102,7 +104,7 @@ impl KubeError {
                     what,
                     code: status.as_u16(),
                     reason: status.canonical_reason().unwrap_or_default().to_owned(),
-                    message: refused_upgrade(status.as_u16()).to_owned(),
+                    message: describe_refused_upgrade(status.as_u16()).to_owned(),
                 }
             }
             // The proxy's URL may hold a password.
@@ -136,7 +138,7 @@ fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
     None
 }
 
-/// What messages call an exec plugin.
+/// The term for an exec plugin in messages.
 pub(super) const PLUGIN: &str = "the credential plugin";
 
 /// Describes a plugin's failure with the last line of its stderr. Its stdout may hold a token.
@@ -161,7 +163,7 @@ fn describe_auth_error(error: &AuthError) -> String {
 }
 
 /// Explains the HTTP status of a refused exec or port-forward.
-fn refused_upgrade(code: u16) -> &'static str {
+fn describe_refused_upgrade(code: u16) -> &'static str {
     match code {
         401 => "not logged in",
         403 => "permission denied",

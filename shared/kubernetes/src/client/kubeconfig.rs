@@ -60,10 +60,10 @@ pub struct CurrentContext {
 /// Returns the selected context without using the network, or `None` if there is no kubeconfig. It
 /// fails if the requested context does not exist.
 pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, KubeError> {
-    let chosen = ResolvedContext::read(options)?;
-    Ok(chosen.map(|chosen| CurrentContext {
-        fingerprint: chosen.fingerprint(),
-        name: chosen.name,
+    let resolved = ResolvedContext::read(options)?;
+    Ok(resolved.map(|resolved| CurrentContext {
+        fingerprint: resolved.fingerprint(),
+        name: resolved.name,
     }))
 }
 
@@ -80,7 +80,7 @@ pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
 /// Whether the selected user logs in without a plugin that might prompt.
 pub(crate) fn is_non_interactive(options: &KubeOptions) -> bool {
     match ResolvedContext::read(options) {
-        Ok(Some(chosen)) => chosen.user.exec.is_none() && chosen.user.auth_provider.is_none(),
+        Ok(Some(resolved)) => resolved.user.exec.is_none() && resolved.user.auth_provider.is_none(),
         // A service account never prompts.
         Ok(None) => true,
         Err(_) => false,
@@ -115,12 +115,12 @@ impl ResolvedContext {
         let context = kubeconfig.contexts.iter().find(|c| c.name == name).cloned();
         let context = context.and_then(|named| named.context).unwrap_or_default();
         let cluster = options.cluster.as_ref().unwrap_or(&context.cluster);
-        let found = kubeconfig
+        let cluster_entry = kubeconfig
             .clusters
             .iter()
             .find(|c| c.name == *cluster)
             .cloned();
-        let found = found
+        let cluster_entry = cluster_entry
             .and_then(|named| named.cluster)
             .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
         let is_user = |user: &&NamedAuthInfo| match (&options.user, &context.user) {
@@ -133,7 +133,7 @@ impl ResolvedContext {
         }
         Ok(Some(Self {
             name,
-            cluster: found,
+            cluster: cluster_entry,
             user: user.and_then(|named| named.auth_info).unwrap_or_default(),
             files,
         }))
@@ -142,7 +142,7 @@ impl ResolvedContext {
     fn fingerprint(&self) -> String {
         let info = ExecAuthCluster::try_from(&self.cluster).ok();
         let tls = TlsMaterial {
-            ca: info.and_then(|info| ca_of(info, &self.files)),
+            ca: info.and_then(|info| ca_pem(info, &self.files)),
             ..TlsMaterial::default()
         };
         let ca = tls.ca_fingerprint();
@@ -189,7 +189,7 @@ impl ResolvedContext {
         {
             exec.cluster = Some(cluster_info.clone());
         }
-        if let Some(ca) = ca_of(cluster_info, &file) {
+        if let Some(ca) = ca_pem(cluster_info, &file) {
             let list = ca_certificates(&ca).map_err(|error| unusable(error.to_string()))?;
             config.root_cert = Some(list.iter().map(|der| der.to_vec()).collect());
         }
@@ -197,7 +197,7 @@ impl ResolvedContext {
     }
 }
 
-fn ca_of(cluster: ExecAuthCluster, file: &str) -> Option<Pem> {
+fn ca_pem(cluster: ExecAuthCluster, file: &str) -> Option<Pem> {
     let text = cluster.certificate_authority_data?;
     (!text.is_empty()).then(|| Pem {
         origin: format!("the certificate authority of {file}"),
@@ -219,8 +219,8 @@ fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
     if let Some(path) = &options.kubeconfig {
         return Kubeconfig::read_from(path).map(Some).map_err(unusable);
     }
-    let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
-    let Some(listed) = listed else {
+    let path_list = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
+    let Some(path_list) = path_list else {
         return match Kubeconfig::read() {
             // As in kubectl, a missing default file is not an error.
             Err(KubeconfigError::FindPath) => Ok(None),
@@ -230,7 +230,7 @@ fn read(options: &KubeOptions) -> Result<Option<Kubeconfig>, KubeError> {
     };
     // Missing files in the list are skipped (client-go tools/clientcmd/loader.go).
     let mut merged: Option<Kubeconfig> = None;
-    for path in std::env::split_paths(&listed).filter(|path| !path.as_os_str().is_empty()) {
+    for path in std::env::split_paths(&path_list).filter(|path| !path.as_os_str().is_empty()) {
         let next = match Kubeconfig::read_from(path) {
             Err(error) if is_missing(&error) => continue,
             read => read.map_err(unusable)?,
@@ -299,22 +299,22 @@ mod tests {
     }
 
     #[test]
-    fn two_clusters_behind_one_name_are_told_apart() {
+    fn clusters_with_the_same_context_name_have_different_fingerprints() {
         let directory = tempfile::tempdir().unwrap();
         for (name, inside) in [("a.pem", "AAAA"), ("b.pem", "BBBB")] {
             let pem = format!("-----BEGIN CERTIFICATE-----\n{inside}\n-----END CERTIFICATE-----\n");
             std::fs::write(directory.path().join(name), pem).unwrap();
         }
-        let of = |name: &str, server: &str, ca: &str| {
+        let context_for = |name: &str, server: &str, ca: &str| {
             let options = options(directory.path(), name, &kubeconfig(server, ca));
             current_context(&options).unwrap().unwrap()
         };
-        let one = of("one", "https://10.0.0.1:6443", "a.pem");
+        let one = context_for("one", "https://10.0.0.1:6443", "a.pem");
         assert_eq!(one.name, "kubernetes-admin@kubernetes");
-        assert_eq!(one, of("copy", "https://10.0.0.1:6443", "a.pem"));
+        assert_eq!(one, context_for("copy", "https://10.0.0.1:6443", "a.pem"));
         for other in [
-            of("other-ca", "https://10.0.0.1:6443", "b.pem"),
-            of("other-server", "https://10.0.0.2:6443", "a.pem"),
+            context_for("other-ca", "https://10.0.0.1:6443", "b.pem"),
+            context_for("other-server", "https://10.0.0.2:6443", "a.pem"),
         ] {
             assert_eq!(one.name, other.name);
             assert_ne!(one.fingerprint, other.fingerprint);
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_file_is_named_by_its_line_and_nothing_of_it_is_repeated() {
+    fn a_parse_error_gives_the_line_but_not_its_content() {
         let directory = tempfile::tempdir().unwrap();
         let text = kubeconfig("https://10.0.0.1:6443", "a.pem").replace("{token: ", "{token: [");
         let error = current_context(&options(directory.path(), "broken", &text)).unwrap_err();
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_or_user_that_is_not_there_is_named() {
+    fn the_error_names_a_missing_cluster_or_user() {
         let directory = tempfile::tempdir().unwrap();
         let good = options(
             directory.path(),

@@ -55,7 +55,7 @@ fn allows(kuberc: &str, program: &str) -> Result<bool, String> {
     // The parser's own message quotes the file, and an alias in it can contain a token.
     let documents: Vec<Preference> =
         serde_saphyr::from_multiple(kuberc).map_err(|error| match error.location() {
-            Some(at) => format!("line {} is not valid", at.line()),
+            Some(location) => format!("line {} is not valid", location.line()),
             None => "it is not valid YAML".to_owned(),
         })?;
     // A bare name and a full path match if PATH leads from one to the other. Links are not followed.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Logs in to an API server, and creates the clients for it.
+
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -69,9 +71,9 @@ impl KubeLogin {
     /// Reads the kubeconfig, or else the pod's service account.
     pub fn load(options: &KubeOptions) -> Result<Self, KubeError> {
         let (mut config, context) = match ResolvedContext::read(options)? {
-            Some(chosen) => {
-                let name = chosen.name.clone();
-                (chosen.config()?, Some(name))
+            Some(resolved) => {
+                let name = resolved.name.clone();
+                (resolved.config()?, Some(name))
             }
             None => (
                 Config::incluster().map_err(|_| KubeError::NoKubeconfig)?,
@@ -118,10 +120,10 @@ impl KubeLogin {
         let has_token = user.token.is_some() || user.token_file.is_some();
         let exec = user.exec.as_ref().filter(|_| !has_token);
         let Some(program) = exec.and_then(|exec| exec.command.clone()) else {
-            return self.target();
+            return self.into_target();
         };
         let failed = |why: String| no_credentials(format!("{why} (command: {program:?})"));
-        let too_slow = |limit: Duration| {
+        let timed_out = |limit: Duration| {
             failed(format!(
                 "{PLUGIN} did not finish within {limit:?} and may be waiting for a login"
             ))
@@ -134,9 +136,9 @@ impl KubeLogin {
             )
             .await;
             fetched
-                .map_err(|_| too_slow(LOGIN_TIMEOUT))?
+                .map_err(|_| timed_out(LOGIN_TIMEOUT))?
                 .map_err(failed)?;
-            return self.target();
+            return self.into_target();
         }
         let limit = if std::io::stdin().is_terminal() {
             INTERACTIVE_LOGIN_TIMEOUT
@@ -149,17 +151,17 @@ impl KubeLogin {
         // keep this process from exiting.
         std::thread::spawn(move || {
             let _entered = runtime.enter();
-            drop(sender.send(self.target()));
+            drop(sender.send(self.into_target()));
         });
         match tokio::time::timeout(limit, receiver).await {
             Ok(Ok(Err(KubeError::NoCredentials { why, .. }))) => Err(failed(why)),
             Ok(Ok(target)) => target,
             Ok(Err(_)) => Err(failed(format!("{PLUGIN} ended unexpectedly"))),
-            Err(_) => Err(too_slow(limit)),
+            Err(_) => Err(timed_out(limit)),
         }
     }
 
-    fn target(self) -> Result<KubeTarget, KubeError> {
+    fn into_target(self) -> Result<KubeTarget, KubeError> {
         let server = self.server;
         let mut without_timeouts = self.config.clone();
         without_timeouts.read_timeout = None;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the API server's metrics.
+
 use std::time::Duration;
 
 use crate::{KubeError, KubeTarget};

@@ -23,12 +23,12 @@ const MARGIN_SECONDS: f64 = 10.0;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Contexts share users and files, and a refresh token may be valid only once.
-static RENEWAL: Mutex<()> = Mutex::const_new(());
+static RENEWAL_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// Whether the provider is `oidc` and has no current ID token. The API server judges a malformed one.
 pub(crate) fn is_expired(provider: &AuthProviderConfig) -> bool {
     let now = Timestamp::now().as_duration().as_secs_f64();
-    let expired = |token: &String| expiry(token).is_some_and(|end| end < now + MARGIN_SECONDS);
+    let expired = |token: &String| expiry(token).is_some_and(|expires_at| expires_at < now + MARGIN_SECONDS);
     provider.name == "oidc" && provider.config.get("id-token").is_none_or(expired)
 }
 
@@ -39,19 +39,19 @@ fn expiry(token: &str) -> Option<f64> {
 
 /// Returns the provider's settings with a current token.
 pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> {
-    let _only_one = RENEWAL.lock().await;
+    let _guard = RENEWAL_LOCK.lock().await;
     let on_disk = KubeOptions {
         fleet: None,
         ..options.clone()
     };
-    let current = || {
+    let unexpired_provider = || {
         ResolvedContext::read(&on_disk)
             .ok()??
             .user
             .auth_provider
             .filter(|provider| !is_expired(provider))
     };
-    if let Some(provider) = current() {
+    if let Some(provider) = unexpired_provider() {
         return Ok(provider);
     }
     let mut kubectl = Command::new("kubectl");
@@ -73,5 +73,5 @@ pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> 
             "the OIDC token has expired, and kubectl cannot be started to renew it: {error}"
         ));
     }
-    current().ok_or_else(|| "the OIDC token has expired, and kubectl could not renew it".to_owned())
+    unexpired_provider().ok_or_else(|| "the OIDC token has expired, and kubectl could not renew it".to_owned())
 }

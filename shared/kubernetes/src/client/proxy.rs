@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Chooses the proxy for an API server.
+
 use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
@@ -29,15 +31,15 @@ pub(super) fn proxy_to(
     let Some(proxy) = proxy.filter(|_| !is_loopback(server)) else {
         return Ok(None);
     };
-    let exempt = variable(["NO_PROXY", "no_proxy"]).unwrap_or_default();
+    let no_proxy = variable(["NO_PROXY", "no_proxy"]).unwrap_or_default();
     let authority = server.authority().map(http::uri::Authority::as_str);
-    let mut entries = exempt.split(',').map(str::trim);
+    let mut entries = no_proxy.split(',').map(str::trim);
     if entries.any(|entry| entry == "*" || Some(entry) == authority) {
         return Ok(None);
     }
     // Go treats `*.example.org` as `.example.org`.
-    let exempt = exempt.replace("*.", ".");
-    let rules = Matcher::builder().all("http://proxy").no(exempt).build();
+    let no_proxy = no_proxy.replace("*.", ".");
+    let rules = Matcher::builder().all("http://proxy").no(no_proxy).build();
     if rules.intercept(server).is_none() {
         return Ok(None);
     }
@@ -66,16 +68,16 @@ mod tests {
 
     #[test]
     fn the_proxy_is_the_one_that_kubectl_takes() {
-        let exempt = "10.0.0.0/8,*.corp.example,localhost,";
+        let no_proxy = "10.0.0.0/8,*.corp.example,localhost,";
         let environment = |name: &str| match name {
             "HTTPS_PROXY" => Some("http://me:secret@proxy.corp.example:3128".to_owned()),
-            "NO_PROXY" => Some(exempt.to_owned()),
+            "NO_PROXY" => Some(no_proxy.to_owned()),
             _ => None,
         };
-        let of_environment = Some("http://me:secret@proxy.corp.example:3128/");
+        let environment_proxy = Some("http://me:secret@proxy.corp.example:3128/");
         let cases = [
-            ("https://api.example.org:6443", None, of_environment),
-            ("https://192.168.1.1:6443", None, of_environment),
+            ("https://api.example.org:6443", None, environment_proxy),
+            ("https://192.168.1.1:6443", None, environment_proxy),
             ("https://10.1.2.3:6443", None, None),
             ("https://api.corp.example", None, None),
             ("https://127.0.0.1:6443", None, None),
@@ -92,14 +94,14 @@ mod tests {
             let got = got.map(|url| url.to_string());
             assert_eq!(got.as_deref(), want, "{server}");
         }
-        for exempt in ["*", "other, 10.1.2.3:6443"] {
+        for no_proxy in ["*", "other, 10.1.2.3:6443"] {
             let environment = |name: &str| match name {
                 "HTTPS_PROXY" => Some("proxy:3128".to_owned()),
-                "NO_PROXY" => Some(exempt.to_owned()),
+                "NO_PROXY" => Some(no_proxy.to_owned()),
                 _ => None,
             };
             let server = "https://10.1.2.3:6443".parse().unwrap();
-            assert_eq!(proxy_to(&server, None, environment), Ok(None), "{exempt}");
+            assert_eq!(proxy_to(&server, None, environment), Ok(None), "{no_proxy}");
         }
         let broken = |name: &str| (name == "https_proxy").then(|| "http://a b".to_owned());
         let server = "https://10.1.2.3".parse().unwrap();

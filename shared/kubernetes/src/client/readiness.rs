@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Queries the API server's readiness checks.
+
 use std::time::Duration;
 
 use crate::{KubeError, KubeTarget};

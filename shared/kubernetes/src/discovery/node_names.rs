@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Lists node names for shell completion.
+
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Lists the nodes and pods through the API, and finds etcd among them.
+
 use std::collections::BTreeMap;
 
 use diagnosis::model::{EtcdPlace, KubernetesObservation};
@@ -66,9 +68,9 @@ pub async fn observe(
         (Ok(nodes), _) => objects.nodes = nodes.items,
         // The pods give most of the information even without the nodes.
         (Err(error @ kube::Error::Api(_)), Ok(_)) => {
-            notes.push(failed(target, "the nodes", &error).to_string());
+            notes.push(request_error(target, "the nodes", &error).to_string());
         }
-        (Err(error), _) => return Err(failed(target, "the nodes", &error)),
+        (Err(error), _) => return Err(request_error(target, "the nodes", &error)),
     }
     match pods {
         Ok(pods) => objects.pods = pods,
@@ -85,9 +87,9 @@ pub async fn observe(
         if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
             return Err(KubeError::Managed { provider });
         }
-        let (extra_pods, refused) = application_pods(target).await;
+        let (extra_pods, failure_notes) = application_pods(target).await;
         if extra_pods.is_empty() {
-            notes.extend(refused);
+            notes.extend(failure_notes);
         } else {
             objects.pods.extend(extra_pods);
             if let Some(first) = discovery {
@@ -138,7 +140,7 @@ fn architecture(node: &Node) -> Option<(String, String)> {
     Some((node.metadata.name.clone()?, info.architecture.clone()))
 }
 
-fn failed(target: &KubeTarget, what: &str, error: &kube::Error) -> KubeError {
+fn request_error(target: &KubeTarget, what: &str, error: &kube::Error) -> KubeError {
     KubeError::from_request(&target.server, what, error)
 }
 
@@ -152,7 +154,7 @@ async fn control_plane_pods(
         let what = format!("the pods of namespace {namespace}");
         return match pods.list(&ListParams::default()).await {
             Ok(list) => Ok(list.items),
-            Err(error) => Err(failed(target, &what, &error)),
+            Err(error) => Err(request_error(target, &what, &error)),
         };
     }
     let requests = CONTROL_PLANE_SELECTORS
@@ -162,19 +164,19 @@ async fn control_plane_pods(
             let params = ListParams::default().labels(labels);
             (*namespace, pods.list(&params).await)
         });
-    let mut found: Vec<Pod> = Vec::new();
-    let mut refused = None;
+    let mut all_pods: Vec<Pod> = Vec::new();
+    let mut first_error = None;
     for (namespace, answer) in join_all(requests).await {
         match answer {
-            Ok(list) => found.extend(list.items),
+            Ok(list) => all_pods.extend(list.items),
             // This namespace exists only on OpenShift, so other users have no permissions in it.
             Err(_) if namespace == "openshift-etcd" => {}
-            Err(error) => refused = refused.or(Some(error)),
+            Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    match refused {
-        Some(error) if found.is_empty() => Err(failed(target, "the etcd pods", &error)),
-        _ => Ok(found),
+    match first_error {
+        Some(error) if all_pods.is_empty() => Err(request_error(target, "the etcd pods", &error)),
+        _ => Ok(all_pods),
     }
 }
 
@@ -184,23 +186,23 @@ async fn application_pods(target: &KubeTarget) -> (Vec<Pod>, Vec<String>) {
         let pods: Api<Pod> = Api::all(target.client.clone());
         pods.list(&ListParams::default().labels(labels)).await
     });
-    let mut found: Vec<Pod> = Vec::new();
+    let mut all_pods: Vec<Pod> = Vec::new();
     let mut notes = Vec::new();
     for answer in join_all(requests).await {
         match answer {
             Ok(list) => {
                 for pod in list.items {
                     let uid = &pod.metadata.uid;
-                    if !found.iter().any(|known| known.metadata.uid == *uid) {
-                        found.push(pod);
+                    if !all_pods.iter().any(|known| known.metadata.uid == *uid) {
+                        all_pods.push(pod);
                     }
                 }
             }
             Err(error) if notes.is_empty() => {
-                notes.push(failed(target, "etcd pods of any namespace", &error).to_string());
+                notes.push(request_error(target, "etcd pods of any namespace", &error).to_string());
             }
             Err(_) => {}
         }
     }
-    (found, notes)
+    (all_pods, notes)
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tries each source in turn. A source is a function that recognises one kind of etcd deployment.
+
 use diagnosis::model::{Distribution, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
@@ -73,9 +75,9 @@ fn node_distribution(objects: &ApiObjects) -> Option<Distribution> {
 
 /// Returns the nodes that have the etcd role, an etcd pod or an endpoint. If no node has the role, it
 /// adds the control-plane nodes, so that one that has lost its pod is included.
-fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservation> {
+fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObservation> {
     let has_pod = |name: &str| {
-        found
+        deployment
             .pods
             .iter()
             .any(|pod| pod.node.as_deref() == Some(name))
@@ -88,10 +90,10 @@ fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservati
     // With two control-plane nodes, kubespray puts the third member on a worker.
     let has_endpoint = |node: &Node| {
         let facts = node_observation(node);
-        let mut endpoints = found.endpoints.iter();
+        let mut endpoints = deployment.endpoints.iter();
         endpoints.any(|endpoint| facts.addresses.contains(&endpoint.host))
     };
-    let belongs = |name: &str, labelled: bool| {
+    let is_etcd_node = |name: &str, labelled: bool| {
         labelled || has_pod(name) || (!any_labelled && control_plane_names.contains(&name))
     };
     objects
@@ -99,7 +101,7 @@ fn etcd_nodes(objects: &ApiObjects, found: &EtcdDeployment) -> Vec<NodeObservati
         .iter()
         .filter(|node| {
             let name = node.metadata.name.as_deref().unwrap_or_default();
-            belongs(name, has_etcd_role(node)) || has_endpoint(node)
+            is_etcd_node(name, has_etcd_role(node)) || has_endpoint(node)
         })
         .map(node_observation)
         .collect()

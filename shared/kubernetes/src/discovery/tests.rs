@@ -12,12 +12,12 @@ use diagnosis::testing;
 use super::sources::{Discovery, discover};
 use crate::model::{ApiObjects, Placement};
 
-fn directory() -> PathBuf {
+fn fixture_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/api")
 }
 
-fn found_in(name: &str) -> Discovery {
-    let path = directory().join(format!("{name}.json"));
+fn discover_fixture(name: &str) -> Discovery {
+    let path = fixture_directory().join(format!("{name}.json"));
     let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{name}: {error}"));
     let objects: ApiObjects = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{name}: {e}"));
     discover(&objects).unwrap_or_else(|| panic!("{name}: nothing"))
@@ -172,7 +172,7 @@ const CASES: &[(&str, &str, Placement, usize, usize, &str)] = &[
 
 #[test]
 fn every_fixture_has_a_case_and_is_found() {
-    let files: BTreeSet<String> = fs::read_dir(directory())
+    let files: BTreeSet<String> = fs::read_dir(fixture_directory())
         .unwrap()
         .flatten()
         .filter_map(|entry| {
@@ -184,10 +184,10 @@ fn every_fixture_has_a_case_and_is_found() {
     assert_eq!(files, named);
     for (name, source, placement, pods, nodes, endpoint) in CASES {
         let Discovery {
-            source: by,
+            source: matched_source,
             found,
             nodes: etcd_nodes,
-        } = found_in(name);
+        } = discover_fixture(name);
         let first = found
             .endpoints
             .first()
@@ -195,7 +195,7 @@ fn every_fixture_has_a_case_and_is_found() {
             .unwrap_or_default();
         assert_eq!(
             (
-                by,
+                matched_source,
                 found.placement,
                 found.pods.len(),
                 etcd_nodes.len(),
@@ -215,7 +215,7 @@ fn every_fixture_has_a_case_and_is_found() {
 
 #[test]
 fn the_other_etcd_clusters_of_kops_are_reported_with_their_ports() {
-    let text = fs::read_to_string(directory().join("kops-1.29.json")).unwrap();
+    let text = fs::read_to_string(fixture_directory().join("kops-1.29.json")).unwrap();
     for (name, port) in [("events", 4002), ("leases", 4004)] {
         let text = text.replace("etcd-manager-events", &format!("etcd-manager-{name}"));
         let found = discover(&serde_json::from_str(&text).unwrap())
@@ -238,14 +238,14 @@ fn a_note_explains_why_no_etcd_is_visible() {
         ("k0s-1.31", "on a controller"),
         ("hosted-several-1.30", "choose one with `--namespace"),
     ] {
-        let notes = found_in(name).found.notes.join("; ");
+        let notes = discover_fixture(name).found.notes.join("; ");
         assert!(notes.contains(words), "{name}: {notes}");
     }
 }
 
 #[test]
 fn a_crash_loop_is_read_with_its_last_termination() {
-    let found = found_in("kubeadm-1.20-crash-loop").found;
+    let found = discover_fixture("kubeadm-1.20-crash-loop").found;
     let pod = &found.pods[0];
     assert_eq!(pod.process.state, ProcessState::Restarting);
     assert_eq!(pod.process.state_text, "CrashLoopBackOff");
@@ -258,8 +258,8 @@ fn a_crash_loop_is_read_with_its_last_termination() {
 }
 
 #[test]
-fn a_rejected_pod_does_not_run_whatever_its_containers_said() {
-    let found = found_in("kubeadm-1.29-rejected").found;
+fn a_rejected_pod_counts_as_exited_despite_its_container_status() {
+    let found = discover_fixture("kubeadm-1.29-rejected").found;
     let process = &found.pods[1].process;
     assert_eq!(process.state, ProcessState::Exited);
     assert_eq!(process.state_text, "OutOfephemeral-storage");
@@ -267,7 +267,7 @@ fn a_rejected_pod_does_not_run_whatever_its_containers_said() {
 
 #[test]
 fn settings_are_read_from_scripts_variables_and_environment() {
-    let openshift = found_in("openshift-4.16").found;
+    let openshift = discover_fixture("openshift-4.16").found;
     let config = &openshift.pods[1].process.config;
     assert_eq!(openshift.pods[1].container, "etcd");
     assert_eq!(config.get("name"), Some("master-1"));
@@ -276,12 +276,12 @@ fn settings_are_read_from_scripts_variables_and_environment() {
         Some("https://192.168.126.12:2380")
     );
     assert_eq!(config.get("cacert"), None, "a flag of another program");
-    let hosted = found_in("hypershift-4.17").found;
+    let hosted = discover_fixture("hypershift-4.17").found;
     assert_eq!(hosted.pods[0].process.config.get("name"), Some("etcd-0"));
-    let chart = found_in("stateful-set-1.30").found;
+    let chart = discover_fixture("stateful-set-1.30").found;
     assert_eq!(chart.pods[2].process.config.get("name"), Some("my-etcd-2"));
     assert!(chart.what.contains("a Helm chart"), "{}", chart.what);
-    let rke2 = found_in("rke2-1.28").found;
+    let rke2 = discover_fixture("rke2-1.28").found;
     assert_eq!(
         rke2.pods[0].process.config.config_file.as_deref(),
         Some("/var/lib/rancher/rke2/server/db/etcd/config")
@@ -290,21 +290,21 @@ fn settings_are_read_from_scripts_variables_and_environment() {
 
 /// The target is a tenant's etcd, not that of the hosting cluster.
 #[test]
-fn a_named_namespace_is_not_answered_with_the_nodes_etcd() {
-    let mut of_nodes = 0;
+fn a_namespace_excludes_the_etcd_on_the_nodes() {
+    let mut checked_cases = 0;
     for (name, source, ..) in CASES {
         if !matches!(*source, "talos" | "node-role" | "none") {
             continue;
         }
-        let text = fs::read_to_string(directory().join(format!("{name}.json"))).unwrap();
+        let text = fs::read_to_string(fixture_directory().join(format!("{name}.json"))).unwrap();
         let mut objects: ApiObjects = serde_json::from_str(&text).unwrap();
         objects.pods.clear();
         objects.of_one_namespace = true;
         let found = discover(&objects).unwrap().found;
         assert_eq!(found.endpoints, [], "{name}");
-        of_nodes += 1;
+        checked_cases += 1;
     }
-    assert!(of_nodes > 1);
+    assert!(checked_cases > 1);
 }
 
 /// The advice for a corrupt second member, on the distribution that is recognized from `found`.
@@ -348,7 +348,7 @@ fn k0s_gets_a_token_before_the_member_leaves() {
         "ssh ssh://root@10.0.0.2 sudo mv -T /var/lib/k0s/etcd /var/lib/k0s/etcd.before-20261122T080000Z",
         "ssh ssh://root@10.0.0.2 sudo k0s start",
     ];
-    assert_steps(&advice(found_in("k0s-1.31"), Distribution::K0s), &steps);
+    assert_steps(&advice(discover_fixture("k0s-1.31"), Distribution::K0s), &steps);
 }
 
 #[test]
@@ -396,7 +396,7 @@ fn kops_empties_the_volume_of_the_member() {
         "`state`, `data` and `data-trashcan` off the volume of etcd-n2",
         "member remove a100000000000002",
     ];
-    assert_steps(&advice(found_in("kops-1.29"), Distribution::Kops), &steps);
+    assert_steps(&advice(discover_fixture("kops-1.29"), Distribution::Kops), &steps);
 }
 
 #[test]
@@ -407,7 +407,7 @@ fn talos_resets_only_the_broken_machine() {
         "talosctl --nodes 10.0.0.3 etcd remove-member a100000000000002",
         "talosctl --nodes 10.0.0.2 reset",
     ];
-    assert_steps(&advice(found_in("talos-1.34"), Distribution::Talos), &steps);
+    assert_steps(&advice(discover_fixture("talos-1.34"), Distribution::Talos), &steps);
 }
 
 #[test]
@@ -418,6 +418,6 @@ fn openshift_removes_the_member_from_a_healthy_pod() {
         "oc debug node/master-1 -- chroot /host mv -T /var/lib/etcd/member",
         r#""forceRedeploymentReason":"replace-a100000000000002""#,
     ];
-    let found = found_in("openshift-4.16");
+    let found = discover_fixture("openshift-4.16");
     assert_steps(&advice(found, Distribution::OpenShift), &steps);
 }

@@ -27,8 +27,8 @@ thread_local! {
 /// Registers a pod and its ConfigMap for removal.
 pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, node: &str) {
     ENTRIES.with_borrow_mut(|entries| {
-        let mut known = entries.iter_mut();
-        match known.find(|entry| entry.name == name && entry.namespace == namespace) {
+        let mut registered = entries.iter_mut();
+        match registered.find(|entry| entry.name == name && entry.namespace == namespace) {
             // The pod is being created again, so the earlier response no longer applies.
             Some(entry) => entry.answered = false,
             None => entries.push(Entry {
@@ -46,8 +46,8 @@ pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, no
 /// Records that the creation request has completed.
 pub(super) fn mark_answered(namespace: &str, name: &str) {
     ENTRIES.with_borrow_mut(|entries| {
-        let mut known = entries.iter_mut();
-        if let Some(entry) = known.find(|entry| entry.name == name && entry.namespace == namespace)
+        let mut registered = entries.iter_mut();
+        if let Some(entry) = registered.find(|entry| entry.name == name && entry.namespace == namespace)
         {
             entry.answered = true;
         }
@@ -55,12 +55,12 @@ pub(super) fn mark_answered(namespace: &str, name: &str) {
 }
 
 /// Records whether the latest request reached the pod's kubelet.
-pub(super) fn set_kubelet_reachable(namespace: &str, name: &str, is_reached: bool) {
+pub(super) fn set_kubelet_reachable(namespace: &str, name: &str, is_reachable: bool) {
     ENTRIES.with_borrow_mut(|entries| {
-        let mut known = entries.iter_mut();
-        if let Some(entry) = known.find(|entry| entry.name == name && entry.namespace == namespace)
+        let mut registered = entries.iter_mut();
+        if let Some(entry) = registered.find(|entry| entry.name == name && entry.namespace == namespace)
         {
-            entry.is_kubelet_unreachable = !is_reached;
+            entry.is_kubelet_unreachable = !is_reachable;
         }
     });
 }

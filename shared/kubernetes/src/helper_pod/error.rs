@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The errors of a helper pod, with a hint for each.
+
 use base::error::{Explain, Kind};
 use diagnosis::model::RefusalId;
 
@@ -38,6 +40,7 @@ pub enum HelperPodError {
     NotStarted {
         node: String,
         seconds: u64,
+        /// The last state or error that was observed.
         last: String,
     },
     #[error(
@@ -195,7 +198,7 @@ mod tests {
 
     #[test]
     fn rbac_denials_and_admission_failures_are_distinguished() {
-        let of = |message: &str| {
+        let classify = |message: &str| {
             HelperPodError::from_request(
                 answered(403, message),
                 "create",
@@ -204,28 +207,28 @@ mod tests {
                 "n1",
             )
         };
-        let rbac = of(
+        let rbac = classify(
             "pods is forbidden: User \"jane\" cannot create resource \"pods\" in API group \"\" in \
              the namespace \"kube-system\"",
         );
         assert_eq!(rbac.refusal_id(), Some(RefusalId::NoRight));
         let security =
-            of("pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged");
+            classify("pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged");
         assert_eq!(security.refusal_id(), Some(RefusalId::NotAdmitted));
         assert!(security.hint().unwrap().contains("enforce=privileged"));
         for policy in [
             "pods \"x\" is forbidden: PodSecurityPolicy: unable to admit pod: []",
             "pods \"x\" is forbidden: unable to validate against any pod security policy: []",
         ] {
-            let hint = of(policy).hint().unwrap();
+            let hint = classify(policy).hint().unwrap();
             assert!(hint.contains("podsecuritypolicies.policy"), "{hint}");
         }
         let dial = answered(
             500,
             "error dialing backend: dial tcp 10.0.0.1:10250: connection refused",
         );
-        let away = HelperPodError::from_request(dial, "create", "pods/exec", "kube-system", "n1");
-        assert!(away.hint().unwrap().contains("systemctl status kubelet"));
+        let unreachable = HelperPodError::from_request(dial, "create", "pods/exec", "kube-system", "n1");
+        assert!(unreachable.hint().unwrap().contains("systemctl status kubelet"));
         let other = HelperPodError::from_request(answered(500, "x"), "create", "pods", "a", "b");
         assert_eq!(other.refusal_id(), None);
     }

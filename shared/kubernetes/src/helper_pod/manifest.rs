@@ -44,12 +44,12 @@ pub struct HelperPodSpec {
 
 /// Converts text to the characters that a Kubernetes object name allows.
 pub fn safe_name(text: &str) -> String {
-    let plain: String = text
+    let sanitized: String = text
         .to_ascii_lowercase()
         .chars()
         .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
         .collect();
-    plain.trim_matches('-').to_owned()
+    sanitized.trim_matches('-').to_owned()
 }
 
 /// Converts a run id to a label value.
@@ -83,6 +83,7 @@ pub fn config_map(namespace: &str, name: &str, run: &str, program: &[u8]) -> Val
     })
 }
 
+/// Builds the privileged pod that runs the binary from the ConfigMap.
 pub fn pod(spec: &HelperPodSpec) -> Value {
     let mut volumes = vec![json!({
         "name": "program",
@@ -172,30 +173,30 @@ mod tests {
     }
 
     #[test]
-    fn it_is_pinned_tolerates_everything_and_holds_no_token() {
+    fn the_pod_is_pinned_tolerates_all_taints_and_has_no_token() {
         let spec = spec();
         let pod = pod(&spec);
-        let of = |pointer: &str| pod.pointer(pointer).cloned().unwrap_or_default();
-        assert_eq!(of("/spec/hostPID"), Value::Null);
-        assert_eq!(of("/spec/nodeName"), "n1");
-        assert_eq!(of("/spec/tolerations"), json!([{ "operator": "Exists" }]));
-        assert_eq!(of("/spec/automountServiceAccountToken"), false);
-        assert_eq!(of("/spec/containers/0/imagePullPolicy"), "Never");
-        assert_eq!(of("/spec/containers/0/command"), json!([PROGRAM, "wait"]));
-        assert_eq!(of("/spec/volumes/0/configMap/defaultMode"), 0o755);
+        let field = |pointer: &str| pod.pointer(pointer).cloned().unwrap_or_default();
+        assert_eq!(field("/spec/hostPID"), Value::Null);
+        assert_eq!(field("/spec/nodeName"), "n1");
+        assert_eq!(field("/spec/tolerations"), json!([{ "operator": "Exists" }]));
+        assert_eq!(field("/spec/automountServiceAccountToken"), false);
+        assert_eq!(field("/spec/containers/0/imagePullPolicy"), "Never");
+        assert_eq!(field("/spec/containers/0/command"), json!([PROGRAM, "wait"]));
+        assert_eq!(field("/spec/volumes/0/configMap/defaultMode"), 0o755);
         assert_eq!(
-            of("/spec/volumes/2/hostPath"),
+            field("/spec/volumes/2/hostPath"),
             json!({ "path": "/var/lib/etcd", "type": "Directory" })
         );
         assert_eq!(
-            of("/spec/containers/0/volumeMounts/2/mountPath"),
+            field("/spec/containers/0/volumeMounts/2/mountPath"),
             "/var/lib/etcd"
         );
-        let seeing = HelperPodSpec {
+        let with_host_pid = HelperPodSpec {
             sees_processes: true,
             ..spec
         };
-        assert_eq!(super::pod(&seeing)["spec"]["hostPID"], true);
+        assert_eq!(super::pod(&with_host_pid)["spec"]["hostPID"], true);
         // The manifest must also be a valid Pod.
         serde_json::from_value::<k8s_openapi::api::core::v1::Pod>(pod).unwrap();
     }

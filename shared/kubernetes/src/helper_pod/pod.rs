@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Starts a helper pod, waits until it runs, and connects to the node helper in it.
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -50,7 +52,7 @@ impl HelperPod {
             node: spec.node.clone(),
         };
         match helper.fetch().await? {
-            Some(found) if is_running(&found) => {
+            Some(existing) if is_running(&existing) => {
                 cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
                 cleanup_list::mark_answered(&spec.namespace, &spec.name);
                 return Ok(helper);
@@ -58,10 +60,10 @@ impl HelperPod {
             Some(_) => remove(target, &spec.namespace, &spec.name, &spec.node).await?,
             None => {}
         }
-        let wanted = manifest::pod(spec);
-        helper.dry_run(spec, &wanted).await?;
+        let pod_manifest = manifest::pod(spec);
+        helper.dry_run(spec, &pod_manifest).await?;
         cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
-        let started = helper.create(spec, &wanted, program).await;
+        let started = helper.create(spec, &pod_manifest, program).await;
         if started.is_err() {
             // The original error is more useful than an error from the cleanup.
             let _ = helper.remove().await;
@@ -104,10 +106,10 @@ impl HelperPod {
         agent: &[&str],
         deadline: Duration,
     ) -> Result<Arc<dyn Machine>, HelperPodError> {
-        let words = [&[PROGRAM], agent].concat();
+        let command = [&[PROGRAM], agent].concat();
         let began = Instant::now();
         loop {
-            match exec_agent(&self.target, &self.container(), &words, deadline).await {
+            match exec_agent(&self.target, &self.container(), &command, deadline).await {
                 Ok(machine) => {
                     cleanup_list::set_kubelet_reachable(&self.namespace, &self.name, true);
                     self.target.has_run_helper.store(true, Ordering::Relaxed);
@@ -120,8 +122,8 @@ impl HelperPod {
                     let (namespace, node) = (&self.namespace, &self.node);
                     let error =
                         HelperPodError::from_request(error, "create", "pods/exec", namespace, node);
-                    let is_reached = !matches!(error, HelperPodError::KubeletUnreachable { .. });
-                    cleanup_list::set_kubelet_reachable(namespace, &self.name, is_reached);
+                    let is_reachable = !matches!(error, HelperPodError::KubeletUnreachable { .. });
+                    cleanup_list::set_kubelet_reachable(namespace, &self.name, is_reachable);
                     return Err(error);
                 }
             }
@@ -198,34 +200,34 @@ impl HelperPod {
     async fn create(
         &self,
         spec: &HelperPodSpec,
-        wanted: &Value,
+        pod_manifest: &Value,
         program: &[u8],
     ) -> Result<(), HelperPodError> {
         if spec.config_map == spec.name {
             let map = manifest::config_map(&spec.namespace, &spec.config_map, &spec.run, program);
             self.create_config_map(&spec.config_map, map).await?;
         }
-        let created = self.post_pod(wanted, &PostParams::default()).await;
+        let created = self.post_pod(pod_manifest, &PostParams::default()).await;
         cleanup_list::mark_answered(&self.namespace, &self.name);
         match created {
             // A conflict means that an earlier attempt succeeded and its response was lost.
             Ok(_) | Err(KubeError::Answered { code: 409, .. }) => {}
-            Err(error) => return Err(self.refused(error)),
+            Err(error) => return Err(self.creation_error(error)),
         }
         self.wait_running(&spec.image).await
     }
 
     /// Checks permissions and admission before anything is created. A pod that admission would change
     /// to pull its image must never be created, unless the user named the image.
-    async fn dry_run(&self, spec: &HelperPodSpec, wanted: &Value) -> Result<(), HelperPodError> {
+    async fn dry_run(&self, spec: &HelperPodSpec, pod_manifest: &Value) -> Result<(), HelperPodError> {
         let params = PostParams {
             dry_run: true,
             ..PostParams::default()
         };
-        let admitted_pod = match self.post_pod(wanted, &params).await {
+        let admitted_pod = match self.post_pod(pod_manifest, &params).await {
             Ok(pod) => pod,
             Err(error) if is_inconclusive(&error) => return Ok(()),
-            Err(error) => return Err(self.refused(error)),
+            Err(error) => return Err(self.creation_error(error)),
         };
         if always_pulls(&admitted_pod) && !spec.may_pull {
             return Err(HelperPodError::AlwaysPull {
@@ -237,26 +239,26 @@ impl HelperPod {
     }
 
     /// Posts the pod as raw JSON, because a serialiser for `Pod` would make the binary much larger.
-    async fn post_pod(&self, wanted: &Value, params: &PostParams) -> Result<Pod, KubeError> {
+    async fn post_pod(&self, pod_manifest: &Value, params: &PostParams) -> Result<Pod, KubeError> {
         let pods = Request::new(Pod::url_path(&(), Some(&self.namespace)));
         with_retries(&self.target, "the helper pod", || async {
-            let request = pods.create(params, wanted.to_string().into_bytes());
+            let request = pods.create(params, pod_manifest.to_string().into_bytes());
             let request = request.map_err(kube::Error::BuildRequest)?;
             self.target.client.request(request).await
         })
         .await
     }
 
-    fn refused(&self, error: KubeError) -> HelperPodError {
+    fn creation_error(&self, error: KubeError) -> HelperPodError {
         HelperPodError::from_request(error, "create", "pods", &self.namespace, &self.node)
     }
 
     async fn create_config_map(&self, name: &str, map: Value) -> Result<(), HelperPodError> {
         let maps: Api<ConfigMap> = Api::namespaced(self.target.client.clone(), &self.namespace);
-        let wanted: ConfigMap = deserialize(map, &self.target)?;
+        let config_map: ConfigMap = deserialize(map, &self.target)?;
         let params = PostParams::default();
         let created = with_retries(&self.target, "the helper's ConfigMap", || {
-            maps.create(&params, &wanted)
+            maps.create(&params, &config_map)
         })
         .await;
         match created {
@@ -264,7 +266,7 @@ impl HelperPod {
             // An interrupted attempt left the ConfigMap, possibly with another version of the binary.
             Err(KubeError::Answered { code: 409, .. }) => {
                 let replaced = with_retries(&self.target, "the helper's ConfigMap", || {
-                    maps.replace(name, &params, &wanted)
+                    maps.replace(name, &params, &config_map)
                 })
                 .await;
                 replaced.map(drop).map_err(HelperPodError::from)
@@ -281,7 +283,7 @@ impl HelperPod {
 
     async fn wait_running(&self, image: &str) -> Result<(), HelperPodError> {
         let began = Instant::now();
-        let mut last = "the pod was created".to_owned();
+        let mut last_state = "the pod was created".to_owned();
         let mut next_mount_check = MOUNT_CHECK_INTERVAL;
         while began.elapsed() < START_TIMEOUT {
             match self.fetch().await {
@@ -296,7 +298,7 @@ impl HelperPod {
                             seconds: PICKUP_TIMEOUT.as_secs(),
                         });
                     }
-                    last = state_of(&pod);
+                    last_state = describe_state(&pod);
                     if began.elapsed() > next_mount_check {
                         next_mount_check += MOUNT_CHECK_INTERVAL;
                         if let Some(why) = self.missing_path().await {
@@ -313,14 +315,14 @@ impl HelperPod {
                         why: "it was deleted by another client".to_owned(),
                     });
                 }
-                Err(error) => last = error.to_string(),
+                Err(error) => last_state = error.to_string(),
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(HelperPodError::NotStarted {
             node: self.node.clone(),
             seconds: START_TIMEOUT.as_secs(),
-            last,
+            last: last_state,
         })
     }
 
@@ -418,7 +420,7 @@ fn waiting_reason(pod: &Pod) -> Option<(String, String)> {
     ))
 }
 
-fn state_of(pod: &Pod) -> String {
+fn describe_state(pod: &Pod) -> String {
     if let Some((reason, message)) = waiting_reason(pod) {
         return format!("{reason} {message}").trim().to_owned();
     }
@@ -433,7 +435,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_admission_that_makes_the_node_pull_is_seen() {
+    fn the_pull_policy_always_is_detected() {
         for (policy, want) in [("Never", false), ("IfNotPresent", false), ("Always", true)] {
             let containers = json!([{ "name": CONTAINER, "imagePullPolicy": policy }]);
             let pod = json!({ "metadata": {}, "spec": { "containers": containers } });

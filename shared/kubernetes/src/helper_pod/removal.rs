@@ -42,13 +42,13 @@ async fn remove_within(
     name: &str,
     node: &str,
 ) -> Result<(), HelperPodError> {
-    let refused = |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
+    let deletion_error = |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
     let began = Instant::now();
     let mut timed_out = false;
     while let Some(pod) = get(target, namespace, name).await? {
         delete(target, namespace, name, &pod)
             .await
-            .map_err(refused("pods"))?;
+            .map_err(deletion_error("pods"))?;
         timed_out = began.elapsed() > timeout;
         if timed_out {
             break;
@@ -63,7 +63,7 @@ async fn remove_within(
         maps.delete(name, &params)
     })
     .await;
-    ignore_missing(deleted).map_err(refused("configmaps"))?;
+    ignore_missing(deleted).map_err(deletion_error("configmaps"))?;
     if timed_out {
         return Err(HelperPodError::NotRemoved {
             node: node.to_owned(),
@@ -120,10 +120,10 @@ fn has_ended(pod: &Pod) -> bool {
         .and_then(|status| status.container_statuses.as_deref())
         .unwrap_or_default();
     let ended = |status: &k8s_openapi::api::core::v1::ContainerStatus| {
-        let now = status.state.as_ref();
-        let states = [now, status.last_state.as_ref()];
+        let current_state = status.state.as_ref();
+        let states = [current_state, status.last_state.as_ref()];
         let mut states = states.into_iter().flatten();
-        now.is_none_or(|state| state.running.is_none())
+        current_state.is_none_or(|state| state.running.is_none())
             && states.any(|state| state.terminated.is_some())
     };
     !statuses.is_empty() && statuses.iter().all(ended)
@@ -143,10 +143,10 @@ pub async fn remove_for_run(
     run: &str,
 ) -> Result<(), HelperPodError> {
     let label = manifest::run_label(run);
-    remove_matching(target, namespace, |pod| is_of_run(pod, &label)).await
+    remove_matching(target, namespace, |pod| has_run_label(pod, &label)).await
 }
 
-fn is_of_run(pod: &Pod, label: &str) -> bool {
+fn has_run_label(pod: &Pod, label: &str) -> bool {
     let labels = pod.metadata.labels.as_ref();
     labels.and_then(|labels| labels.get(manifest::RUN_LABEL)) == Some(&label.to_owned())
 }
@@ -248,7 +248,7 @@ mod tests {
             "terminated": { "exitCode": 137, "reason": "ContainerStatusUnknown" }
         });
         let since = "2026-11-22T10:15:30Z";
-        for (status, nowhere) in [
+        for (status, expected) in [
             (json!({ "phase": "Pending" }), true),
             (json!({ "phase": "Pending", "startTime": since }), false),
             (
@@ -272,15 +272,15 @@ mod tests {
                 true,
             ),
         ] {
-            assert_eq!(may_force_delete(&pod(&status)), nowhere, "{status}");
+            assert_eq!(may_force_delete(&pod(&status)), expected, "{status}");
         }
     }
 
     #[test]
     fn a_runs_pods_are_known_by_their_label() {
         let pod = pod(&json!({}));
-        let is_of = |run: &str| is_of_run(&pod, &manifest::run_label(run));
-        assert!(is_of("20261122T101530Z-cp 1_-7"));
-        assert!(!is_of("20261122T101530Z-cp 1_-8"));
+        let matches_run = |run: &str| has_run_label(&pod, &manifest::run_label(run));
+        assert!(matches_run("20261122T101530Z-cp 1_-7"));
+        assert!(!matches_run("20261122T101530Z-cp 1_-8"));
     }
 }

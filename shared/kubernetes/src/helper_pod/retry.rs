@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Retries API requests while the API server is briefly unavailable or has outdated roles.
+
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 

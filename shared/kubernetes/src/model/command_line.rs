@@ -8,10 +8,10 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 
 /// Returns the container's variables that have a literal value or refer to a field of the pod.
 pub(super) fn environment(pod: &Pod, container: &Container) -> BTreeMap<String, String> {
-    let mut known = BTreeMap::new();
+    let mut variables = BTreeMap::new();
     for variable in container.env.iter().flatten() {
         let value = match (&variable.value, &variable.value_from) {
-            (Some(value), _) => Some(expand_variables(value, &known)),
+            (Some(value), _) => Some(expand_variables(value, &variables)),
             (None, Some(source)) => source
                 .field_ref
                 .as_ref()
@@ -19,10 +19,10 @@ pub(super) fn environment(pod: &Pod, container: &Container) -> BTreeMap<String, 
             (None, None) => Some(String::new()),
         };
         if let Some(value) = value {
-            known.insert(variable.name.clone(), value);
+            variables.insert(variable.name.clone(), value);
         }
     }
-    known
+    variables
 }
 
 fn field_of(pod: &Pod, path: &str) -> Option<String> {
@@ -44,12 +44,12 @@ pub(super) fn etcd_arguments(
     environment: &mut BTreeMap<String, String>,
 ) -> Vec<String> {
     let command = container.command.iter().flatten();
-    let all: Vec<&String> = command.chain(container.args.iter().flatten()).collect();
-    let script = all
+    let full_command: Vec<&String> = command.chain(container.args.iter().flatten()).collect();
+    let script = full_command
         .iter()
         .find(|word| !word.starts_with('-') && word.contains(char::is_whitespace));
     let Some(script) = script else {
-        return all
+        return full_command
             .iter()
             .map(|word| expand_variables(word, environment))
             .collect();
@@ -70,10 +70,10 @@ pub(super) fn etcd_arguments(
         }
     }
     // `etcd` also occurs in paths and comments. Take the last one followed by a flag or by nothing.
-    let start = (0..words.len()).rev().find(|&at| {
-        !words[at].contains('=')
-            && words[at].rsplit('/').next() == Some("etcd")
-            && words.get(at + 1).is_none_or(|next| next.starts_with('-'))
+    let start = (0..words.len()).rev().find(|&index| {
+        !words[index].contains('=')
+            && words[index].rsplit('/').next() == Some("etcd")
+            && words.get(index + 1).is_none_or(|next| next.starts_with('-'))
     });
     words[start.unwrap_or(0)..]
         .iter()
@@ -83,12 +83,12 @@ pub(super) fn etcd_arguments(
 }
 
 /// Expands Kubernetes' `$(NAME)` and the shell's `${NAME}`. Unknown variables are left unchanged.
-fn expand_variables(text: &str, known: &BTreeMap<String, String>) -> String {
+fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
     let mut result = String::new();
     let mut rest = text;
-    while let Some(at) = rest.find('$') {
-        result.push_str(&rest[..at]);
-        let after = &rest[at + 1..];
+    while let Some(index) = rest.find('$') {
+        result.push_str(&rest[..index]);
+        let after = &rest[index + 1..];
         let close = match after.chars().next() {
             Some('(') => ')',
             Some('{') => '}',
@@ -100,7 +100,7 @@ fn expand_variables(text: &str, known: &BTreeMap<String, String>) -> String {
         };
         let value = after
             .find(close)
-            .and_then(|end| Some((known.get(&after[1..end])?, end)));
+            .and_then(|end| Some((variables.get(&after[1..end])?, end)));
         match value {
             Some((value, end)) => {
                 result.push_str(value);
@@ -122,9 +122,9 @@ mod tests {
 
     #[test]
     fn both_spellings_of_a_variable_are_replaced() {
-        let known = BTreeMap::from([("A".to_owned(), "1".to_owned())]);
-        assert_eq!(expand_variables("x$(A)y${A}", &known), "x1y1");
-        assert_eq!(expand_variables("$A $(B) ${B}$", &known), "$A $(B) ${B}$");
+        let variables = BTreeMap::from([("A".to_owned(), "1".to_owned())]);
+        assert_eq!(expand_variables("x$(A)y${A}", &variables), "x1y1");
+        assert_eq!(expand_variables("$A $(B) ${B}$", &variables), "$A $(B) ${B}$");
     }
 
     #[test]

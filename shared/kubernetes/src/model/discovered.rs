@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Describes the etcd deployment that the discovery found.
+
 use diagnosis::model::Distribution;
 use etcd_api::Endpoint;
 

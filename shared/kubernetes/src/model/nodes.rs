@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Extracts the addresses, roles and conditions of a Node.
+
 use diagnosis::model::{NodeCondition, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
@@ -10,8 +12,8 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
         .unwrap_or_default();
     let ready = conditions
         .iter()
-        .find(|c| c.type_ == "Ready")
-        .and_then(|c| match c.status.as_str() {
+        .find(|condition| condition.type_ == "Ready")
+        .and_then(|condition| match condition.status.as_str() {
             "True" => Some(true),
             "False" => Some(false),
             _ => None,
@@ -19,7 +21,7 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
     // Other conditions can be True on a healthy node, such as RKE2's EtcdIsVoter.
     let pressures = conditions
         .iter()
-        .filter(|c| c.type_.ends_with("Pressure") && c.status == "True");
+        .filter(|condition| condition.type_.ends_with("Pressure") && condition.status == "True");
     let roles = node
         .metadata
         .labels
@@ -46,10 +48,10 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
         roles: roles.collect(),
         ready,
         pressures: pressures
-            .map(|c| NodeCondition {
-                kind: c.type_.clone(),
-                message: c.message.clone().unwrap_or_default(),
-                since: c.last_transition_time.as_ref().map(|time| time.0),
+            .map(|condition| NodeCondition {
+                kind: condition.type_.clone(),
+                message: condition.message.clone().unwrap_or_default(),
+                since: condition.last_transition_time.as_ref().map(|time| time.0),
             })
             .collect(),
         unschedulable: node

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The nodes and pods that the discovery searches, with accessors for their labels and versions.
+
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde::Deserialize;
 

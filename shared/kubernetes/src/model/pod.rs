@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Extracts etcd's configuration, state and addresses from a Pod.
+
 use std::collections::BTreeMap;
 
 use diagnosis::model::{
@@ -55,9 +57,9 @@ impl EtcdPod {
 
     /// Returns the client endpoints from the flags, kubeadm's annotation or else the pod's address.
     pub fn endpoints(&self, port: u16) -> Vec<Endpoint> {
-        let of_flags = endpoints_of(&self.process.config);
-        if !of_flags.is_empty() {
-            return of_flags;
+        let from_flags = endpoints_of(&self.process.config);
+        if !from_flags.is_empty() {
+            return from_flags;
         }
         let advertised: Vec<Endpoint> = self
             .advertised
@@ -136,7 +138,7 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let annotations = pod.metadata.annotations.as_ref();
     let name = pod.metadata.name.clone().unwrap_or_default();
     let namespace = pod.metadata.namespace.clone().unwrap_or_default();
-    let last = etcd_status.and_then(last_termination);
+    let termination = etcd_status.and_then(last_termination);
     let (state, state_text) = state_of(pod, etcd_status);
     let waiting = etcd_status
         .and_then(|s| s.state.as_ref())
@@ -156,11 +158,11 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
         image: container.image.clone(),
         state,
         state_text,
-        exit_code: last.map(|t| i64::from(t.exit_code)),
-        oom_killed: last.is_some_and(|t| t.reason.as_deref() == Some("OOMKilled")),
+        exit_code: termination.map(|terminated| i64::from(terminated.exit_code)),
+        oom_killed: termination.is_some_and(|terminated| terminated.reason.as_deref() == Some("OOMKilled")),
         restart_count: etcd_status.and_then(|s| u64::try_from(s.restart_count).ok()),
         started_at: running.and_then(|r| time(r.started_at.as_ref())),
-        finished_at: last.and_then(|t| time(t.finished_at.as_ref())),
+        finished_at: termination.and_then(|terminated| time(terminated.finished_at.as_ref())),
         error: waiting.and_then(|w| w.message.clone()),
         restart_policy: spec.restart_policy.clone(),
         config,
@@ -173,13 +175,13 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
             ready: etcd_status.map(|s| s.ready),
             mirror: annotations.is_some_and(|a| a.contains_key(MIRROR_ANNOTATION)),
             deleting: pod.metadata.deletion_timestamp.is_some(),
-            last_termination: last.map(|t| Termination {
-                exit_code: i64::from(t.exit_code),
-                signal: t.signal.map(i64::from),
-                reason: t.reason.clone(),
-                message: t.message.clone(),
-                started_at: time(t.started_at.as_ref()),
-                finished_at: time(t.finished_at.as_ref()),
+            last_termination: termination.map(|terminated| Termination {
+                exit_code: i64::from(terminated.exit_code),
+                signal: terminated.signal.map(i64::from),
+                reason: terminated.reason.clone(),
+                message: terminated.message.clone(),
+                started_at: time(terminated.started_at.as_ref()),
+                finished_at: time(terminated.finished_at.as_ref()),
             }),
             events: Vec::new(),
         }),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses static pod manifests.
+
 use k8s_openapi::api::core::v1::Pod;
 
 /// Parses a pod manifest as Kubernetes does, by converting the YAML to JSON first.

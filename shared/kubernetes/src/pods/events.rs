@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the events of a pod.
+
 use diagnosis::model::PodEvent;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Runs commands in a pod's container.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,11 +44,11 @@ pub struct ContainerRef<'a> {
 }
 
 impl ContainerRef<'_> {
-    fn what(&self) -> String {
+    fn describe_exec(&self) -> String {
         format!("an exec in pod {}/{}", self.namespace, self.pod)
     }
 
-    async fn within<T>(
+    async fn with_timeout<T>(
         &self,
         target: &KubeTarget,
         deadline: Duration,
@@ -55,7 +57,7 @@ impl ContainerRef<'_> {
         timeout(deadline, call).await.unwrap_or_else(|_| {
             Err(KubeError::TimedOut {
                 server: target.server.clone(),
-                what: self.what(),
+                what: self.describe_exec(),
                 seconds: deadline.as_secs(),
             })
         })
@@ -68,12 +70,12 @@ impl ContainerRef<'_> {
         status: Option<impl Future<Output = Option<Status>>>,
     ) -> Result<(Option<i32>, String), KubeError> {
         let status = OptionFuture::from(status).await.flatten();
-        let (code, message) = outcome(status.as_ref());
+        let (code, message) = exit_code_and_message(status.as_ref());
         if code.is_none() && is_kubelet_unreachable(&message) {
             // This is how older API servers report it.
             return Err(KubeError::Answered {
                 server: target.server.clone(),
-                what: self.what(),
+                what: self.describe_exec(),
                 code: 500,
                 reason: "InternalError".to_owned(),
                 message: format!("error dialing backend: {message}"),
@@ -101,21 +103,22 @@ async fn start(
         .max_stderr_buf_size(BUFFER_BYTES);
     pods.exec(container.pod, command.iter().copied(), &params)
         .await
-        .map_err(|error| KubeError::from_request(&target.server, &container.what(), &error))
+        .map_err(|error| KubeError::from_request(&target.server, &container.describe_exec(), &error))
 }
 
+/// Joins the process's stdin and stdout into one stream.
 fn pipe(mut process: AttachedProcess) -> DuplexStream {
-    let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+    let (caller_end, task_end) = tokio::io::duplex(BUFFER_BYTES);
     // Dropping the process closes the exec, so this task owns it until either side is done.
     tokio::spawn(async move {
         let (mut stdin, mut stdout) = (process.stdin()?, process.stdout()?);
-        let (mut input, mut output) = tokio::io::split(far);
+        let (mut input, mut output) = tokio::io::split(task_end);
         tokio::select! {
             copied = tokio::io::copy(&mut input, &mut stdin) => copied.ok(),
             copied = tokio::io::copy(&mut stdout, &mut output) => copied.ok(),
         }
     });
-    near
+    caller_end
 }
 
 /// Starts a command, and returns its input and output. Dropping them closes the exec.
@@ -126,7 +129,7 @@ pub async fn exec_pipe(
     deadline: Duration,
 ) -> Result<DuplexStream, KubeError> {
     let started = start(target, container, command, true);
-    container.within(target, deadline, started).await.map(pipe)
+    container.with_timeout(target, deadline, started).await.map(pipe)
 }
 
 /// Starts the node helper with `command`, which must run it as an agent, and connects to it.
@@ -145,7 +148,7 @@ pub async fn exec_agent(
             Ok(machine) => Ok(machine),
             Err(error) => Err(KubeError::Other {
                 server: target.server.clone(),
-                what: container.what(),
+                what: container.describe_exec(),
                 why: format!(
                     "{error}: {}",
                     container.exit_status(target, status).await?.1
@@ -153,7 +156,7 @@ pub async fn exec_agent(
             }),
         }
     };
-    container.within(target, deadline, connect).await
+    container.with_timeout(target, deadline, connect).await
 }
 
 /// Runs a command without input, and waits for it to exit.
@@ -190,7 +193,7 @@ pub async fn exec(
             message,
         })
     };
-    container.within(target, deadline, run).await
+    container.with_timeout(target, deadline, run).await
 }
 
 /// Whether the API server could not reach the kubelet, so that nothing ran. From 1.30, it accepts the
@@ -202,7 +205,7 @@ fn is_kubelet_unreachable(message: &str) -> bool {
 }
 
 /// Extracts the exit code and the message from the final status of an exec.
-fn outcome(status: Option<&Status>) -> (Option<i32>, String) {
+fn exit_code_and_message(status: Option<&Status>) -> (Option<i32>, String) {
     let Some(status) = status else {
         return (None, "it ended without a status".to_owned());
     };
@@ -242,7 +245,7 @@ mod tests {
 
     #[test]
     fn a_command_that_never_ran_has_no_exit_code() {
-        let read = |value| outcome(Some(&serde_json::from_value::<Status>(value).unwrap()));
+        let read = |value| exit_code_and_message(Some(&serde_json::from_value::<Status>(value).unwrap()));
         assert_eq!(read(json!({"status": "Success"})), (Some(0), String::new()));
         let ended = json!({"status": "Failure", "reason": "NonZeroExitCode",
             "message": "command terminated with non-zero exit code",

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the log of a pod's container.
+
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -46,18 +48,18 @@ pub async fn log_with_previous(
     lines: u32,
     deadline: Duration,
 ) -> Result<Vec<String>, KubeError> {
-    let (before, now) = tokio::join!(
+    let (previous, current) = tokio::join!(
         log_tail(target, container, lines, true, deadline),
         log_tail(target, container, lines, false, deadline)
     );
-    match (before, now) {
+    match (previous, current) {
         // Between two runs, both requests return the same log.
-        (Ok(before), Ok(now)) if before == now => Ok(now),
-        (Ok(mut before), Ok(now)) => {
-            before.extend(now);
-            Ok(before)
+        (Ok(previous), Ok(current)) if previous == current => Ok(current),
+        (Ok(mut previous), Ok(current)) => {
+            previous.extend(current);
+            Ok(previous)
         }
-        (Ok(before), Err(_)) => Ok(before),
-        (Err(_), now) => now,
+        (Ok(previous), Err(_)) => Ok(previous),
+        (Err(_), current) => current,
     }
 }

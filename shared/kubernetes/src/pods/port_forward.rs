@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Opens a stream to a pod's port through the API server.
+
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -56,7 +58,7 @@ impl Drop for ForwardedStream {
 }
 
 impl ForwardedStream {
-    fn failure(&mut self, cx: &mut Context<'_>) -> Option<io::Error> {
+    fn poll_session_error(&mut self, cx: &mut Context<'_>) -> Option<io::Error> {
         let Poll::Ready(message) = self.error.as_mut()?.as_mut().poll(cx) else {
             return None;
         };
@@ -86,7 +88,7 @@ impl AsyncRead for ForwardedStream {
             Poll::Ready(Err(_)) => true,
             Poll::Pending => true,
         };
-        if has_no_data && let Some(error) = self.failure(cx) {
+        if has_no_data && let Some(error) = self.poll_session_error(cx) {
             return Poll::Ready(Err(error));
         }
         result

@@ -9,9 +9,9 @@ use kubernetes::{EtcdPod, KubeError, KubeTarget};
 use net::{Pem, TlsMaterial};
 
 /// Prints files using only shell builtins, because the images have no `cat`.
-const SCRIPT: &str = "for f; do while IFS= read -r l || [ -n \"$l\" ]; do printf '%s\\n' \"$l\"; \
+const PRINT_FILES_SCRIPT: &str = "for f; do while IFS= read -r l || [ -n \"$l\" ]; do printf '%s\\n' \"$l\"; \
                       done <\"$f\"; printf '%s\\n' end-of-file; done";
-const END: &str = "end-of-file\n";
+const END_OF_FILE_MARKER: &str = "end-of-file\n";
 
 /// Why the certificates could not be read from a pod.
 #[derive(Debug)]
@@ -35,11 +35,12 @@ pub async fn read(
     let container = pod.container_ref();
     let mut has_shell = false;
     for files in pod.certificate_paths() {
-        let mut command = vec!["sh", "-c", SCRIPT, "sh"];
+        let mut command = vec!["sh", "-c", PRINT_FILES_SCRIPT, "sh"];
         command.extend(files.iter().map(String::as_str));
         let output = exec(target, &container, &command, deadline)
             .await
             .map_err(ReadError::Refused)?;
+        // Exit code 126 means "not executable", and 127 means "not found".
         if output.message.contains("executable file") || matches!(output.code, Some(126 | 127)) {
             return Err(ReadError::NoShell);
         }
@@ -61,7 +62,7 @@ pub async fn read(
 /// Splits the script's output into the three files. Returns `None` if one is missing or is not PEM.
 fn parse_output(stdout: &[u8], files: &[String; 3], pod: &EtcdPod) -> Option<TlsMaterial> {
     let text = std::str::from_utf8(stdout).ok()?;
-    let parts: Vec<&str> = text.split(END).collect();
+    let parts: Vec<&str> = text.split(END_OF_FILE_MARKER).collect();
     let [ca, cert, key, ""] = parts[..] else {
         return None;
     };
@@ -99,7 +100,7 @@ mod tests {
         );
         let second = file("b", "no newline at the end");
         let output = Command::new("/bin/sh")
-            .args(["-c", SCRIPT, "sh"])
+            .args(["-c", PRINT_FILES_SCRIPT, "sh"])
             .args([&first, &second])
             .env_clear()
             .env("PATH", "/nonexistent")

@@ -76,11 +76,11 @@ pub struct NodeHelper {
 pub async fn open(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    found: &ApiDiscovery,
-    given: &TlsMaterial,
+    discovery: &ApiDiscovery,
+    given_tls: &TlsMaterial,
 ) -> Result<NodeHelper, ShownError> {
-    let etcd = &found.etcd;
-    let node = choose_node(&found.observation.nodes, etcd).ok_or_else(|| {
+    let etcd = &discovery.etcd;
+    let node = choose_node(&discovery.observation.nodes, etcd).ok_or_else(|| {
         ShownError::unknown("no etcd node is Ready, so no helper pod can run")
             .hinted("see `kubectl get nodes`")
     })?;
@@ -98,20 +98,20 @@ pub async fn open(
             )
         })?;
     let files = certificate_files(etcd, pod);
-    let mut folders = match given.cert {
+    let mut folders = match given_tls.cert {
         None => directories_to_mount(&files),
         Some(_) => Vec::new(),
     };
-    let has_manifests = found.observation.etcd.as_ref().is_some_and(|place| {
+    let has_manifests = discovery.observation.etcd.as_ref().is_some_and(|deployment| {
         // Other distributions keep their manifests elsewhere.
-        place.distribution == Some(Distribution::Kubeadm) && place.static_pods
+        deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
     });
     if has_manifests {
         folders.push(MANIFEST_DIRECTORY.to_owned());
     }
     let run = run_id();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
-    let program = program_for(settings, found.architectures.get(&node.name))?;
+    let program = helper_binary(settings, discovery.architectures.get(&node.name))?;
     let mut spec = HelperPodSpec {
         namespace: NAMESPACE.to_owned(),
         config_map: name.clone(),
@@ -136,7 +136,7 @@ pub async fn open(
         started => started?,
     };
     let machine = helper.machine(&["agent"], HELPER_TIMEOUT).await?;
-    let mut tls = given.clone();
+    let mut tls = given_tls.clone();
     if tls.cert.is_none() {
         let read = timeout(
             HELPER_TIMEOUT,
@@ -198,7 +198,7 @@ fn choose_node<'a>(
     ready().find(has_running_pod).or_else(|| ready().next())
 }
 
-fn program_for(settings: &Settings, architecture: Option<&String>) -> Result<Vec<u8>, ShownError> {
+fn helper_binary(settings: &Settings, architecture: Option<&String>) -> Result<Vec<u8>, ShownError> {
     let architecture = architecture.map_or("amd64", String::as_str);
     settings
         .helper
@@ -233,12 +233,12 @@ mod tests {
     fn the_pod_runs_the_binary_that_the_user_named() {
         let mut settings = Settings::merge(&Default::default(), &Default::default(), None).unwrap();
         let architecture = "s390x".to_owned();
-        assert!(program_for(&settings, Some(&architecture)).is_err());
+        assert!(helper_binary(&settings, Some(&architecture)).is_err());
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "custom").unwrap();
         settings.helper.file = Some(file.path().to_owned());
         for architecture in [Some(&architecture), None] {
-            assert_eq!(program_for(&settings, architecture).unwrap(), b"custom");
+            assert_eq!(helper_binary(&settings, architecture).unwrap(), b"custom");
         }
     }
 }

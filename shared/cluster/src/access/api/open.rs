@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Chooses how to reach the members that the Kubernetes API shows, and obtains a client certificate.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -55,20 +57,20 @@ impl ApiAccess {
 pub async fn open(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    found: &ApiDiscovery,
-    given: TlsMaterial,
+    discovery: &ApiDiscovery,
+    given_tls: TlsMaterial,
 ) -> Result<ApiAccess, ShownError> {
-    let etcd = &found.etcd;
+    let etcd = &discovery.etcd;
     if settings.via == Some(Via::ApiHelper) {
-        return with_helper_pod(settings, target, found, given).await;
+        return with_helper_pod(settings, target, discovery, given_tls).await;
     }
-    let forced = settings.via.filter(|via| *via != Via::Api);
-    if forced.is_some() && etcd.pods.is_empty() {
-        return Err(no_pods(settings.via, etcd));
+    let forced_method = settings.via.filter(|via| *via != Via::Api);
+    if forced_method.is_some() && etcd.pods.is_empty() {
+        return Err(no_pods_error(settings.via, etcd));
     }
     let mut access = ApiAccess {
         via: Via::Api,
-        tls: given,
+        tls: given_tls,
         streams: None,
         etcdctl: None,
         manifest_folders: Vec::new(),
@@ -83,8 +85,8 @@ pub async fn open(
     if settings.via == Some(Via::ApiExec) {
         return with_etcdctl(settings, etcdctl, access);
     }
-    let plain = etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
-    let mut has_certificate = access.tls.cert.is_some() || plain;
+    let is_plain_http = etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
+    let mut has_certificate = access.tls.cert.is_some() || is_plain_http;
     let mut read_error = None;
     if !has_certificate && etcd.placement != Placement::External {
         // If the image has no shell, this saves a round of execs. A repair would start a helper pod instead.
@@ -115,7 +117,7 @@ pub async fn open(
             .caused_by(read_error.unwrap_or_default())
             .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-exec`"));
         }
-        Some(Via::ApiPortforward) => return Ok(with_port_forward(access, target, found)),
+        Some(Via::ApiPortforward) => return Ok(with_port_forward(access, target, discovery)),
         _ => {}
     }
     if has_certificate {
@@ -124,7 +126,7 @@ pub async fn open(
         {
             return Ok(access);
         }
-        return Ok(with_port_forward(access, target, found));
+        return Ok(with_port_forward(access, target, discovery));
     }
     if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
         access.notes.extend(read_error);
@@ -147,24 +149,24 @@ pub async fn open(
 fn with_port_forward(
     mut access: ApiAccess,
     target: &Arc<KubeTarget>,
-    found: &ApiDiscovery,
+    discovery: &ApiDiscovery,
 ) -> ApiAccess {
     access.via = Via::ApiPortforward;
-    let streams = PodStreams::new(Arc::clone(target), &found.etcd.pods);
-    access.streams = Some(Arc::new(streams.with_nodes(&found.observation)));
+    let streams = PodStreams::new(Arc::clone(target), &discovery.etcd.pods);
+    access.streams = Some(Arc::new(streams.with_nodes(&discovery.observation)));
     access
 }
 
 async fn with_helper_pod(
     settings: &Settings,
     target: &Arc<KubeTarget>,
-    found: &ApiDiscovery,
-    given: TlsMaterial,
+    discovery: &ApiDiscovery,
+    given_tls: TlsMaterial,
 ) -> Result<ApiAccess, ShownError> {
-    let helper = helper::open(settings, target, found, &given).await?;
+    let helper = helper::open(settings, target, discovery, &given_tls).await?;
     let has_certificate = helper.tls.cert.is_some();
-    let streams = PodStreams::new(Arc::clone(target), &found.etcd.pods);
-    let streams = streams.with_nodes(&found.observation);
+    let streams = PodStreams::new(Arc::clone(target), &discovery.etcd.pods);
+    let streams = streams.with_nodes(&discovery.observation);
     let streams = streams.with_helper(helper.pod);
     let mut access = ApiAccess {
         via: Via::ApiHelper,
@@ -231,19 +233,20 @@ async fn read_certificate<'a>(
         .enumerate()
         .map(|(index, pod)| async move {
             if index > 0 {
+                // Give the first pod time to answer.
                 tokio::time::sleep(Duration::from_millis(300)).await;
             }
             (certificates::read(target, pod, deadline).await, pod)
         })
         .collect();
-    let (mut found, mut source_pods, mut first_error) = (Vec::new(), Vec::new(), None);
-    while !client_certificate::is_confirmed(&found)
+    let (mut candidates, mut source_pods, mut first_error) = (Vec::new(), Vec::new(), None);
+    while !client_certificate::is_confirmed(&candidates)
         && let Some((answer, pod)) = reads.next().await
     {
         let place = format!("pod {}/{}", pod.namespace, pod.name);
         let why = match answer {
             Ok(tls) => {
-                found.push(tls);
+                candidates.push(tls);
                 source_pods.push(pod);
                 continue;
             }
@@ -272,12 +275,12 @@ async fn read_certificate<'a>(
         };
         first_error = first_error.or(Some(why));
     }
-    client_certificate::best(&found)
-        .map(|index| (found.swap_remove(index), source_pods[index]))
+    client_certificate::best(&candidates)
+        .map(|index| (candidates.swap_remove(index), source_pods[index]))
         .ok_or_else(|| first_error.unwrap_or_else(|| "no etcd pod is running".to_owned()))
 }
 
-fn no_pods(via: Option<Via>, etcd: &EtcdDeployment) -> ShownError {
+fn no_pods_error(via: Option<Via>, etcd: &EtcdDeployment) -> ShownError {
     let via = via.map(|via| via.to_string()).unwrap_or_default();
     ShownError::unknown(format!("`--via {via}` needs etcd pods, and there are none"))
         .caused_by(format!("etcd is {}", etcd.what))

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the logs and events of the etcd pods.
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

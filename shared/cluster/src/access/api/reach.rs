@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests whether etcd can be reached directly, so that no port-forward is needed.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,8 +30,8 @@ pub async fn is_reachable(
     let dialer = &Dialer::new(Arc::new(client_config(tls)?), dial_timeout);
     let attempts = endpoints.iter().map(|endpoint| {
         Box::pin(async move {
-            let plain = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
-            let is_connected = matches!(timeout(CONNECT_TIMEOUT, plain).await, Ok(Ok(_)));
+            let tcp_connect = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
+            let is_connected = matches!(timeout(CONNECT_TIMEOUT, tcp_connect).await, Ok(Ok(_)));
             if is_connected && dialer.stream(endpoint, true).await.is_ok() {
                 Ok(())
             } else {
@@ -49,7 +51,7 @@ mod tests {
     #[tokio::test]
     async fn a_closed_port_or_a_failed_handshake_is_unreachable() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let at = |port: u16, tls: bool| Endpoint {
+        let endpoint_at = |port: u16, tls: bool| Endpoint {
             tls,
             host: "127.0.0.1".to_owned(),
             port,
@@ -66,9 +68,9 @@ mod tests {
             let limit = Duration::from_millis(200);
             is_reachable(endpoints, &tls, limit).await.unwrap()
         };
-        assert!(reaches(&[at(closed, false), at(open, false)]).await);
-        assert!(!reaches(&[at(closed, false)]).await);
+        assert!(reaches(&[endpoint_at(closed, false), endpoint_at(open, false)]).await);
+        assert!(!reaches(&[endpoint_at(closed, false)]).await);
         // The listener accepts the connection, but is not a TLS server.
-        assert!(!reaches(&[at(open, true)]).await);
+        assert!(!reaches(&[endpoint_at(open, true)]).await);
     }
 }

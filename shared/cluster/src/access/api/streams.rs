@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tunnels connections to the members through the API server.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,18 +35,18 @@ pub struct PodStreams {
 impl PodStreams {
     /// Indexes the pods by all of their addresses.
     pub fn new(target: Arc<KubeTarget>, pods: &[EtcdPod]) -> Self {
-        let mut known = BTreeMap::new();
+        let mut pods_by_host = BTreeMap::new();
         for pod in pods {
-            let own = pod.own_hosts();
-            for host in own {
-                known
+            let hosts = pod.own_hosts();
+            for host in hosts {
+                pods_by_host
                     .entry(host)
                     .or_insert_with(|| (pod.namespace.clone(), pod.name.clone()));
             }
         }
         Self {
             target,
-            pods: known,
+            pods: pods_by_host,
             expected_pods: BTreeMap::new(),
             helper: None,
         }
@@ -53,8 +55,8 @@ impl PodStreams {
     /// Adds the pod that each kubeadm node has while its etcd runs. A static pod's name ends with that
     /// of its node (kubernetes pkg/kubelet/config/common.go).
     #[must_use]
-    pub fn with_nodes(mut self, seen: &KubernetesObservation) -> Self {
-        self.expected_pods = expected_pods(seen);
+    pub fn with_nodes(mut self, observation: &KubernetesObservation) -> Self {
+        self.expected_pods = expected_pods(observation);
         self
     }
 
@@ -71,8 +73,8 @@ impl PodStreams {
 impl StreamFactory for PodStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let name = endpoint.to_string();
-        let known = self.pods.get(&endpoint.host);
-        let Some((namespace, pod)) = known.or_else(|| self.expected_pods.get(&endpoint.host))
+        let existing_pod = self.pods.get(&endpoint.host);
+        let Some((namespace, pod)) = existing_pod.or_else(|| self.expected_pods.get(&endpoint.host))
         else {
             if let Some(helper) = &self.helper {
                 return helper.connect(endpoint).await;
@@ -85,7 +87,7 @@ impl StreamFactory for PodStreams {
         match port_forward(&self.target, namespace, pod, endpoint.port).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) => match &self.helper {
-                Some(helper) if known.is_none() => helper.connect(endpoint).await,
+                Some(helper) if existing_pod.is_none() => helper.connect(endpoint).await,
                 _ => Err(forward_error(name, &error)),
             },
         }
@@ -99,12 +101,12 @@ impl StreamFactory for PodStreams {
     }
 }
 
-fn expected_pods(seen: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
-    let place = seen.etcd.as_ref();
-    let is_kubeadms = place.is_some_and(|place| {
-        place.distribution == Some(Distribution::Kubeadm) && place.static_pods
+fn expected_pods(observation: &KubernetesObservation) -> BTreeMap<String, (String, String)> {
+    let deployment = observation.etcd.as_ref();
+    let is_kubeadm = deployment.is_some_and(|deployment| {
+        deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
     });
-    let nodes = seen.nodes.iter().filter(|_| is_kubeadms);
+    let nodes = observation.nodes.iter().filter(|_| is_kubeadm);
     let addresses = nodes.flat_map(|node| {
         let pod = (NAMESPACE.to_owned(), format!("etcd-{}", node.name));
         let addresses = node.addresses.iter();
@@ -127,8 +129,8 @@ mod tests {
 
     /// A member that is being replaced has no pod for a while, and is reached once it has one again.
     #[test]
-    fn the_pod_of_a_node_is_known_before_it_is_there() {
-        let mut seen = KubernetesObservation {
+    fn a_kubeadm_pod_name_is_derived_from_its_node() {
+        let mut observation = KubernetesObservation {
             nodes: vec![NodeObservation {
                 name: "cp-2".to_owned(),
                 addresses: vec!["10.0.0.2".to_owned(), "cp-2".to_owned()],
@@ -136,13 +138,13 @@ mod tests {
             }],
             ..KubernetesObservation::default()
         };
-        assert!(expected_pods(&seen).is_empty(), "who knows where etcd is");
-        seen.etcd = Some(EtcdPlace {
+        assert!(expected_pods(&observation).is_empty(), "who knows where etcd is");
+        observation.etcd = Some(EtcdPlace {
             distribution: Some(Distribution::Kubeadm),
             static_pods: true,
             ..EtcdPlace::default()
         });
         let pod = ("kube-system".to_owned(), "etcd-cp-2".to_owned());
-        assert_eq!(expected_pods(&seen).get("10.0.0.2"), Some(&pod));
+        assert_eq!(expected_pods(&observation).get("10.0.0.2"), Some(&pod));
     }
 }

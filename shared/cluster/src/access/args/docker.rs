@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The flags `--docker-host` and `--docker-context`.
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -60,10 +62,10 @@ impl FromStr for DockerHostArg {
         if node.as_deref() == Some("") {
             return Err("the node name before `=` is empty".to_owned());
         }
-        let known = [
+        let schemes = [
             "unix://", "npipe://", "ssh://", "tcp://", "http://", "https://",
         ];
-        if known
+        if schemes
             .iter()
             .any(|scheme| url.starts_with(scheme) && url.len() > scheme.len())
         {

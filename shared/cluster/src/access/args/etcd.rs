@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The connection flags that have the same names as etcdctl's.
+
 use std::path::PathBuf;
 use std::time::Duration;
 

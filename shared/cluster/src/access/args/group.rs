@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Combines all access flags, and formats them again for suggested commands.
+
 use base::shell::quote;
 use clap::ValueEnum;
 use diagnosis::model::Via;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The kubectl flags that select a Kubernetes cluster and user.
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -57,14 +59,14 @@ impl KubeArgs {
         if let Some(file) = &self.kubeconfig {
             push(flags, "--kubeconfig", &file.to_string_lossy());
         }
-        let named = [
+        let string_flags = [
             ("--context", &self.context),
             ("--namespace", &self.namespace),
             ("--as", &self.as_user),
             ("--kube-user", &self.kube_user),
             ("--kube-cluster", &self.kube_cluster),
         ];
-        for (flag, value) in named {
+        for (flag, value) in string_flags {
             if let Some(value) = value {
                 push(flags, flag, value);
             }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses the value of `--ssh`.
+
 use std::fmt;
 use std::str::FromStr;
 
@@ -13,7 +15,7 @@ pub struct SshArg {
 }
 
 impl SshArg {
-    /// Whether it contains `{address}` or `{node}`.
+    /// Whether the destination contains `{address}` or `{node}`.
     pub(crate) fn is_pattern(&self) -> bool {
         self.destination.contains('{')
     }

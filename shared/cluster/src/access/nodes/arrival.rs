@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The result of querying one source: a Docker engine, a node or the Kubernetes API.
+
 use base::error::ShownError;
 
 /// Something that a source found, or why it found nothing.
@@ -7,7 +9,7 @@ use base::error::ShownError;
 pub enum SourceResult<T> {
     Found(T),
     Missing {
-        /// What was queried, such as an engine's address.
+        /// The address of the source that was queried.
         place: String,
         error: ShownError,
     },

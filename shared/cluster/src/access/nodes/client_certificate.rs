@@ -11,17 +11,17 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 /// Returns the index of the certificate that most members are likely to accept. The first wins a tie.
-pub fn best(found: &[TlsMaterial]) -> Option<usize> {
+pub fn best(candidates: &[TlsMaterial]) -> Option<usize> {
     let facts = |tls: &TlsMaterial| {
         certificate_facts(&CertificateDer::from_pem_slice(&tls.cert.as_ref()?.text).ok()?).ok()
     };
     let issuer = |tls| facts(tls).map(|facts| facts.issuer);
-    (0..found.len()).rev().max_by_key(|&index| {
-        let tls = &found[index];
-        let same_issuer = found.iter().filter(|other| issuer(other) == issuer(tls));
+    (0..candidates.len()).rev().max_by_key(|&index| {
+        let tls = &candidates[index];
+        let same_issuer = candidates.iter().filter(|other| issuer(other) == issuer(tls));
         (
             facts(tls).map(|facts| facts.not_after > jiff::Timestamp::now()),
-            nodes_with_the_ca(found, tls),
+            count_with_same_ca(candidates, tls),
             tls.has_valid_certificate(),
             // This decides only where no CA can verify the certificates.
             same_issuer.count(),
@@ -31,10 +31,10 @@ pub fn best(found: &[TlsMaterial]) -> Option<usize> {
 
 /// Whether the remaining nodes need not be awaited. One valid certificate is not enough, because a
 /// node's CA may have been replaced together with it.
-pub fn is_confirmed(found: &[TlsMaterial]) -> bool {
-    best(found).is_some_and(|index| {
-        let tls = &found[index];
-        nodes_with_the_ca(found, tls) > 1 && tls.has_valid_certificate()
+pub fn is_confirmed(candidates: &[TlsMaterial]) -> bool {
+    best(candidates).is_some_and(|index| {
+        let tls = &candidates[index];
+        count_with_same_ca(candidates, tls) > 1 && tls.has_valid_certificate()
     })
 }
 
@@ -59,9 +59,9 @@ pub fn drop_unusable(tls: &mut TlsMaterial, given: &TlsMaterial) -> Vec<String> 
     notes
 }
 
-fn nodes_with_the_ca(found: &[TlsMaterial], tls: &TlsMaterial) -> usize {
+fn count_with_same_ca(candidates: &[TlsMaterial], tls: &TlsMaterial) -> usize {
     let ca = tls.ca_fingerprint();
-    found
+    candidates
         .iter()
         .filter(|other| other.ca_fingerprint() == ca)
         .count()
@@ -78,7 +78,7 @@ pub(crate) mod tests {
     pub fn examples() -> [TlsMaterial; 4] {
         let key = || KeyPair::generate().unwrap();
         // Both CAs have the same name, as those of two Kubernetes clusters do.
-        let [own, other] = [key(), key()]
+        let [cluster_ca, other] = [key(), key()]
             .map(|key| CertifiedIssuer::self_signed(CertificateParams::default(), key).unwrap());
         let pem = |text: String| {
             Some(Pem {
@@ -87,9 +87,9 @@ pub(crate) mod tests {
             })
         };
         [
-            (&own, &own, 4000),
-            (&own, &own, 2000),
-            (&own, &other, 4000),
+            (&cluster_ca, &cluster_ca, 4000),
+            (&cluster_ca, &cluster_ca, 2000),
+            (&cluster_ca, &other, 4000),
             (&other, &other, 4000),
         ]
         .map(|(ca, issuer, year)| {
@@ -107,10 +107,10 @@ pub(crate) mod tests {
     fn the_broken_node_is_never_chosen_in_any_order() {
         let [valid, broken @ ..] = examples();
         for broken in broken {
-            let mut found = [broken, valid.clone(), valid.clone()];
-            for _ in 0..found.len() {
-                assert_eq!(found[best(&found).unwrap()], valid);
-                found.rotate_left(1);
+            let mut candidates = [broken, valid.clone(), valid.clone()];
+            for _ in 0..candidates.len() {
+                assert_eq!(candidates[best(&candidates).unwrap()], valid);
+                candidates.rotate_left(1);
             }
         }
     }
@@ -136,7 +136,7 @@ pub(crate) mod tests {
     #[test]
     fn a_choice_is_confirmed_by_a_second_node_with_the_same_ca() {
         let [valid, expired, foreign, other_ca] = &examples();
-        let confirms = |found: [&TlsMaterial; 2]| is_confirmed(&found.map(TlsMaterial::clone));
+        let confirms = |candidates: [&TlsMaterial; 2]| is_confirmed(&candidates.map(TlsMaterial::clone));
         assert!(confirms([valid, valid]));
         assert!(confirms([expired, valid]));
         assert!(!confirms([expired, foreign]));

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The nodes that were found with `--ssh` or `--via local`, and the connections to them.
+
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,19 +20,19 @@ pub struct DiscoveredNode {
     /// The connection, or why there is none. An unreachable node may still run etcd.
     pub machine: Result<Arc<dyn Machine>, ShownError>,
     pub installation: Option<Installation>,
-    /// Its node name, member name and addresses, as far as they are known.
+    /// The node name, member name and addresses, as far as they are known.
     pub(crate) names: Vec<String>,
     /// Whether the node was found only through the member list, which omits it after a removal.
     pub is_from_member_list: bool,
 }
 
 impl DiscoveredNode {
-    /// Whether this is its node name, its member's name or one of its addresses.
+    /// Whether `name` is the node's name, its member's name or one of its addresses.
     pub fn is_called(&self, name: &str) -> bool {
-        self.names.iter().any(|own| own == name)
+        self.names.iter().any(|known| known == name)
     }
 
-    fn connection(&self) -> Option<Arc<dyn Machine>> {
+    fn connected_machine(&self) -> Option<Arc<dyn Machine>> {
         let machine = self.machine.clone().ok();
         machine.filter(|machine| machine.check_connection().is_ok())
     }
@@ -42,7 +44,7 @@ impl DiscoveredNode {
 pub struct DiscoveredNodes {
     nodes: Arc<Mutex<Vec<DiscoveredNode>>>,
     /// The endpoints whose dial timed out during the discovery, so that a check waits for them only once.
-    failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
+    dial_failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
     early_samples: Arc<Mutex<Vec<MetricSample>>>,
 }
 
@@ -64,7 +66,7 @@ impl DiscoveredNodes {
     /// Fails if every connection has been lost, after which a member's silence means nothing.
     pub(crate) fn check_connections(&self) -> Result<(), ShownError> {
         let nodes = self.all();
-        if nodes.is_empty() || nodes.iter().any(|node| node.connection().is_some()) {
+        if nodes.is_empty() || nodes.iter().any(|node| node.connected_machine().is_some()) {
             return Ok(());
         }
         Err(ShownError::unknown(
@@ -78,23 +80,24 @@ impl DiscoveredNodes {
     }
 
     pub(crate) fn note_failure(&self, endpoint: Endpoint, error: EtcdError) {
-        self.failures().push((endpoint, error));
+        self.dial_failures().push((endpoint, error));
     }
 
+    /// Clears the dial failures and the early samples before a new discovery.
     pub(crate) fn forget_failures(&self) {
-        self.failures().clear();
+        self.dial_failures().clear();
         self.early_samples().clear();
     }
 
-    /// The metrics that the other members had when the wait for a silent node began.
+    /// Returns the metrics that the other members had when the wait for an unresponsive node began.
     pub(crate) fn early_samples(&self) -> MutexGuard<'_, Vec<MetricSample>> {
         self.early_samples
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn failures(&self) -> MutexGuard<'_, Vec<(Endpoint, EtcdError)>> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    fn dial_failures(&self) -> MutexGuard<'_, Vec<(Endpoint, EtcdError)>> {
+        self.dial_failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -111,7 +114,7 @@ impl fmt::Debug for DiscoveredNodes {
 impl StreamFactory for DiscoveredNodes {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         if let Some((_, error)) = self
-            .failures()
+            .dial_failures()
             .iter()
             .find(|(failed, _)| failed == endpoint)
         {
@@ -119,7 +122,7 @@ impl StreamFactory for DiscoveredNodes {
         }
         let mut nodes = self.all();
         nodes.sort_by_key(|node| !node.is_called(&endpoint.host));
-        let stream = match nodes.iter().find_map(DiscoveredNode::connection) {
+        let stream = match nodes.iter().find_map(DiscoveredNode::connected_machine) {
             Some(machine) => {
                 machine
                     .connect(Socket::Tcp(&endpoint.host, endpoint.port))

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Describes the etcd that is installed on a machine, and reads its client certificates.
+
 use base::error::ShownError;
 use diagnosis::model::{Distribution, EtcdConfig};
 use etcd_api::Endpoint;
@@ -57,9 +59,9 @@ impl Installation {
 
     /// Returns the configured client endpoints, or else the machine's loopback address.
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
-        let found = endpoints_of(&self.config);
-        if !found.is_empty() {
-            return found;
+        let configured = endpoints_of(&self.config);
+        if !configured.is_empty() {
+            return configured;
         }
         let mut urls = self
             .config

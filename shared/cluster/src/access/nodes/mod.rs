@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the discovery learns about the nodes, whichever access method it uses.
+//! The facts that the discovery collects about the nodes, whichever access method it uses.
 
 mod arrival;
 pub mod client_certificate;

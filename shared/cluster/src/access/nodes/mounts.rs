@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Maps paths in a Docker container to paths on its node.
+
 use std::path::Path;
 
 use serde_json::Value;
@@ -38,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_mount_tells_where_a_path_lies() {
+    fn the_longest_matching_mount_maps_the_path() {
         let from_config = json!({ "MountPoints": {
             "/var/lib/rancher/etcd": { "Source": "/var/lib/etcd", "Destination": "/var/lib/rancher/etcd" },
             "/var/lib/rancher": { "Source": "/other", "Destination": "/var/lib/rancher/" },

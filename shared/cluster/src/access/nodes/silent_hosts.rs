@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Ends the wait for a Docker engine whose host is silent, which means that its etcd port does not
+//! respond.
+
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
@@ -46,16 +49,16 @@ mod tests {
     #[test]
     fn only_the_engine_of_a_silent_host_is_notified() {
         let silent = SilentHosts::default();
-        let hears = |address: &str| silent.wait_until_silent(address).now_or_never().is_some();
-        assert!(!hears("ssh://root@10.0.0.2"));
+        let is_notified = |address: &str| silent.wait_until_silent(address).now_or_never().is_some();
+        assert!(!is_notified("ssh://root@10.0.0.2"));
         silent.notify(BTreeSet::from([
             "10.0.0.2".to_owned(),
             "fd00::2".to_owned(),
         ]));
-        assert!(hears("ssh://root@10.0.0.2"));
-        assert!(hears("ssh://root@[fd00::2]:2222"));
-        assert!(hears("tcp://10.0.0.2:2376"));
-        assert!(!hears("ssh://root@10.0.0.1"));
-        assert!(!hears("unix:///var/run/docker.sock"));
+        assert!(is_notified("ssh://root@10.0.0.2"));
+        assert!(is_notified("ssh://root@[fd00::2]:2222"));
+        assert!(is_notified("tcp://10.0.0.2:2376"));
+        assert!(!is_notified("ssh://root@10.0.0.1"));
+        assert!(!is_notified("unix:///var/run/docker.sock"));
     }
 }

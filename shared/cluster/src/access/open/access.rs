@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The result of opening an access method.
+
 use std::sync::Arc;
 
 use base::error::ShownError;
@@ -44,7 +46,7 @@ pub struct Access {
     pub settings: Arc<Settings>,
 }
 
-/// What the settings and the topology cache say about the cluster.
+/// The cluster as the settings and the topology cache describe it, before any member has answered.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ExpectedCluster {
     pub members: Vec<ListedMember>,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Chooses the access method from the flags, the environment and the available files.
+
 use base::error::ShownError;
 use diagnosis::model::Via;
 
@@ -23,23 +25,23 @@ pub struct MethodInputs {
 
 /// Chooses the first access method that applies: ssh, endpoints, Docker, this machine, the Kubernetes
 /// API. Flags take precedence over the environment and the settings file.
-pub fn choose(given: &MethodInputs) -> Result<Via, ShownError> {
-    if let Some(via) = given.forced {
+pub fn choose(inputs: &MethodInputs) -> Result<Via, ShownError> {
+    if let Some(via) = inputs.forced {
         return Ok(via);
     }
-    let order = [
-        (given.ssh == Origin::Flag, Via::Ssh),
-        (given.endpoints == Origin::Flag, Via::Endpoints),
-        (given.docker == Origin::Flag, Via::Docker),
-        (given.endpoints == Origin::Environment, Via::Endpoints),
-        (given.ssh == Origin::ContextFile, Via::Ssh),
-        (given.endpoints == Origin::ContextFile, Via::Endpoints),
-        (given.docker == Origin::ContextFile, Via::Docker),
-        (given.kube_flags, Via::Api),
-        (given.local_files, Via::Local),
-        (given.kubeconfig, Via::Api),
+    let precedence = [
+        (inputs.ssh == Origin::Flag, Via::Ssh),
+        (inputs.endpoints == Origin::Flag, Via::Endpoints),
+        (inputs.docker == Origin::Flag, Via::Docker),
+        (inputs.endpoints == Origin::Environment, Via::Endpoints),
+        (inputs.ssh == Origin::ContextFile, Via::Ssh),
+        (inputs.endpoints == Origin::ContextFile, Via::Endpoints),
+        (inputs.docker == Origin::ContextFile, Via::Docker),
+        (inputs.kube_flags, Via::Api),
+        (inputs.local_files, Via::Local),
+        (inputs.kubeconfig, Via::Api),
     ];
-    order
+    precedence
         .iter()
         .find(|(applies, _)| *applies)
         .map(|(_, via)| *via)
@@ -71,7 +73,7 @@ mod tests {
             (Unset, Unset, false, false, None),
         ];
         for (endpoints, docker, kube_flags, local_files, want) in cases {
-            let given = MethodInputs {
+            let inputs = MethodInputs {
                 forced: None,
                 ssh: Unset,
                 endpoints,
@@ -80,7 +82,7 @@ mod tests {
                 kubeconfig: kube_flags,
                 local_files,
             };
-            assert_eq!(choose(&given).ok(), want, "{given:?}");
+            assert_eq!(choose(&inputs).ok(), want, "{inputs:?}");
         }
     }
 }

@@ -35,9 +35,9 @@ impl Opener {
         };
         let tls = self.tls.clone();
         self.named.endpoints.clone_from(&seeds);
-        let (config_channel, _) = mpsc::unbounded_channel();
+        let (config_sender, _) = mpsc::unbounded_channel();
         // Any engines that the user also named supply the state of the containers.
-        let processes = self.query_engines(&config_channel, &[], &seeds)?;
+        let processes = self.query_engines(&config_sender, &[], &seeds)?;
         let kubernetes = self.kubernetes_in_background();
         self.finish(
             Via::Endpoints,
@@ -56,27 +56,27 @@ impl Opener {
             return Err(ShownError::usage("`--via docker` needs an engine")
                 .hinted("specify one with `--docker-host URL` or `--docker-context NAME`"));
         }
-        let patterns = self.settings.has_docker_pattern();
+        let has_pattern = self.settings.has_docker_pattern();
         let KnownNodes {
             nodes,
             kubernetes,
             cached,
-        } = self.known_nodes(patterns).await?;
-        let (config_channel, mut config_receiver) = mpsc::unbounded_channel();
+        } = self.known_nodes(has_pattern).await?;
+        let (config_sender, mut config_receiver) = mpsc::unbounded_channel();
         let mut processes = self
-            .query_engines(&config_channel, &nodes, &[])?
+            .query_engines(&config_sender, &nodes, &[])?
             .unwrap_or_else(|| mpsc::unbounded_channel().1);
-        drop(config_channel);
+        drop(config_sender);
         let (seeds, tls) =
             docker::collect_endpoints(&mut config_receiver, self.settings.dial_timeout).await;
         if seeds.is_empty() && cached.is_none() {
             // Report the reason for each engine.
             let mut error = ShownError::unknown("no etcd container was found on any Docker engine");
-            if patterns && nodes.is_empty() {
+            if has_pattern && nodes.is_empty() {
                 error = error.caused_by("Kubernetes lists no etcd node");
             }
-            while let Some(arrival) = processes.recv().await {
-                if let SourceResult::Missing { place, error: why } = arrival {
+            while let Some(result) = processes.recv().await {
+                if let SourceResult::Missing { place, error: why } = result {
                     let text = why.message();
                     let text = if text.contains(&place) {
                         text.to_owned()
@@ -86,8 +86,8 @@ impl Opener {
                     error = error.caused_by(text);
                 }
             }
-            let named = self.settings.docker_hosts.iter().find(|h| !h.is_pattern());
-            let engine = match (&self.settings.docker_context, named) {
+            let explicit_host = self.settings.docker_hosts.iter().find(|h| !h.is_pattern());
+            let engine = match (&self.settings.docker_context, explicit_host) {
                 (Some(context), _) => format!("--context {context}"),
                 (None, Some(host)) => format!("-H {}", host.url),
                 (None, None) => "-H URL".to_owned(),

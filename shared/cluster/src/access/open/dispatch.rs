@@ -41,7 +41,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         _ => Search::Services,
     };
     let tls = settings.tls()?;
-    let given = MethodInputs {
+    let inputs = MethodInputs {
         forced: settings.via,
         endpoints: settings.endpoints_origin,
         docker: settings.docker_origin,
@@ -50,17 +50,17 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         kubeconfig,
         local_files: false,
     };
-    let local = match choose(&given) {
+    let local = match choose(&inputs) {
         // These take precedence over a local etcd and do not use its certificates.
         Ok(Via::Endpoints | Via::Docker | Via::Ssh) => None,
         _ => LocalEtcd::find(&settings, search, &tls).await,
     };
     // A user who cannot read the node's keys goes on to the API server, if there is one.
-    let unreadable = local.as_ref().filter(|_| kubeconfig);
-    let unreadable = unreadable.and_then(|local| local.tls.clone().err());
+    let local_tls_error = local.as_ref().filter(|_| kubeconfig);
+    let local_tls_error = local_tls_error.and_then(|local| local.tls.clone().err());
     let via = choose(&MethodInputs {
-        local_files: local.is_some() && unreadable.is_none(),
-        ..given
+        local_files: local.is_some() && local_tls_error.is_none(),
+        ..inputs
     });
     let via = match (via, kubeconfig_error) {
         (Err(no_method), Some(error)) => {
@@ -73,7 +73,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         (via, _) => via?,
     };
     let is_automatic = settings.via.is_none() && !settings.kube_given;
-    let local_error = unreadable.filter(|_| via == Via::Api && is_automatic);
+    let local_error = local_tls_error.filter(|_| via == Via::Api && is_automatic);
     let notes = local_error.map(|error| {
         format!(
             "{}, so the Kubernetes API is used instead of this machine's files",

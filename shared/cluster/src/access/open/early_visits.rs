@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Visits the cached nodes while a slow API server is still listing the current ones.
+//! Logs in to the cached nodes over ssh while a slow API server is still listing the current ones.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,11 +13,13 @@ use super::opener::Opener;
 use crate::access::source::ssh::{NodeVisit, SshDiscovery};
 
 /// Most API servers answer within this time, which avoids a login to a node that has left the cluster.
-const HEAD_START: Duration = Duration::from_millis(300);
+const API_SERVER_WAIT: Duration = Duration::from_millis(300);
 /// An API server cannot list the nodes while its etcd has no quorum.
 const WAIT_WITHOUT_QUORUM: Duration = Duration::from_secs(1);
 
+/// The results of logging in to the cached nodes and inspecting them.
 pub(super) struct EarlyVisits {
+    /// The name and address of each node.
     nodes: Vec<(String, String)>,
     visits: Vec<NodeVisit>,
 }
@@ -45,25 +47,25 @@ impl Opener {
         }
         let cached = self.cached(&self.keys(&[], &TlsMaterial::default()))?;
         let task = self.kube.as_mut()?;
-        if !task.takes_longer_than(HEAD_START).await {
+        if !task.takes_longer_than(API_SERVER_WAIT).await {
             return None;
         }
         let nodes = cached.node_addresses();
         let visits = discovery.run(&nodes).await.ok()?;
-        let down = visits.iter().filter(|visit| is_down(visit)).count();
-        let voters = cached
+        let stopped_count = visits.iter().filter(|visit| is_etcd_down(visit)).count();
+        let voter_count = cached
             .members
             .iter()
             .filter(|member| !member.is_learner)
             .count();
-        if cached.members.len().saturating_sub(down) < quorum_size(voters) {
+        if cached.members.len().saturating_sub(stopped_count) < quorum_size(voter_count) {
             task.max_wait = WAIT_WITHOUT_QUORUM;
         }
         Some(EarlyVisits { nodes, visits })
     }
 }
 
-fn is_down(visit: &NodeVisit) -> bool {
+fn is_etcd_down(visit: &NodeVisit) -> bool {
     use ProcessState::{Exited, Restarting};
     let mut processes = visit
         .survey

@@ -39,66 +39,67 @@ impl Opener {
         // for a slow API server, such as one whose etcd has just recovered.
         let has_certificate = local.is_some() || self.settings.cert.is_some();
         let timeout = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
-        let nodes = self.nodes(timeout).await?;
+        let nodes = self.list_nodes(timeout).await?;
         let tls = local.and_then(|local| local.tls.ok());
         let tls = tls.unwrap_or_else(|| self.tls.clone());
-        let (topology, late) = match nodes {
+        let (topology, kube_receiver) = match nodes {
             NodeSource::Api(result) => return self.open_discovered(*result, tls).await,
-            NodeSource::Cached(topology, late) => (topology, late),
+            NodeSource::Cached(topology, kube_receiver) => (topology, kube_receiver),
         };
-        let method = ApiAccess::direct(tls, &self.settings);
-        self.notes.extend(method.notes);
+        let api_access = ApiAccess::direct(tls, &self.settings);
+        self.notes.extend(api_access.notes);
         let source = "the member list cached by an earlier run".to_owned();
         let seeds = topology.endpoints();
         self.finish(
-            method.via,
+            api_access.via,
             source,
             seeds,
-            method.tls,
+            api_access.tls,
             None,
-            late,
+            kube_receiver,
             Some(topology),
         )
     }
 
     async fn open_discovered(
         mut self,
-        (target, found): ApiResponse,
+        (target, discovery): ApiResponse,
         tls: TlsMaterial,
     ) -> Result<Access, ShownError> {
-        let seeds = found.etcd.endpoints.clone();
+        let seeds = discovery.etcd.endpoints.clone();
         if seeds.is_empty() {
-            let why = found.observation.notes.join("; ");
+            let why = discovery.observation.notes.join("; ");
             return Err(ShownError::unknown(format!(
                 "no etcd was found through the Kubernetes API at {}",
-                found.observation.server
+                discovery.observation.server
             ))
             .caused_by(why)
             .hinted("specify the members with `--endpoints` if you can reach them"));
         }
-        let processes = api::pods::spawn(&target, &found.etcd.pods, self.settings.command_timeout);
-        let method = api::open(&self.settings, &target, &found, tls).await?;
-        self.notes.extend(method.notes);
+        let processes = api::pods::spawn(&target, &discovery.etcd.pods, self.settings.command_timeout);
+        let api_access = api::open(&self.settings, &target, &discovery, tls).await?;
+        self.notes.extend(api_access.notes);
         let source = format!(
             "{}, found through the Kubernetes API at {}",
-            found.etcd.what, found.observation.server
+            discovery.etcd.what, discovery.observation.server
         );
-        let kubernetes = Some(ready(SourceResult::Found(found.observation)));
+        let kubernetes = Some(ready(SourceResult::Found(discovery.observation)));
         let mut access = self.finish(
-            method.via,
+            api_access.via,
             source,
             seeds,
-            method.tls,
+            api_access.tls,
             Some(processes),
             kubernetes,
             None,
         )?;
-        access.streams = method.streams;
-        access.etcdctl = method.etcdctl;
-        access.manifest_folders = method.manifest_folders;
+        access.streams = api_access.streams;
+        access.etcdctl = api_access.etcdctl;
+        access.manifest_folders = api_access.manifest_folders;
         Ok(access)
     }
 
+    /// Lists the nodes if there is a pattern to expand. Otherwise Kubernetes only adds to the report.
     pub(super) async fn known_nodes(
         &mut self,
         has_pattern: bool,
@@ -109,7 +110,7 @@ impl Opener {
                 ..KnownNodes::default()
             });
         }
-        Ok(match self.nodes(self.settings.dial_timeout).await? {
+        Ok(match self.list_nodes(self.settings.dial_timeout).await? {
             NodeSource::Api(result) => KnownNodes {
                 nodes: node_addresses(&result.1),
                 kubernetes: Some(ready(SourceResult::Found(result.1.observation))),
@@ -125,7 +126,7 @@ impl Opener {
 
     /// Lists the nodes through the API. If this context has a cached topology, it is used when the API
     /// fails or exceeds `timeout`.
-    async fn nodes(&mut self, timeout: Duration) -> Result<NodeSource, ShownError> {
+    async fn list_nodes(&mut self, timeout: Duration) -> Result<NodeSource, ShownError> {
         let no_certificate_yet = TlsMaterial::default();
         let cached = self.cached(&self.keys(&[], &no_certificate_yet));
         let Some(mut task) = self.kube.take() else {
@@ -147,7 +148,7 @@ impl Opener {
             Some(_) => Some(task.result().await),
             None => task.result_within(timeout).await,
         };
-        let (why, late) = match result {
+        let (why, kube_receiver) = match result {
             Some(Ok(result)) => return Ok(NodeSource::Api(Box::new(result))),
             Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
             Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
@@ -164,7 +165,7 @@ impl Opener {
             "{why}; using the members that an earlier run cached at {}",
             human_time(topology.saved_at)
         ));
-        Ok(NodeSource::Cached(topology, Some(late)))
+        Ok(NodeSource::Cached(topology, Some(kube_receiver)))
     }
 
     /// Lets the Kubernetes query add to the report, which waits no longer for it than for a member.
@@ -174,9 +175,9 @@ impl Opener {
     }
 }
 
-/// Name and first address of the nodes that carry etcd.
-fn node_addresses(found: &ApiDiscovery) -> Vec<(String, String)> {
-    let nodes = found.observation.nodes.iter();
+/// Returns the name and first address of each etcd node.
+fn node_addresses(discovery: &ApiDiscovery) -> Vec<(String, String)> {
+    let nodes = discovery.observation.nodes.iter();
     nodes
         .filter_map(|node| Some((node.name.clone(), node.addresses.first()?.clone())))
         .collect()

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Queries the Kubernetes API in the background, so that a slow API server delays nothing else.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,10 +43,10 @@ impl KubeTask {
     /// Otherwise the result only adds to the report, and they start immediately.
     pub fn spawn(login: KubeLogin, namespace: Option<String>, is_required: bool) -> Self {
         let server = login.server.clone();
-        let (begin, started_at) = watch::channel((!is_required).then(Instant::now));
+        let (start_sender, started_at) = watch::channel((!is_required).then(Instant::now));
         let result = tokio::spawn(async move {
             let target = Arc::new(login.log_in().await?);
-            begin.send_replace(Some(Instant::now()));
+            start_sender.send_replace(Some(Instant::now()));
             let found = match observe_with_retries(&target, namespace.as_deref()).await {
                 Err(error) if error.is_transient() && is_up_without_etcd(&target).await => {
                     let server = target.server.clone();
@@ -78,7 +80,7 @@ impl KubeTask {
         &mut self,
         limit: Duration,
     ) -> Option<Result<ApiResponse, KubeError>> {
-        match self.began().await {
+        match self.wait_for_start_time().await {
             Some(began) => timeout_at(began + limit, self.result()).await.ok(),
             // The login failed, so the task has finished.
             None => Some(self.result().await),
@@ -87,7 +89,7 @@ impl KubeTask {
 
     /// Whether the query is still running `limit` after the login.
     pub async fn takes_longer_than(&mut self, limit: Duration) -> bool {
-        let Some(began) = self.began().await else {
+        let Some(began) = self.wait_for_start_time().await else {
             return false;
         };
         // The channel closes when the task ends.
@@ -96,9 +98,9 @@ impl KubeTask {
             .is_err()
     }
 
-    async fn began(&mut self) -> Option<Instant> {
+    async fn wait_for_start_time(&mut self) -> Option<Instant> {
         let began = self.started_at.wait_for(Option::is_some).await;
-        began.ok().and_then(|at| *at)
+        began.ok().and_then(|instant| *instant)
     }
 
     /// Sends the result through a channel. After `limit`, it cancels the query and sends a timeout.
@@ -149,9 +151,9 @@ pub(super) fn missing(server: String, error: KubeError) -> SourceResult<Kubernet
 }
 
 /// Returns a channel that already holds the result.
-pub(super) fn ready(arrival: SourceResult<KubernetesObservation>) -> KubeReceiver {
+pub(super) fn ready(result: SourceResult<KubernetesObservation>) -> KubeReceiver {
     let (sender, receiver) = mpsc::unbounded_channel();
-    let _ = sender.send(arrival);
+    let _ = sender.send(result);
     receiver
 }
 
@@ -161,11 +163,11 @@ async fn observe_with_retries(
     namespace: Option<&str>,
 ) -> Result<ApiDiscovery, KubeError> {
     let began = Instant::now();
-    let mut left = MAX_ATTEMPTS;
+    let mut attempts_left = MAX_ATTEMPTS;
     loop {
-        left -= 1;
+        attempts_left -= 1;
         match observe(target, namespace).await {
-            Err(error) if error.is_transient() && left > 0 && began.elapsed() < RETRY_TIMEOUT => {
+            Err(error) if error.is_transient() && attempts_left > 0 && began.elapsed() < RETRY_TIMEOUT => {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             answer => return answer,

@@ -27,11 +27,11 @@ pub(super) struct LocalEtcd {
 }
 
 impl LocalEtcd {
-    pub async fn find(settings: &Settings, search: Search, given: &TlsMaterial) -> Option<Self> {
+    pub async fn find(settings: &Settings, search: Search, given_tls: &TlsMaterial) -> Option<Self> {
         let machine = machine::local(&settings.helper)?;
         let installation = find_installation(machine.as_ref(), search).await?;
         Some(Self {
-            tls: installation.tls(machine.as_ref(), given).await,
+            tls: installation.tls(machine.as_ref(), given_tls).await,
             machine,
             installation,
         })
@@ -39,6 +39,7 @@ impl LocalEtcd {
 }
 
 impl Opener {
+    /// Uses the etcd on this machine.
     pub(super) async fn local(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
         let Some(LocalEtcd {
             machine,
@@ -58,7 +59,7 @@ impl Opener {
         };
         let (tls, kubernetes) = (tls?, self.kubernetes_in_background());
         let limit = self.settings.command_timeout;
-        let found = survey(
+        let node_survey = survey(
             &machine,
             Some(&installation),
             &tls,
@@ -67,13 +68,13 @@ impl Opener {
         )
         .await;
         let named_engines =
-            self.query_engines(&mpsc::unbounded_channel().0, &[], &found.endpoints)?;
-        let own = found
+            self.query_engines(&mpsc::unbounded_channel().0, &[], &node_survey.endpoints)?;
+        let local_processes = node_survey
             .processes
             .into_iter()
             .map(SourceResult::Found)
-            .chain(found.engine_failure);
-        let processes = named_engines.or_else(|| Some(channel_of(own)));
+            .chain(node_survey.engine_failure);
+        let processes = named_engines.or_else(|| Some(receiver_with_all(local_processes)));
         let distribution = installation.distribution;
         let what = distribution.map_or("the etcd process", Distribution::name);
         let source = format!("{what} on this machine ({})", installation.file);
@@ -86,27 +87,28 @@ impl Opener {
         let mut access = self.finish(
             Via::Local,
             source,
-            found.endpoints,
+            node_survey.endpoints,
             tls,
             processes,
             kubernetes,
             None,
         )?;
-        access.manifest_folders.extend(found.manifest_folder);
+        access.manifest_folders.extend(node_survey.manifest_folder);
         access.report.distribution = distribution;
         Ok(access)
     }
 
+    /// Logs in to the nodes, and tunnels the connections to etcd through them.
     pub(super) async fn ssh(mut self) -> Result<Access, ShownError> {
         let settings = Arc::clone(&self.settings);
-        let given = self.tls.clone();
+        let given_tls = self.tls.clone();
         let discovery = SshDiscovery {
             settings: &settings,
-            tls: &given,
+            tls: &given_tls,
             options: self.discovery_options(&[]),
             connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
         };
-        let early = self.visit_cached_nodes(&discovery).await;
+        let early_visits = self.visit_cached_nodes(&discovery).await;
         let known = match self.known_nodes(settings.has_ssh_pattern()).await {
             Err(error) if settings.ssh.iter().any(|ssh| !ssh.is_pattern()) => {
                 self.notes.push(error.message().to_owned());
@@ -114,13 +116,13 @@ impl Opener {
             }
             known => known?,
         };
-        let mut visits = match early.and_then(|early| early.of(&known.nodes)) {
+        let mut visits = match early_visits.and_then(|early_visits| early_visits.of(&known.nodes)) {
             Some(visits) => visits,
             None => discovery.run(&known.nodes).await?,
         };
         rule_out_wrong_ca_keys(&mut visits).await;
         let tls = client_tls(&visits, &self.tls)?;
-        let (mut seeds, mut folders, mut arrivals) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut seeds, mut manifest_folders, mut process_results) = (Vec::new(), Vec::new(), Vec::new());
         let (mut hosts, mut distribution) = (Vec::new(), None);
         for visit in visits {
             let place = visit.destination.to_string();
@@ -129,23 +131,23 @@ impl Opener {
                 self.named.nodes.push(NamedNode { place, names });
             }
             if let Err(error) = visit.node.machine {
-                arrivals.push(SourceResult::Missing { place, error });
-            } else if let Some(found) = visit.survey {
-                if found.endpoints.is_empty() && found.engine_failure.is_none() {
+                process_results.push(SourceResult::Missing { place, error });
+            } else if let Some(node_survey) = visit.survey {
+                if node_survey.endpoints.is_empty() && node_survey.engine_failure.is_none() {
                     let error = ShownError::unknown(format!("no etcd was found on {place}"))
                         .hinted("name a node that runs etcd, usually a control-plane node");
-                    arrivals.push(SourceResult::Missing { place, error });
+                    process_results.push(SourceResult::Missing { place, error });
                 }
                 hosts.push(visit.destination.host);
                 distribution = distribution.or_else(|| visit.node.installation?.distribution);
-                seeds.extend(found.endpoints);
-                folders.extend(found.manifest_folder);
-                arrivals.extend(
-                    found
+                seeds.extend(node_survey.endpoints);
+                manifest_folders.extend(node_survey.manifest_folder);
+                process_results.extend(
+                    node_survey
                         .processes
                         .into_iter()
                         .map(SourceResult::Found)
-                        .chain(found.engine_failure),
+                        .chain(node_survey.engine_failure),
                 );
             }
         }
@@ -157,11 +159,11 @@ impl Opener {
             seeds.splice(..0, self.named.endpoints.iter().cloned());
         }
         if seeds.is_empty() {
-            return Err(no_node_error(arrivals));
+            return Err(no_node_error(process_results));
         }
         let what = distribution.map_or("etcd", Distribution::name);
         let source = format!("{what} on {}", hosts.join(", "));
-        let processes = Some(channel_of(arrivals));
+        let processes = Some(receiver_with_all(process_results));
         let mut access = self.finish(
             Via::Ssh,
             source,
@@ -172,15 +174,15 @@ impl Opener {
             known.cached,
         )?;
         access.streams = Some(Arc::new(settings.nodes.clone()));
-        access.manifest_folders = folders;
+        access.manifest_folders = manifest_folders;
         access.report.distribution = distribution;
         Ok(access)
     }
 }
 
 /// Returns the first node's error with its hint, followed by the other nodes' messages.
-fn no_node_error(arrivals: Vec<SourceResult<ProcessObservation>>) -> ShownError {
-    let errors = arrivals.into_iter().filter_map(|arrival| match arrival {
+fn no_node_error(process_results: Vec<SourceResult<ProcessObservation>>) -> ShownError {
+    let errors = process_results.into_iter().filter_map(|result| match result {
         SourceResult::Missing { error, .. } => Some(error),
         SourceResult::Found(_) => None,
     });
@@ -192,10 +194,10 @@ fn no_node_error(arrivals: Vec<SourceResult<ProcessObservation>>) -> ShownError 
         })
 }
 
-fn channel_of(arrivals: impl IntoIterator<Item = SourceResult<ProcessObservation>>) -> Processes {
+fn receiver_with_all(process_results: impl IntoIterator<Item = SourceResult<ProcessObservation>>) -> Processes {
     let (sender, receiver) = mpsc::unbounded_channel();
-    for arrival in arrivals {
-        let _ = sender.send(arrival);
+    for result in process_results {
+        let _ = sender.send(result);
     }
     receiver
 }

@@ -22,13 +22,16 @@ use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
 /// machine that may be busy.
 pub(super) const LOGIN_TIMEOUT_FACTOR: u32 = 3;
 
+/// Builds an [`Access`]. The sibling modules add one function for each access method.
 pub(super) struct Opener {
     pub settings: Arc<Settings>,
     /// The certificates that the user gave.
     pub tls: TlsMaterial,
     pub via: Via,
     pub context: Option<CurrentContext>,
+    /// The running Kubernetes query, until an access method takes it.
     pub kube: Option<KubeTask>,
+    /// Remarks for the report.
     pub notes: Vec<String>,
     pub named: NamedTargets,
     /// The hosts whose Docker engines should no longer be awaited.
@@ -54,17 +57,17 @@ impl Opener {
     /// Starts querying the engines that the user named, if any, for the cluster at these endpoints.
     pub(super) fn query_engines(
         &mut self,
-        config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+        config_sender: &mpsc::UnboundedSender<ContainerConfig>,
         nodes: &[(String, String)],
         seeds: &[Endpoint],
     ) -> Result<Option<Processes>, ShownError> {
         let settings = &self.settings;
         let context = settings.docker_context.as_deref();
-        let (connecting, call) = (
+        let (connect_timeout, call_timeout) = (
             settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
             settings.command_timeout,
         );
-        let targets = docker::targets(&settings.docker_hosts, context, nodes, connecting, call)?;
+        let targets = docker::targets(&settings.docker_hosts, context, nodes, connect_timeout, call_timeout)?;
         if targets.is_empty() {
             return Ok(None);
         }
@@ -74,7 +77,7 @@ impl Opener {
         docker::spawn(
             targets,
             &self.discovery_options(seeds),
-            config_channel,
+            config_sender,
             &sender,
         );
         Ok(Some(receiver))
@@ -85,7 +88,7 @@ impl Opener {
         docker::DiscoveryOptions {
             read_certificates: settings.cert.is_none(),
             dial_timeout: settings.dial_timeout,
-            label: settings.disposable.as_ref().map(|own| own.label.clone()),
+            label: settings.disposable.as_ref().map(|cluster| cluster.label.clone()),
             ports: seeds.iter().map(|endpoint| endpoint.port).collect(),
             with_neighbours: settings.with_neighbours,
             silent: self.silent.clone(),
@@ -110,7 +113,7 @@ impl Opener {
         self.notes.extend(drop_unusable(&mut tls, &self.tls));
         let cache_keys = self.keys(&seeds, &tls);
         let cached = cached.or_else(|| self.cached(&cache_keys));
-        let used_cache = cached
+        let cache_saved_at = cached
             .as_ref()
             .filter(|_| seeds.is_empty())
             .map(|t| t.saved_at);
@@ -130,14 +133,14 @@ impl Opener {
                 distribution: None,
                 source,
                 flags: self.settings.flags.clone(),
-                from_cache: used_cache,
+                from_cache: cache_saved_at,
                 notes: self.notes.clone(),
                 without_process: Vec::new(),
             },
             cache_keys,
             seeds,
             tls,
-            streams: streams(&self.settings),
+            streams: disposable_cluster_streams(&self.settings),
             etcdctl: None,
             manifest_folders: Vec::new(),
             login: self.settings.login.clone(),
@@ -151,7 +154,7 @@ impl Opener {
 }
 
 /// Returns the port mapping of a disposable cluster.
-fn streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
-    let own = settings.disposable.clone()?;
-    Some(Arc::new(Loopback(own)))
+fn disposable_cluster_streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
+    let cluster = settings.disposable.clone()?;
+    Some(Arc::new(Loopback(cluster)))
 }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Caches the members and nodes of each cluster, so that they can be found while the API server is
+//! down.
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write as _;
@@ -45,11 +48,11 @@ impl Topology {
         if !self.nodes.is_empty() {
             return self.nodes.clone();
         }
-        let of = |member: &ListedMember| {
+        let name_and_host = |member: &ListedMember| {
             let peer = member.peer_urls.first()?;
             Some((member.label(), Endpoint::parse(peer, true).ok()?.host))
         };
-        self.members.iter().filter_map(of).collect()
+        self.members.iter().filter_map(name_and_host).collect()
     }
 
     /// Returns the members' client endpoints.
@@ -88,7 +91,7 @@ impl CacheKeys {
 
     fn all(&self) -> BTreeSet<String> {
         let ca = self.ca.iter();
-        let endpoints = ca.flat_map(|ca| self.endpoints.iter().map(move |at| format!("{at} {ca}")));
+        let endpoints = ca.flat_map(|ca| self.endpoints.iter().map(move |endpoint| format!("{endpoint} {ca}")));
         endpoints.chain(self.context.clone()).collect()
     }
 
@@ -143,19 +146,19 @@ impl TopologyCache {
     /// endpoint still leads to the others. Unreadable files are skipped, because this is only a cache.
     pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
         // Reading every file for every context would make a check of all contexts quadratic.
-        let own = keys
+        let context_file = keys
             .context
             .as_ref()
             .and(keys.file_name(ClusterId::default()));
-        if let Some(topology) = own.and_then(|file| read(&self.directory.join(file))) {
+        if let Some(topology) = context_file.and_then(|file| read(&self.directory.join(file))) {
             return Some(topology);
         }
         let keys = keys.all();
-        let found = self
+        let matching = self
             .all()
             .into_iter()
             .filter(|t| !t.keys.is_disjoint(&keys));
-        found.max_by_key(|topology| topology.saved_at)
+        matching.max_by_key(|topology| topology.saved_at)
     }
 
     /// Returns every readable topology.
@@ -179,20 +182,20 @@ impl TopologyCache {
         };
         let mut keys = keys.clone();
         let urls = members.iter().flat_map(|member| &member.client_urls);
-        let own = urls.filter_map(|url| endpoint_key(&Endpoint::parse(url, true).ok()?));
-        keys.endpoints.extend(own);
+        let member_keys = urls.filter_map(|url| endpoint_key(&Endpoint::parse(url, true).ok()?));
+        keys.endpoints.extend(member_keys);
         // If no node has a member, the nodes belong to another cluster.
         let has_members = observation.members.iter().any(|m| m.node.is_some());
         let kubernetes = observation.kubernetes.iter().filter(|_| has_members);
         let nodes = kubernetes.flat_map(|k| &k.nodes);
         let headers = observation.members.iter().filter_map(|m| m.status.value());
         let headers = headers.map(|status| status.header);
-        let own = headers.filter(|header| header.cluster_id == cluster_id);
+        let cluster_headers = headers.filter(|header| header.cluster_id == cluster_id);
         let topology = Topology {
             schema: SCHEMA.to_owned(),
             cluster_id,
             saved_at: observation.taken_at,
-            revision: own.map(|header| header.revision).max().unwrap_or(0),
+            revision: cluster_headers.map(|header| header.revision).max().unwrap_or(0),
             keys: keys.all(),
             members,
             nodes: nodes
@@ -218,7 +221,7 @@ mod tests {
     use net::Pem;
 
     /// Returns an observation of a one-member cluster at this address.
-    fn seen(id: u64, address: &str) -> Observation {
+    fn observation_at(id: u64, address: &str) -> Observation {
         let listed = ListedMember {
             client_urls: vec![format!("https://{address}:2379")],
             ..ListedMember::default()
@@ -272,23 +275,23 @@ mod tests {
     }
 
     /// Returns the first host of the matching cluster, which identifies it in these tests.
-    fn found(cache: &TopologyCache, keys: &CacheKeys) -> Option<String> {
+    fn cached_host(cache: &TopologyCache, keys: &CacheKeys) -> Option<String> {
         let topology = cache.find(keys)?;
         Some(topology.endpoints()[0].host.clone())
     }
 
     #[test]
-    fn a_cluster_is_found_by_what_led_to_it_and_by_any_member() {
+    fn a_cluster_is_found_by_its_context_or_any_member_endpoint() {
         let directory = tempfile::tempdir().unwrap();
         let cache = TopologyCache::at(directory.path());
         let own = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
-        cache.save(&seen(1, "10.0.0.1"), &own).unwrap();
-        assert_eq!(found(&cache, &own).as_deref(), Some("10.0.0.1"));
+        cache.save(&observation_at(1, "10.0.0.1"), &own).unwrap();
+        assert_eq!(cached_host(&cache, &own).as_deref(), Some("10.0.0.1"));
         // The context is enough before any certificate is known.
         let early = CacheKeys::of(Some(&context("a")), &[], &TlsMaterial::default());
-        assert_eq!(found(&cache, &early).as_deref(), Some("10.0.0.1"));
+        assert_eq!(cached_host(&cache, &early).as_deref(), Some("10.0.0.1"));
         let member = by_endpoint("10.0.0.1", &tls("AAAA"));
-        assert_eq!(found(&cache, &member).as_deref(), Some("10.0.0.1"));
+        assert_eq!(cached_host(&cache, &member).as_deref(), Some("10.0.0.1"));
         let text = fs::read_dir(directory.path())
             .unwrap()
             .flatten()
@@ -306,37 +309,37 @@ mod tests {
         for (site, ca, address) in [("a", "AAAA", "10.0.0.2"), ("b", "BBBB", "10.0.0.3")] {
             let first = Endpoint::parse("10.0.0.1", true).unwrap();
             let keys = CacheKeys::of(Some(&context(site)), &[first], &tls(ca));
-            cache.save(&seen(1, address), &keys).unwrap();
+            cache.save(&observation_at(1, address), &keys).unwrap();
         }
-        let of_context =
-            |site: &str| found(&cache, &CacheKeys::of(Some(&context(site)), &[], &tls("")));
-        assert_eq!(of_context("a").as_deref(), Some("10.0.0.2"));
-        assert_eq!(of_context("b").as_deref(), Some("10.0.0.3"));
-        assert_eq!(of_context("c"), None);
-        let of_ca = |tls: &TlsMaterial| found(&cache, &by_endpoint("10.0.0.1", tls));
-        assert_eq!(of_ca(&tls("AAAA")).as_deref(), Some("10.0.0.2"));
-        assert_eq!(of_ca(&tls("BBBB")).as_deref(), Some("10.0.0.3"));
+        let host_by_context =
+            |site: &str| cached_host(&cache, &CacheKeys::of(Some(&context(site)), &[], &tls("")));
+        assert_eq!(host_by_context("a").as_deref(), Some("10.0.0.2"));
+        assert_eq!(host_by_context("b").as_deref(), Some("10.0.0.3"));
+        assert_eq!(host_by_context("c"), None);
+        let host_by_ca = |tls: &TlsMaterial| cached_host(&cache, &by_endpoint("10.0.0.1", tls));
+        assert_eq!(host_by_ca(&tls("AAAA")).as_deref(), Some("10.0.0.2"));
+        assert_eq!(host_by_ca(&tls("BBBB")).as_deref(), Some("10.0.0.3"));
         // Without a matching CA, the site is unknown.
-        let anyone = TlsMaterial {
+        let unverified = TlsMaterial {
             insecure: true,
             ..tls("AAAA")
         };
-        for tls in [tls("CCCC"), anyone, TlsMaterial::default()] {
-            assert_eq!(of_ca(&tls), None);
+        for tls in [tls("CCCC"), unverified, TlsMaterial::default()] {
+            assert_eq!(host_by_ca(&tls), None);
         }
     }
 
     #[test]
-    fn another_port_of_a_node_and_a_forwarded_port_are_no_keys() {
+    fn other_ports_and_loopback_endpoints_do_not_match() {
         let directory = tempfile::tempdir().unwrap();
         let cache = TopologyCache::at(directory.path());
         let forwarded = by_endpoint("https://127.0.0.1:2379", &tls("AAAA"));
-        cache.save(&seen(1, "10.0.0.1"), &forwarded).unwrap();
-        assert_eq!(found(&cache, &forwarded), None);
+        cache.save(&observation_at(1, "10.0.0.1"), &forwarded).unwrap();
+        assert_eq!(cached_host(&cache, &forwarded), None);
         let events = by_endpoint("https://10.0.0.1:2381", &tls("AAAA"));
-        assert_eq!(found(&cache, &events), None);
+        assert_eq!(cached_host(&cache, &events), None);
         let own = by_endpoint("https://10.0.0.1:2379", &tls("AAAA"));
-        assert!(found(&cache, &own).is_some());
+        assert!(cached_host(&cache, &own).is_some());
     }
 
     #[test]
@@ -344,12 +347,12 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let cache = TopologyCache::at(directory.path());
         let by_context = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
-        cache.save(&seen(1, "10.0.0.1"), &by_context).unwrap();
-        cache.save(&seen(2, "10.0.0.9"), &by_context).unwrap();
+        cache.save(&observation_at(1, "10.0.0.1"), &by_context).unwrap();
+        cache.save(&observation_at(2, "10.0.0.9"), &by_context).unwrap();
         // The old cluster can still be found by its endpoint.
         let old = by_endpoint("10.0.0.1", &tls("AAAA"));
-        cache.save(&seen(1, "10.0.0.1"), &old).unwrap();
-        assert_eq!(found(&cache, &by_context).as_deref(), Some("10.0.0.9"));
-        assert_eq!(found(&cache, &old).as_deref(), Some("10.0.0.1"));
+        cache.save(&observation_at(1, "10.0.0.1"), &old).unwrap();
+        assert_eq!(cached_host(&cache, &by_context).as_deref(), Some("10.0.0.9"));
+        assert_eq!(cached_host(&cache, &old).as_deref(), Some("10.0.0.1"));
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the settings file of a kubeconfig context.
+
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
@@ -32,6 +34,7 @@ pub struct ContextFile {
     pub ssh: Vec<SshArg>,
 }
 
+/// The file as it is written, before its hosts are parsed.
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 struct Raw {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Access to the temporary cluster of a rehearsal.
+
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;

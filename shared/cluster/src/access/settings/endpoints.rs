@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses the seeds, which are the endpoints that are probed first.
+
 use base::error::ShownError;
 use etcd_api::Endpoint;
 

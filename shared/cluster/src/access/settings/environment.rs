@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Captures the environment variables that affect the access settings.
+
 use std::collections::BTreeMap;
 
 /// A copy of the environment variables that select a cluster. Tests build their own.

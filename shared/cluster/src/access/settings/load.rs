@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Loads the access settings of this process, and derives the Kubernetes client's options from them.
+
 use std::time::Duration;
 
 use base::error::ShownError;

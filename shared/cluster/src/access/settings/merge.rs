@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Defines the access settings and the precedence of their sources.
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -100,8 +102,8 @@ impl Settings {
     ) -> Result<Self, ShownError> {
         let etcd = &args.etcd;
         let etcd_env = |name: &str| environment.get(name).filter(|_| !has_non_etcd_flag(args));
-        let file_or_default = ContextFile::default();
-        let file = file.unwrap_or(&file_or_default);
+        let empty_file = ContextFile::default();
+        let file = file.unwrap_or(&empty_file);
 
         let env_endpoints: Vec<String> = etcd_env("ETCDCTL_ENDPOINTS")
             .map(|list| {
@@ -147,9 +149,9 @@ impl Settings {
             key: path(&etcd.key, "ETCDCTL_KEY", &file.key),
             login: login(args, environment)?,
             insecure,
-            dial_timeout: duration(etcd.dial_timeout, "ETCDCTL_DIAL_TIMEOUT", environment)?
+            dial_timeout: duration_setting(etcd.dial_timeout, "ETCDCTL_DIAL_TIMEOUT", environment)?
                 .unwrap_or(DIAL_TIMEOUT),
-            command_timeout: duration(
+            command_timeout: duration_setting(
                 etcd.command_timeout,
                 "ETCDCTL_COMMAND_TIMEOUT",
                 environment,
@@ -213,12 +215,12 @@ impl Settings {
 }
 
 /// Overrides the certificates that were found with those that the user gave.
-pub(crate) fn overridden(found: TlsMaterial, given: &TlsMaterial) -> TlsMaterial {
+pub(crate) fn overridden(discovered: TlsMaterial, given: &TlsMaterial) -> TlsMaterial {
     let mut tls = given.clone();
-    tls.ca = tls.ca.or(found.ca);
+    tls.ca = tls.ca.or(discovered.ca);
     // A given certificate is never paired with a key that was found.
     if tls.cert.is_none() && tls.key.is_none() {
-        (tls.cert, tls.key) = (found.cert, found.key);
+        (tls.cert, tls.key) = (discovered.cert, discovered.key);
     }
     tls
 }
@@ -257,11 +259,12 @@ fn first_non_empty<T: Clone, const N: usize>(lists: [(&Vec<T>, Origin); N]) -> (
     })
 }
 
+/// Accepts the same spellings as Go's `strconv.ParseBool`.
 fn is_true(text: &str) -> bool {
     matches!(text, "1" | "t" | "T" | "true" | "TRUE" | "True")
 }
 
-fn duration(
+fn duration_setting(
     flag: Option<Duration>,
     name: &str,
     environment: &Environment,
@@ -338,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn an_explicit_flag_of_another_kind_beats_the_environment() {
+    fn a_kubectl_or_docker_flag_disables_the_etcdctl_variables() {
         let env = Environment::of([
             ("ETCDCTL_ENDPOINTS", "https://staging:2379"),
             ("ETCDCTL_CACERT", "/s/ca"),
@@ -361,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_and_engines_beside_a_context_are_not_taken_for_its_own() {
+    fn explicit_endpoints_and_engines_are_not_selected_by_the_context() {
         let file = ContextFile {
             endpoints: vec!["https://prod:2379".to_owned()],
             docker_hosts: vec!["ssh://prod".parse().unwrap()],
@@ -383,10 +386,10 @@ mod tests {
             ),
             (&["--docker-host", "ssh://{address}"], Via::Docker, true),
         ];
-        for (words, via, led) in cases {
+        for (words, via, is_selected) in cases {
             let settings =
                 Settings::merge(&args(words), &Environment::default(), Some(&file)).unwrap();
-            assert_eq!(settings.is_selected_by_context(via), led, "{words:?}");
+            assert_eq!(settings.is_selected_by_context(via), is_selected, "{words:?}");
         }
     }
 
@@ -442,34 +445,34 @@ mod tests {
                 .map(|l| (l.name.as_str(), l.password.as_str()));
             assert_eq!(got, want, "{words:?}");
         }
-        let nothing = Environment::default();
-        let asked = |words: &[&str]| user_without_password(&args(words), &nothing);
-        assert_eq!(asked(&["--user", "root"]).as_deref(), Some("root"));
-        assert_eq!(asked(&["--user", "root:"]), None);
-        assert_eq!(asked(&[]), None);
+        let empty_env = Environment::default();
+        let user_to_prompt = |words: &[&str]| user_without_password(&args(words), &empty_env);
+        assert_eq!(user_to_prompt(&["--user", "root"]).as_deref(), Some("root"));
+        assert_eq!(user_to_prompt(&["--user", "root:"]), None);
+        assert_eq!(user_to_prompt(&[]), None);
     }
 
     #[test]
     fn the_contexts_settings_are_left_out_where_another_cluster_is_named() {
-        let nothing = Environment::default();
+        let empty_env = Environment::default();
         let exported = Environment::of([("ETCDCTL_ENDPOINTS", "https://staging:2379")]);
         let cases: [(&[&str], &Environment, bool); 14] = [
-            (&["--ssh", "staging"], &nothing, false),
+            (&["--ssh", "staging"], &empty_env, false),
             (&["--ssh", "{address}"], &exported, true),
-            (&[], &nothing, true),
+            (&[], &empty_env, true),
             (&[], &exported, false),
             (&["--via", "endpoints"], &exported, false),
             (&["--via", "docker"], &exported, true),
             (&["--via", "api-portforward"], &exported, true),
-            (&["--endpoints", "https://staging:2379"], &nothing, false),
-            (&["--docker-host", "ssh://staging"], &nothing, false),
-            (&["--docker-context", "staging"], &nothing, false),
-            (&["--via", "local"], &nothing, false),
+            (&["--endpoints", "https://staging:2379"], &empty_env, false),
+            (&["--docker-host", "ssh://staging"], &empty_env, false),
+            (&["--docker-context", "staging"], &empty_env, false),
+            (&["--via", "local"], &empty_env, false),
             (&["--docker-host", "ssh://{address}"], &exported, true),
             (&["--context", "prod"], &exported, true),
             (
                 &["--context", "prod", "--endpoints", "https://prod:2379"],
-                &nothing,
+                &empty_env,
                 true,
             ),
         ];

@@ -7,7 +7,7 @@ use etcd_api::Endpoint;
 
 use super::{Origin, Settings};
 
-/// What the user named with flags, the environment or a settings file. Patterns such as
+/// The targets that the user named in flags, the environment or a settings file. Patterns such as
 /// `{address}` name nothing in particular, so their nodes are not included.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NamedTargets {
@@ -18,9 +18,9 @@ pub struct NamedTargets {
 /// An ssh destination or a Docker engine.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NamedNode {
-    /// Its address, which is also the `seen_on` of its processes.
+    /// The node's URL, which is also the `seen_on` of its processes.
     pub place: String,
-    /// Its node name, member name and hosts, as far as they are known.
+    /// The node name, member name and hosts, as far as they are known.
     pub names: Vec<String>,
 }
 

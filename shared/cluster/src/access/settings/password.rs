@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Prompts for the password of an etcd user.
+
 use std::io::IsTerminal as _;
 
 use base::error::ShownError;

@@ -14,6 +14,7 @@ const SECTOR_BYTES: f64 = 512.0;
 pub(super) struct Counters(BTreeMap<String, String>);
 
 impl Counters {
+    /// Parses the node helper's output, in which paths and contents alternate, separated by NUL.
     pub fn parse(output: &str) -> Self {
         let mut parts = output.split('\0').map(str::to_owned);
         Self(std::iter::from_fn(|| parts.next().zip(parts.next())).collect())
@@ -33,10 +34,11 @@ fn number_after(text: &str, label: &str) -> Option<f64> {
     column(text.split_once(label)?.1, 0)
 }
 
-fn written(io: &str) -> Option<f64> {
+fn written_bytes(io: &str) -> Option<f64> {
     number_after(io, "\nwrite_bytes:")
 }
 
+/// Two readings of the counters, and the time between them.
 pub(super) struct Interval {
     before: Counters,
     now: Counters,
@@ -46,7 +48,7 @@ pub(super) struct Interval {
 impl Interval {
     /// Uses the node's own clock, so that a slow connection does not distort the rates.
     pub fn new(before: Counters, now: Counters) -> Option<Self> {
-        let uptime = |it: &Counters| column(it.get("/proc/uptime")?, 0);
+        let uptime = |counters: &Counters| column(counters.get("/proc/uptime")?, 0);
         let seconds = uptime(&now)? - uptime(&before)?;
         (seconds > 0.0).then_some(Self {
             before,
@@ -55,23 +57,26 @@ impl Interval {
         })
     }
 
-    /// How much a counter grew in a second.
+    /// Returns the growth per second of the counter that `value` extracts from the file at `path`.
     fn rate(&self, path: &str, value: impl Fn(&str) -> Option<f64>) -> Option<f64> {
         let growth = value(self.now.get(path)?)? - value(self.before.get(path)?)?;
         (growth >= 0.0).then_some(growth / self.seconds)
     }
 
-    pub fn load(&self, places: &Places) -> NodeLoad {
-        let own = |file: &str| format!("/proc/{}/{file}", places.pid);
-        let pressure = |path| Some(self.rate(path, |it| number_after(it, "total="))? / 1e6);
-        let threads = self.now.0.keys().filter(|it| it.ends_with("/schedstat"));
-        let waits = threads.filter_map(|path| Some(self.rate(path, |it| column(it, 1))? / 1e9));
-        let ticks = self.rate("/proc/stat", |it| (1..=8).map(|at| column(it, at)).sum());
-        let stolen = self.rate("/proc/stat", |it| column(it, 8));
-        let groups = &places.cpu_groups;
-        let sees_limits = groups.iter().any(|it| {
+    pub fn load(&self, paths: &Places) -> NodeLoad {
+        let etcd_proc_path = |file: &str| format!("/proc/{}/{file}", paths.pid);
+        // `total` is the stall time in microseconds.
+        let pressure = |path| Some(self.rate(path, |text| number_after(text, "total="))? / 1e6);
+        let threads = self.now.0.keys().filter(|path| path.ends_with("/schedstat"));
+        // The second column of `schedstat` is the time spent waiting for a CPU, in nanoseconds.
+        let waits = threads.filter_map(|path| Some(self.rate(path, |text| column(text, 1))? / 1e9));
+        // The first eight numbers add up to all CPU time, and the eighth is the steal time.
+        let ticks = self.rate("/proc/stat", |text| (1..=8).map(|index| column(text, index)).sum());
+        let stolen = self.rate("/proc/stat", |text| column(text, 8));
+        let groups = &paths.cpu_groups;
+        let can_read_cgroups = groups.iter().any(|group| {
             self.now
-                .get(&format!("{}/cpu.stat", it.directory))
+                .get(&format!("{}/cpu.stat", group.directory))
                 .is_some()
         });
         NodeLoad {
@@ -79,23 +84,25 @@ impl Interval {
             steal_share: stolen.zip(ticks).map(|(stolen, all)| stolen / all.max(1.0)),
             io_pressure_share: pressure("/proc/pressure/io"),
             memory_pressure_share: pressure("/proc/pressure/memory"),
+            // `majflt` is the tenth field after the program's name.
             major_faults_per_second: self
-                .rate(&own("stat"), |it| column(it.rsplit_once(')')?.1, 9)),
-            cpu_limits: sees_limits
-                .then(|| groups.iter().filter_map(|it| self.limit(it)).collect()),
+                .rate(&etcd_proc_path("stat"), |text| column(text.rsplit_once(')')?.1, 9)),
+            cpu_limits: can_read_cgroups
+                .then(|| groups.iter().filter_map(|group| self.cpu_limit(group)).collect()),
             // A partition competes with the rest of its disk.
-            device: places
+            device: paths
                 .device
                 .as_ref()
-                .and_then(|it| self.device(&format!("{it}/..")).or_else(|| self.device(it))),
-            written_bytes_per_second: self.rate(&own("io"), written),
-            top_writer: self.top_writer(places.pid),
+                .and_then(|directory| self.device(&format!("{directory}/..")).or_else(|| self.device(directory))),
+            written_bytes_per_second: self.rate(&etcd_proc_path("io"), written_bytes),
+            top_writer: self.top_writer(paths.pid),
         }
     }
 
-    fn limit(&self, group: &Cgroup) -> Option<CpuLimit> {
+    /// Reads a CPU quota from the files of cgroup v2, or else v1. Periods are in microseconds.
+    fn cpu_limit(&self, group: &Cgroup) -> Option<CpuLimit> {
         let path = |file: &str| format!("{}/{file}", group.directory);
-        let number = |file, index| column(self.now.get(&path(file))?, index).filter(|it| *it > 0.0);
+        let number = |file, index| column(self.now.get(&path(file))?, index).filter(|value| *value > 0.0);
         let (file, period) = match number("cpu.max", 1) {
             Some(period) => ("cpu.max", period),
             None => ("cpu.cfs_quota_us", number("cpu.cfs_period_us", 0)?),
@@ -105,25 +112,27 @@ impl Interval {
             file: path(file),
             cores: number(file, 0)? / period,
             throttled_share: (self
-                .rate(&path("cpu.stat"), |it| number_after(it, "nr_throttled"))?
+                .rate(&path("cpu.stat"), |text| number_after(text, "nr_throttled"))?
                 * period
                 / 1e6)
                 .min(1.0),
         })
     }
 
-    /// Computes a disk's load from the columns in the kernel's Documentation/block/stat.rst.
+    /// Computes a disk's load from the columns in the kernel's Documentation/block/stat.rst. Counted
+    /// from 0, column 6 has the sectors written, and column 7 the milliseconds that writes have waited.
     fn device(&self, directory: &str) -> Option<DeviceLoad> {
-        let rate = |index| self.rate(&format!("{directory}/stat"), |it| column(it, index));
-        let mut facts = self.now.get(&format!("{directory}/uevent"))?.lines();
+        let rate = |index| self.rate(&format!("{directory}/stat"), |text| column(text, index));
+        let mut uevent_lines = self.now.get(&format!("{directory}/uevent"))?.lines();
         Some(DeviceLoad {
-            name: facts.find_map(|it| it.strip_prefix("DEVNAME="))?.to_owned(),
+            name: uevent_lines.find_map(|line| line.strip_prefix("DEVNAME="))?.to_owned(),
             written_bytes_per_second: rate(6)? * SECTOR_BYTES,
             queued_writes: rate(7)? / 1000.0,
         })
     }
 
-    fn top_writer(&self, etcd: u32) -> Option<DiskWriter> {
+    /// Returns the program other than etcd that wrote the most, with the id of its busiest process.
+    fn top_writer(&self, etcd_pid: u32) -> Option<DiskWriter> {
         let writers = self.now.0.iter().filter_map(|(path, io)| {
             let pid: u32 = path
                 .strip_prefix("/proc/")?
@@ -131,10 +140,10 @@ impl Interval {
                 .parse()
                 .ok()?;
             // A process that was not there before has written everything in the window.
-            let bytes = written(io)? - self.before.get(path).map_or(Some(0.0), written)?;
+            let bytes = written_bytes(io)? - self.before.get(path).map_or(Some(0.0), written_bytes)?;
             let program = self.now.get(&format!("/proc/{pid}/comm"))?.trim_end();
             // Process 1 inherits the counters of every service that ends.
-            (bytes > 0.0 && pid != etcd && pid != 1).then_some((program, pid, bytes))
+            (bytes > 0.0 && pid != etcd_pid && pid != 1).then_some((program, pid, bytes))
         });
         let mut writers = Vec::from_iter(writers);
         writers.sort_by(|a, b| b.2.total_cmp(&a.2));
@@ -160,7 +169,7 @@ mod tests {
 
     /// Every counter grows in proportion to the time.
     fn load(files: impl Fn(u64) -> Vec<(&'static str, String)>) -> NodeLoad {
-        let at = |second: u64| {
+        let counters_at = |second: u64| {
             let all = files(second)
                 .into_iter()
                 .chain([("/proc/uptime", format!("{second}.00 1"))]);
@@ -170,16 +179,16 @@ mod tests {
             name: name.to_owned(),
             directory: name.to_owned(),
         };
-        let places = Places {
+        let paths = Places {
             pid: 7,
             device: Some("/d".to_owned()),
             cpu_groups: vec![group("/a/b"), group("/a")],
         };
-        Interval::new(at(10), at(12)).unwrap().load(&places)
+        Interval::new(counters_at(10), counters_at(12)).unwrap().load(&paths)
     }
 
     #[test]
-    fn what_was_not_read_is_unknown() {
+    fn missing_files_leave_the_load_unknown() {
         assert_eq!(load(|_| Vec::new()), NodeLoad::default());
     }
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Where the kernel keeps the figures of one process.
+//! Locates the files in `/proc` and `/sys` that hold the kernel's counters for one process.
 
 pub(super) struct Places {
     pub pid: u32,
     /// The directory of the write-ahead log's device in `/sys`.
     pub device: Option<String>,
-    /// Its cgroup and those above it. Empty if the CPU controller is not mounted.
+    /// The process's cgroup and its ancestors. Empty if the CPU controller is not mounted.
     pub cpu_groups: Vec<Cgroup>,
 }
 
@@ -16,7 +16,7 @@ pub(super) struct Cgroup {
 }
 
 impl Places {
-    /// The arguments of the node helper's `counters` command.
+    /// Lists the files to read, as arguments of the node helper's `counters` command.
     pub fn paths(&self) -> Vec<String> {
         let mut paths = Vec::new();
         let mut add = |directory: &str, files: &[&str]| {
@@ -53,8 +53,8 @@ impl Places {
 struct Mount<'a> {
     device: &'a str,
     root: &'a str,
-    point: String,
-    kind: &'a str,
+    mount_point: String,
+    fs_type: &'a str,
     options: &'a str,
 }
 
@@ -65,8 +65,8 @@ fn mounts(text: &str) -> impl Iterator<Item = Mount<'_>> {
         Some(Mount {
             device: head.nth(2)?,
             root: head.next()?,
-            point: head.next()?.replace("\\040", " "),
-            kind: tail.next()?,
+            mount_point: head.next()?.replace("\\040", " "),
+            fs_type: tail.next()?,
             options: tail.nth(1)?,
         })
     })
@@ -78,32 +78,35 @@ fn strip_directory<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
 }
 
+/// Returns the `/sys` directory of the block device that holds `path`.
 pub(super) fn device_of(path: &str, mountinfo: &str) -> Option<String> {
-    let above = mounts(mountinfo).filter(|it| strip_directory(path, &it.point).is_some());
+    let containing_mounts = mounts(mountinfo).filter(|mount| strip_directory(path, &mount.mount_point).is_some());
     Some(format!(
         "/sys/dev/block/{}",
-        above.max_by_key(|it| it.point.len())?.device
+        containing_mounts.max_by_key(|mount| mount.mount_point.len())?.device
     ))
 }
 
+/// Returns a process's CPU cgroup and its visible ancestors. `cgroups` is the text of
+/// `/proc/PID/cgroup`.
 pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
-    let has_cpu = |list: &str| list.split(',').any(|it| it == "cpu");
+    let has_cpu = |list: &str| list.split(',').any(|controller| controller == "cpu");
     let lines = || {
         cgroups
             .lines()
             .filter_map(|line| line.split_once(':')?.1.split_once(':'))
     };
-    let version_1 = lines().find(|(controllers, _)| has_cpu(controllers));
-    let own = version_1.or_else(|| lines().find(|(controllers, _)| controllers.is_empty()));
-    let mount = mounts(mountinfo).find(|it| match version_1 {
-        Some(_) => it.kind == "cgroup" && has_cpu(it.options),
-        None => it.kind == "cgroup2",
+    let v1_entry = lines().find(|(controllers, _)| has_cpu(controllers));
+    let process_cgroup = v1_entry.or_else(|| lines().find(|(controllers, _)| controllers.is_empty()));
+    let mount = mounts(mountinfo).find(|mount| match v1_entry {
+        Some(_) => mount.fs_type == "cgroup" && has_cpu(mount.options),
+        None => mount.fs_type == "cgroup2",
     });
-    let own = own.map(|(_, name)| name.trim_end_matches('/'));
-    let names = std::iter::successors(own, |&name| Some(name.rsplit_once('/')?.0));
+    let process_cgroup = process_cgroup.map(|(_, name)| name.trim_end_matches('/'));
+    let names = std::iter::successors(process_cgroup, |&name| Some(name.rsplit_once('/')?.0));
     let group = |name: &str| {
         let mount = mount.as_ref()?;
-        let directory = format!("{}{}", mount.point, strip_directory(name, mount.root)?);
+        let directory = format!("{}{}", mount.mount_point, strip_directory(name, mount.root)?);
         Some(Cgroup {
             name: name.to_owned(),
             directory,
@@ -116,16 +119,16 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
 /// `NAMESPACE_POD_UID`, and puts the UID in the cgroup's name.
 pub(super) fn owner(cgroups: &str, pod_logs: &[String]) -> Option<String> {
     let with_dashes = cgroups.replace('_', "-");
-    let mut pods = pod_logs.iter().filter_map(|it| it.rsplit_once('_'));
+    let mut pods = pod_logs.iter().filter_map(|name| name.rsplit_once('_'));
     if let Some((pod, _)) = pods.find(|(_, uid)| with_dashes.contains(&format!("pod{uid}"))) {
         return Some(format!("pod {}", pod.replacen('_', "/", 1)));
     }
     let mut words = cgroups.split(|c: char| !c.is_ascii_hexdigit());
-    if let Some(id) = words.find(|it| it.len() == 64) {
+    if let Some(id) = words.find(|word| word.len() == 64) {
         return Some(format!("container {id:.12}"));
     }
     let mut names = cgroups.rsplit(['/', '\n']);
-    let unit = names.find(|it| it.ends_with(".service") || it.ends_with(".scope"))?;
+    let unit = names.find(|name| name.ends_with(".service") || name.ends_with(".scope"))?;
     Some(format!("unit {unit}"))
 }
 
@@ -153,19 +156,19 @@ mod tests {
 
     #[test]
     fn limits_are_looked_for_in_every_visible_cgroup_above() {
-        let found = |cgroups, mounts| {
+        let directories = |cgroups, mounts| {
             Vec::from_iter(
                 cpu_groups(cgroups, mounts)
                     .into_iter()
-                    .map(|it| it.directory),
+                    .map(|group| group.directory),
             )
         };
-        assert_eq!(found("0::/a/b\n", MOUNTS), ["/v2/a/b", "/v2/a", "/v2"]);
+        assert_eq!(directories("0::/a/b\n", MOUNTS), ["/v2/a/b", "/v2/a", "/v2"]);
         assert_eq!(
-            found("1:cpu,cpuacct:/a/b\n0::/c\n", MOUNTS),
+            directories("1:cpu,cpuacct:/a/b\n0::/c\n", MOUNTS),
             ["/v1/b", "/v1"]
         );
-        assert!(found("1:cpu:/a\n0::/c\n", "3 1 0:9 / /v2 rw - cgroup2 none rw").is_empty());
+        assert!(directories("1:cpu:/a\n0::/c\n", "3 1 0:9 / /v2 rw - cgroup2 none rw").is_empty());
     }
 
     #[test]

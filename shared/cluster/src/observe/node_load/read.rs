@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Measures the load of a member's process and node with the node helper.
+
 use std::time::Duration;
 
 use diagnosis::model::{MemberObservation, NodeLoad};
@@ -13,11 +15,11 @@ use crate::access::running_servers;
 pub async fn measure(
     machine: &dyn Machine,
     member: &MemberObservation,
-    length: Duration,
+    window: Duration,
 ) -> Option<NodeLoad> {
-    let end = tokio::time::sleep(length);
-    let places = locate(machine, member).await?;
-    let paths = places.paths();
+    let window_end = tokio::time::sleep(window);
+    let counter_paths = find_counter_paths(machine, member).await?;
+    let paths = counter_paths.paths();
     let arguments = Vec::from_iter(
         ["counters"]
             .into_iter()
@@ -28,8 +30,9 @@ pub async fn measure(
         (output.code == Some(0)).then(|| Counters::parse(&String::from_utf8_lossy(&output.stdout)))
     };
     let before = read().await?;
-    tokio::join!(end, tokio::time::sleep(length / 2));
-    let mut load = Interval::new(before, read().await?)?.load(&places);
+    // Keep the readings at least half a window apart, even if the first one was slow.
+    tokio::join!(window_end, tokio::time::sleep(window / 2));
+    let mut load = Interval::new(before, read().await?)?.load(&counter_paths);
     if let Some(writer) = &mut load.top_writer {
         let path = format!("/proc/{}/cgroup", writer.pid);
         let (cgroups, pods) = tokio::join!(machine.read_text(&path), machine.list("/var/log/pods"));
@@ -38,7 +41,8 @@ pub async fn measure(
     Some(load)
 }
 
-async fn locate(machine: &dyn Machine, member: &MemberObservation) -> Option<Places> {
+/// Finds the member's process, its cgroups and the device of its WAL.
+async fn find_counter_paths(machine: &dyn Machine, member: &MemberObservation) -> Option<Places> {
     let listed = member.listed.as_ref()?;
     let servers = running_servers(machine).await.ok()?;
     let by_url = servers.iter().find(|server| {
@@ -48,7 +52,7 @@ async fn locate(machine: &dyn Machine, member: &MemberObservation) -> Option<Pla
     let by_name = || {
         servers
             .iter()
-            .find(|it| it.config.get("name") == Some(listed.name.as_str()))
+            .find(|server| server.config.get("name") == Some(listed.name.as_str()))
     };
     let (pid, config) = match by_url.or_else(by_name) {
         Some(server) => (server.pid, &server.config),
@@ -64,7 +68,7 @@ async fn locate(machine: &dyn Machine, member: &MemberObservation) -> Option<Pla
     let mut directories = ["wal-dir", "data-dir"]
         .into_iter()
         .filter_map(|flag| config.get(flag));
-    let directory = directories.find(|it| !it.is_empty()).unwrap_or(".");
+    let directory = directories.find(|path| !path.is_empty()).unwrap_or(".");
     let base = if directory.starts_with('/') {
         "root"
     } else {
@@ -72,7 +76,7 @@ async fn locate(machine: &dyn Machine, member: &MemberObservation) -> Option<Pla
     };
     let path = format!("/proc/{pid}/{base}/{directory}");
     let text = async |path: String| machine.read_text(&path).await.unwrap_or_default();
-    let (real, etcd_mounts, cgroups, mounts) = tokio::join!(
+    let (real_directory, etcd_mounts, cgroups, mounts) = tokio::join!(
         machine.real_path(&path),
         text(format!("/proc/{pid}/mountinfo")),
         text(format!("/proc/{pid}/cgroup")),
@@ -80,7 +84,7 @@ async fn locate(machine: &dyn Machine, member: &MemberObservation) -> Option<Pla
     );
     Some(Places {
         pid,
-        device: device_of(real.as_deref().unwrap_or(directory), &etcd_mounts),
+        device: device_of(real_directory.as_deref().unwrap_or(directory), &etcd_mounts),
         cpu_groups: cpu_groups(&cgroups, &mounts),
     })
 }

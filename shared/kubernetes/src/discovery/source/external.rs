@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises an etcd from the API server's `--etcd-servers` flag.
+
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
 
@@ -23,10 +25,10 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         .into_iter()
         .flat_map(host_addresses)
         .collect();
-    let stacked = servers
+    let is_on_control_plane = servers
         .iter()
         .all(|server| node_addresses.contains(&server.host));
-    let (what, placement) = if stacked {
+    let (what, placement) = if is_on_control_plane {
         (
             "a service on the control plane nodes, according to the API server's --etcd-servers",
             Placement::Nodes,
@@ -37,13 +39,13 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
             Placement::External,
         )
     };
-    let mut found = EtcdDeployment::without_pods(what, placement);
-    found.endpoints = servers;
+    let mut deployment = EtcdDeployment::without_pods(what, placement);
+    deployment.endpoints = servers;
     Some(match events_servers(objects) {
-        Some(urls) => found.with_note(format!(
+        Some(urls) => deployment.with_note(format!(
             "the API server stores events in a second etcd; check it with `--endpoints {urls}`"
         )),
-        None => found,
+        None => deployment,
     })
 }
 
@@ -57,7 +59,7 @@ fn events_servers(objects: &ApiObjects) -> Option<String> {
         let overrides = word.strip_prefix("--etcd-servers-overrides=")?;
         let urls = overrides
             .split(',')
-            .find_map(|one| one.strip_prefix("/events#"))?;
+            .find_map(|entry| entry.strip_prefix("/events#"))?;
         Some(urls.replace(';', ","))
     })
 }
@@ -81,7 +83,7 @@ fn etcd_servers(pod: &Pod) -> Vec<Endpoint> {
     let words: Vec<&String> = containers
         .flat_map(|c| c.command.iter().flatten().chain(c.args.iter().flatten()))
         .collect();
-    let mut found = Vec::new();
+    let mut endpoints = Vec::new();
     for (index, word) in words.iter().enumerate() {
         let value = match word.strip_prefix("--etcd-servers") {
             Some("") => words.get(index + 1).map(|next| next.as_str()),
@@ -89,9 +91,9 @@ fn etcd_servers(pod: &Pod) -> Vec<Endpoint> {
             None => None,
         };
         let urls = value.unwrap_or_default().split(',');
-        found.extend(urls.filter_map(|url| Endpoint::parse(url.trim(), true).ok()));
+        endpoints.extend(urls.filter_map(|url| Endpoint::parse(url.trim(), true).ok()));
     }
-    found
+    endpoints
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -120,12 +122,12 @@ mod tests {
             pods: vec![serde_json::from_value(pod).unwrap()],
             ..ApiObjects::default()
         };
-        let found = find(&objects).unwrap();
-        assert!(found.endpoints.iter().all(|server| server.port == 2379));
+        let deployment = find(&objects).unwrap();
+        assert!(deployment.endpoints.iter().all(|server| server.port == 2379));
         assert!(
-            found.notes[0].contains("`--endpoints https://10.0.0.1:2381,https://10.0.0.2:2381`"),
+            deployment.notes[0].contains("`--endpoints https://10.0.0.1:2381,https://10.0.0.2:2381`"),
             "{:?}",
-            found.notes
+            deployment.notes
         );
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises the etcd of a kops cluster.
+
 use diagnosis::model::EtcdConfig;
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
@@ -35,14 +37,14 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
             port: MAIN_CLIENT_PORT,
         })
         .collect();
-    let mut found = EtcdDeployment::from_pods(
+    let mut deployment = EtcdDeployment::from_pods(
         "the main cluster of kops etcd-manager",
         Placement::StaticPods,
         pods,
         MAIN_CLIENT_PORT,
     );
-    found.endpoints = endpoints;
-    if let Some(pod) = found.pods.first() {
+    deployment.endpoints = endpoints;
+    if let Some(pod) = deployment.pods.first() {
         // The certificates contain no node address (kops docs/operations/etcd_administration).
         let note = format!(
             "etcdctl and the certificates are only in the etcd-manager pod; check etcd there: `kubectl -n \
@@ -52,17 +54,17 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
              --cacert=$D/etcd-ca.crt --cert=$D/etcd-client.crt --key=$D/etcd-client.key endpoint health'`",
             pod.name
         );
-        found = found.with_note(note);
+        deployment = deployment.with_note(note);
     }
     for (name, port) in OTHER_CLUSTERS {
         let label = format!("etcd-manager-{name}");
         if objects.labelled("kube-system", "k8s-app", &label).count() > 0 {
-            found = found.with_note(format!(
+            deployment = deployment.with_note(format!(
                 "kops runs a separate etcd for {name} on port {port}; check it with `--endpoints`"
             ));
         }
     }
-    Some(found)
+    Some(deployment)
 }
 
 /// Interprets an etcd-manager pod, whose only container runs etcd.

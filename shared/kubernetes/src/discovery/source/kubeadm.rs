@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises the etcd of a kubeadm or kind cluster.
+
 use diagnosis::model::EtcdConfig;
 use etcd_api::config::in_target_cluster;
 
@@ -9,13 +11,13 @@ use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 /// by flags (kubernetes cmd/kubeadm/app/phases/etcd/local.go). RKE2 uses the same label with a
 /// configuration file, so it must be checked first.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
-    let all: Vec<EtcdPod> = objects
+    let etcd_pods: Vec<EtcdPod> = objects
         .labelled("kube-system", "component", "etcd")
         .filter_map(etcd_pod)
         .collect();
-    let pods: Vec<EtcdPod> = all
+    let pods: Vec<EtcdPod> = etcd_pods
         .iter()
-        .filter(|pod| is_main(pod, &all))
+        .filter(|pod| is_main(pod, &etcd_pods))
         .cloned()
         .collect();
     let first = pods.first()?;
@@ -25,10 +27,10 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         .and_then(|name| objects.node(name))
         .and_then(|node| node.spec.as_ref()?.provider_id.as_deref())
         .is_some_and(|id| id.starts_with("kind://"));
-    let mirror = pods
+    let has_mirror_pod = pods
         .iter()
         .any(|pod| pod.process.pod.as_ref().is_some_and(|facts| facts.mirror));
-    let (what, placement) = match (is_kind, mirror) {
+    let (what, placement) = match (is_kind, has_mirror_pod) {
         (true, _) => ("kind (kubeadm) static pods", Placement::StaticPods),
         (false, true) => ("kubeadm static pods", Placement::StaticPods),
         (false, false) => ("pods labelled component=etcd", Placement::Pods),
@@ -38,12 +40,12 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 
 /// Whether a pod belongs to the main etcd. The manifest of a second etcd for events is usually a copy
 /// with the same label.
-fn is_main(pod: &EtcdPod, all: &[EtcdPod]) -> bool {
-    let on_node: Vec<&EtcdPod> = all.iter().filter(|one| one.node == pod.node).collect();
-    let configs: Vec<&EtcdConfig> = on_node.iter().map(|one| &one.process.config).collect();
-    let belong = in_target_cluster(&configs, &[]);
-    let mut belonging = on_node.iter().zip(belong).filter(|(_, belongs)| *belongs);
-    belonging.any(|(one, _)| one.name == pod.name)
+fn is_main(pod: &EtcdPod, etcd_pods: &[EtcdPod]) -> bool {
+    let on_node: Vec<&EtcdPod> = etcd_pods.iter().filter(|other| other.node == pod.node).collect();
+    let configs: Vec<&EtcdConfig> = on_node.iter().map(|other| &other.process.config).collect();
+    let is_in_target = in_target_cluster(&configs, &[]);
+    let mut main_pods = on_node.iter().zip(is_in_target).filter(|(_, belongs)| *belongs);
+    main_pods.any(|(other, _)| other.name == pod.name)
 }
 
 #[cfg(test)]

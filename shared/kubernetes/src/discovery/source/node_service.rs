@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises an etcd that runs on the nodes without pods, from the nodes' role labels.
+
 use diagnosis::model::Distribution;
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Node;
@@ -33,10 +35,10 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     } else {
         (None, "services on the nodes with the etcd role")
     };
-    let mut found = EtcdDeployment::without_pods(what, Placement::Nodes);
-    found.distribution = distribution;
-    found.endpoints = endpoints_on(&nodes);
-    Some(found)
+    let mut deployment = EtcdDeployment::without_pods(what, Placement::Nodes);
+    deployment.distribution = distribution;
+    deployment.endpoints = endpoints_on(&nodes);
+    Some(deployment)
 }
 
 fn annotation<'a>(node: &'a Node, name: &str) -> Option<&'a String> {

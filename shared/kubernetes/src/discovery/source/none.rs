@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Handles clusters in which no other source finds etcd, such as those with a managed control plane.
+
 use super::node_service::{control_plane, endpoints_on};
 use crate::model::objects::{kubelet_version, node_label};
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
@@ -25,6 +27,7 @@ const MANAGED: &[(Marker, &str)] = &[
     (Marker::Label("lke.linode.com/pool-id"), "Linode LKE"),
 ];
 
+/// A part of the Kubernetes version, or a node label, that identifies a provider.
 #[derive(Clone, Copy)]
 enum Marker {
     Version(&'static str),
@@ -33,7 +36,7 @@ enum Marker {
 
 /// Returns the cloud provider that runs this cluster's control plane, if there is one.
 pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
-    let (_, provider) = MANAGED.iter().find(|(mark, _)| match mark {
+    let (_, provider) = MANAGED.iter().find(|(marker, _)| match marker {
         Marker::Version(part) => objects.any_version_contains(part),
         Marker::Label(label) => objects
             .nodes
@@ -47,32 +50,32 @@ pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
 /// the control-plane nodes.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let has_label = |label: &str| objects.nodes.iter().any(|n| node_label(n, label).is_some());
-    let nowhere = |what: String, note: String| {
-        let mut found = EtcdDeployment::without_pods(what, Placement::Nowhere);
-        found.notes.push(note);
-        Some(found)
+    let no_etcd = |what: String, note: String| {
+        let mut deployment = EtcdDeployment::without_pods(what, Placement::Nowhere);
+        deployment.notes.push(note);
+        Some(deployment)
     };
     if objects.of_one_namespace {
-        return nowhere(
+        return no_etcd(
             "not in that namespace".to_owned(),
             "no pod in the specified namespace runs etcd".to_owned(),
         );
     }
     if let Some(provider) = managed_by(objects) {
-        return nowhere(
+        return no_etcd(
             format!("managed by {provider}"),
             format!("this cluster is managed by {provider}, which does not give access to etcd"),
         );
     }
     if has_label("microk8s.io/cluster") {
-        return nowhere(
+        return no_etcd(
             "MicroK8s with dqlite".to_owned(),
             "this is MicroK8s, whose datastore is dqlite, not etcd".to_owned(),
         );
     }
     if objects.any_version_contains("+k3s") {
         // With embedded etcd the nodes would have the etcd role.
-        return nowhere(
+        return no_etcd(
             "k3s without embedded etcd".to_owned(),
             "this is k3s without the etcd role on any node: it uses sqlite, or the external \
              datastore in --datastore-endpoint"
@@ -80,7 +83,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         );
     }
     if objects.any_version_contains("+k0s") && control_plane(objects).is_empty() {
-        return nowhere(
+        return no_etcd(
             "on k0s controllers".to_owned(),
             "this is k0s, whose controllers run etcd and are not Kubernetes nodes: run this tool on a \
              controller, or specify the members with `--endpoints`"
@@ -98,12 +101,12 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
              with dqlite)"
                 .to_owned()
         };
-        return nowhere("not visible through the Kubernetes API".to_owned(), note);
+        return no_etcd("not visible through the Kubernetes API".to_owned(), note);
     }
-    let mut found = EtcdDeployment::without_pods(
+    let mut deployment = EtcdDeployment::without_pods(
         "assumed to be a service on the control plane nodes",
         Placement::Nodes,
     );
-    found.endpoints = endpoints_on(&nodes);
-    Some(found)
+    deployment.endpoints = endpoints_on(&nodes);
+    Some(deployment)
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises the etcd of an OpenShift cluster.
+
 use crate::model::objects::has_label;
 use crate::model::{ApiObjects, EtcdDeployment, Placement, etcd_pod};
 
@@ -16,13 +18,13 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if pods.is_empty() {
         return None;
     }
-    let found = EtcdDeployment::from_pods(
+    let deployment = EtcdDeployment::from_pods(
         "static pods of OpenShift's etcd operator",
         Placement::StaticPods,
         pods,
         2379,
     );
-    Some(found.with_note(
+    Some(deployment.with_note(
         "the cluster-etcd-operator manages these members; check its conditions with `oc get etcd \
          cluster -o yaml`",
     ))

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises an etcd that runs in ordinary pods.
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -37,20 +39,20 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
             groups.entry(key).or_default().push((pod, etcd));
         }
     }
-    let places: Vec<String> = groups
+    let group_names: Vec<String> = groups
         .keys()
         .map(|(namespace, owner)| format!("{owner} in namespace {namespace}"))
         .collect();
     if groups.len() > 1 {
-        let mut found =
+        let mut deployment =
             EtcdDeployment::without_pods("several etcd clusters in pods", Placement::Nowhere);
-        found.notes.push(format!(
+        deployment.notes.push(format!(
             "this cluster hosts {} etcd clusters, and its API server uses none of them: {}; \
              choose one with `--namespace NAMESPACE`",
-            places.len(),
-            places.join(", ")
+            group_names.len(),
+            group_names.join(", ")
         ));
-        return Some(found);
+        return Some(deployment);
     }
     let ((namespace, owner), pods) = groups.into_iter().next()?;
     let controller = pods.first().and_then(|(pod, _)| controller(pod));
@@ -70,9 +72,9 @@ fn is_api_server(pod: &Pod) -> bool {
 
 fn owner(pod: &Pod) -> String {
     let owners = pod.metadata.owner_references.iter().flatten();
-    let of = |kind: &str, name: &str| format!("{kind} {name}");
+    let describe = |kind: &str, name: &str| format!("{kind} {name}");
     owners
-        .map(|owner| of(&owner.kind, &owner.name))
+        .map(|owner| describe(&owner.kind, &owner.name))
         .next()
         .unwrap_or_else(|| "no controller".to_owned())
 }
@@ -82,9 +84,9 @@ fn controller(pod: &Pod) -> Option<&'static str> {
     let annotations = pod.metadata.annotations.as_ref();
     CONTROLLERS
         .iter()
-        .find(|(mark, _)| {
-            labels.is_some_and(|l| l.contains_key(*mark))
-                || annotations.is_some_and(|a| a.contains_key(*mark))
+        .find(|(key, _)| {
+            labels.is_some_and(|l| l.contains_key(*key))
+                || annotations.is_some_and(|a| a.contains_key(*key))
         })
         .map(|(_, controller)| *controller)
 }

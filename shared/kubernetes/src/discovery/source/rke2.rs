@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises the etcd of an RKE2 cluster.
+
 use crate::model::{ApiObjects, EtcdDeployment, Placement, etcd_pod};
 
 /// Finds RKE2's static pods. They have kubeadm's labels, but their settings are in a file on the node

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognises the etcd of a Talos cluster.
+
 use super::node_service::{control_plane, endpoints_on};
 use crate::model::objects::os_image;
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
@@ -13,10 +15,10 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     {
         return None;
     }
-    let mut found =
+    let mut deployment =
         EtcdDeployment::without_pods("a service on the Talos machines", Placement::Nodes);
-    found.endpoints = endpoints_on(&control_plane(objects));
-    Some(found.with_note(
+    deployment.endpoints = endpoints_on(&control_plane(objects));
+    Some(deployment.with_note(
         "Talos keeps etcd's certificates on its machines; check etcd with `talosctl etcd status`, \
          and list the members with `talosctl etcd members`",
     ))

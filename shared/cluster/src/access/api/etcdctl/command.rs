@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds the command line for the etcdctl in a pod.
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -43,17 +45,17 @@ impl Etcdctl {
 /// Returns the pod's `ETCDCTL_ENDPOINTS` if it leads to a member other than `endpoint`.
 ///
 /// etcdctl rejects `--endpoints` while that variable is set, so another member's response would be
-/// mistaken for this one's. `own` means that the endpoint is the pod's, so loopback also reaches it.
+/// mistaken for this one's. If `is_pod_endpoint`, a loopback address also reaches the endpoint.
 pub fn conflicting_endpoints<'a>(
     environment: &'a BTreeMap<String, String>,
     endpoint: &Endpoint,
-    own: bool,
+    is_pod_endpoint: bool,
 ) -> Option<&'a str> {
-    let set = environment.get("ETCDCTL_ENDPOINTS")?;
+    let variable_value = environment.get("ETCDCTL_ENDPOINTS")?;
     let is_loopback = |host: &str| matches!(host, "127.0.0.1" | "::1" | "localhost");
-    let leads_there = Endpoint::parse(set, endpoint.tls)
-        .is_ok_and(|at| at.authority() == endpoint.authority() || own && is_loopback(&at.host));
-    (set.contains(',') || !leads_there).then_some(set)
+    let reaches_endpoint = Endpoint::parse(variable_value, endpoint.tls)
+        .is_ok_and(|configured| configured.authority() == endpoint.authority() || is_pod_endpoint && is_loopback(&configured.host));
+    (variable_value.contains(',') || !reaches_endpoint).then_some(variable_value)
 }
 
 fn go_duration(duration: Duration) -> String {
@@ -65,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_variable_that_leads_to_other_members_is_seen() {
+    fn an_endpoints_variable_for_other_members_conflicts() {
         let endpoint = Endpoint::parse("https://10.0.0.1:2379", true).unwrap();
         let cases = [
             (None, true, false),
@@ -79,11 +81,11 @@ mod tests {
                 true,
             ),
         ];
-        for (set, own, another) in cases {
-            let set = set.map(|set| ("ETCDCTL_ENDPOINTS".to_owned(), set.to_owned()));
-            let environment = set.into_iter().collect();
-            let got = conflicting_endpoints(&environment, &endpoint, own).is_some();
-            assert_eq!(got, another, "{environment:?} {own}");
+        for (variable_value, is_pod_endpoint, conflicts) in cases {
+            let variable_value = variable_value.map(|variable_value| ("ETCDCTL_ENDPOINTS".to_owned(), variable_value.to_owned()));
+            let environment = variable_value.into_iter().collect();
+            let got = conflicting_endpoints(&environment, &endpoint, is_pod_endpoint).is_some();
+            assert_eq!(got, conflicts, "{environment:?} {is_pod_endpoint}");
         }
     }
 

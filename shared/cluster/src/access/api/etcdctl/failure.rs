@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Converts the error output of etcdctl to a `ProbeError`.
+
 use diagnosis::model::{ProbeError, ProbeErrorKind};
 use etcd_api::EtcdError;
 use kubernetes::pods::ExecOutput;
@@ -7,13 +9,13 @@ use kubernetes::pods::ExecOutput;
 /// Classifies a failure of etcdctl. Its log lines give the cause, and its last line the outcome.
 pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
     let text = output.stderr.as_str();
-    let last = text
+    let last_line = text
         .lines()
         .rev()
         .map(str::trim)
         .find(|line| !line.is_empty() && !line.starts_with('{'))
         .unwrap_or(&output.message);
-    let summary = last.trim_start_matches("Error: ").to_owned();
+    let summary = last_line.trim_start_matches("Error: ").to_owned();
     if output.code.is_none() {
         return ProbeError {
             kind: ProbeErrorKind::Other,
@@ -24,7 +26,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
         };
     }
     // The deadline comes last, because etcdctl reports it after any connection error.
-    let classes = [
+    let kinds_by_phrase = [
         ("connection refused", ProbeErrorKind::Refused),
         ("no route to host", ProbeErrorKind::NoRoute),
         ("network is unreachable", ProbeErrorKind::NoRoute),
@@ -41,7 +43,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
         ("i/o timeout", ProbeErrorKind::DialTimeout),
         ("context deadline exceeded", ProbeErrorKind::NoAnswer),
     ];
-    let kind = classes
+    let kind = kinds_by_phrase
         .iter()
         .find(|(phrase, _)| text.contains(phrase))
         .map_or(ProbeErrorKind::Other, |(_, kind)| *kind);
@@ -59,7 +61,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
 mod tests {
     use super::*;
 
-    fn ended(code: Option<i32>, stderr: &str) -> ExecOutput {
+    fn exec_output(code: Option<i32>, stderr: &str) -> ExecOutput {
         ExecOutput {
             code,
             stderr: stderr.to_owned(),
@@ -73,19 +75,19 @@ mod tests {
         let text = "{\"level\":\"warn\",\"msg\":\"retrying\",\"error\":\"rpc error: code = DeadlineExceeded \
                     desc = latest balancer error: connection error: dial tcp 10.0.0.1:2379: connect: \
                     connection refused\"}\nError: context deadline exceeded\n";
-        let error = failure("https://a:2379", &ended(Some(1), text));
+        let error = failure("https://a:2379", &exec_output(Some(1), text));
         assert_eq!(error.kind, ProbeErrorKind::Refused);
         assert_eq!(error.message, "https://a:2379 refused the connection");
-        let error = failure("x", &ended(Some(1), "Error: etcdserver: no leader\n"));
+        let error = failure("x", &exec_output(Some(1), "Error: etcdserver: no leader\n"));
         assert_eq!(error.kind, ProbeErrorKind::NoLeader);
-        let error = failure("x", &ended(Some(1), "Error: context deadline exceeded\n"));
+        let error = failure("x", &exec_output(Some(1), "Error: context deadline exceeded\n"));
         assert_eq!(error.kind, ProbeErrorKind::NoAnswer);
         assert!(
             error.message.ends_with("context deadline exceeded"),
             "{}",
             error.message
         );
-        let error = failure("x", &ended(None, ""));
+        let error = failure("x", &exec_output(None, ""));
         assert!(error.message.contains("exec failed"), "{}", error.message);
     }
 }

@@ -40,11 +40,11 @@ impl<'de> Deserialize<'de> for Integer {
 }
 
 impl Integer {
-    fn id(self) -> u64 {
+    fn to_u64(self) -> u64 {
         u64::try_from(self.0).unwrap_or_default()
     }
 
-    fn signed(self) -> i64 {
+    fn to_i64(self) -> i64 {
         i64::try_from(self.0).unwrap_or_default()
     }
 }
@@ -64,10 +64,10 @@ struct Header {
 impl From<Header> for ResponseHeader {
     fn from(header: Header) -> Self {
         Self {
-            cluster_id: ClusterId(header.cluster_id.id()),
-            member_id: MemberId(header.member_id.id()),
-            revision: header.revision.signed(),
-            raft_term: header.raft_term.id(),
+            cluster_id: ClusterId(header.cluster_id.to_u64()),
+            member_id: MemberId(header.member_id.to_u64()),
+            revision: header.revision.to_i64(),
+            raft_term: header.raft_term.to_u64(),
         }
     }
 }
@@ -82,32 +82,32 @@ struct EndpointEntry<T> {
 
 /// Parses a list of results and returns the entry for one endpoint.
 fn entry_for<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
-    let all: Vec<EndpointEntry<T>> = read(text)?;
-    let alone = all.len() == 1;
-    all.into_iter()
-        .find(|entry| alone || entry.endpoint.trim_end_matches('/') == endpoint)
+    let entries: Vec<EndpointEntry<T>> = parse_json(text)?;
+    let is_only_entry = entries.len() == 1;
+    entries.into_iter()
+        .find(|entry| is_only_entry || entry.endpoint.trim_end_matches('/') == endpoint)
         .map(|entry| entry.value)
         .ok_or_else(|| format!("etcdctl returned no result for {endpoint}"))
 }
 
 /// Whether the output of `endpoint status` or `endpoint hashkv` has an entry for exactly this endpoint.
 pub fn has_entry(text: &str, endpoint: &str) -> bool {
-    read::<Vec<serde_json::Value>>(text)
-        .is_ok_and(|all| all.iter().any(|entry| entry["Endpoint"] == endpoint))
+    parse_json::<Vec<serde_json::Value>>(text)
+        .is_ok_and(|entries| entries.iter().any(|entry| entry["Endpoint"] == endpoint))
 }
 
 /// Whether the output of `endpoint health` reports this endpoint as healthy.
 pub fn is_healthy(text: &str, endpoint: &str) -> bool {
-    read::<Vec<serde_json::Value>>(text).is_ok_and(|all| {
-        all.iter()
+    parse_json::<Vec<serde_json::Value>>(text).is_ok_and(|entries| {
+        entries.iter()
             .any(|entry| entry["endpoint"] == endpoint && entry["health"] == true)
     })
 }
 
-fn read<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
+fn parse_json<T: for<'de> Deserialize<'de>>(text: &str) -> Result<T, String> {
     // Some versions print a message before the JSON.
-    let from = text.find(['{', '[']).unwrap_or(0);
-    let mut stream = serde_json::Deserializer::from_str(&text[from..]).into_iter::<T>();
+    let json_start = text.find(['{', '[']).unwrap_or(0);
+    let mut stream = serde_json::Deserializer::from_str(&text[json_start..]).into_iter::<T>();
     match stream.next() {
         Some(Ok(value)) => Ok(value),
         Some(Err(error)) => Err(format!("etcdctl's JSON cannot be read: {error}")),
@@ -141,13 +141,13 @@ pub fn parse_status(text: &str, endpoint: &str) -> Result<Status, String> {
     Ok(Status {
         header: status.header.into(),
         version: status.version,
-        db_size_bytes: status.db_size.signed(),
-        db_size_in_use_bytes: status.db_size_in_use.signed(),
-        db_size_quota_bytes: status.db_size_quota.signed(),
-        leader: MemberId(status.leader.id()),
-        raft_index: status.raft_index.id(),
-        raft_term: status.raft_term.id(),
-        raft_applied_index: status.raft_applied_index.id(),
+        db_size_bytes: status.db_size.to_i64(),
+        db_size_in_use_bytes: status.db_size_in_use.to_i64(),
+        db_size_quota_bytes: status.db_size_quota.to_i64(),
+        leader: MemberId(status.leader.to_u64()),
+        raft_index: status.raft_index.to_u64(),
+        raft_term: status.raft_term.to_u64(),
+        raft_applied_index: status.raft_applied_index.to_u64(),
         errors: status.errors.unwrap_or_default(),
         is_learner: status.is_learner.unwrap_or_default(),
         storage_version: status.storage_version,
@@ -177,9 +177,9 @@ struct ListJson {
 
 /// Parses the output of `member list -w json`.
 pub fn parse_member_list(text: &str) -> Result<(ResponseHeader, Vec<ListedMember>), String> {
-    let list: ListJson = read(text)?;
+    let list: ListJson = parse_json(text)?;
     let members = list.members.into_iter().map(|member| ListedMember {
-        id: MemberId(member.id.id()),
+        id: MemberId(member.id.to_u64()),
         name: member.name.unwrap_or_default(),
         peer_urls: member.peer_urls.unwrap_or_default(),
         client_urls: member.client_urls.unwrap_or_default(),
@@ -195,7 +195,7 @@ struct ReadJson {
 
 /// Parses the output of `get KEY -w json`.
 pub fn parse_read(text: &str) -> Result<ReadProbe, String> {
-    let answer: ReadJson = read(text)?;
+    let answer: ReadJson = parse_json(text)?;
     Ok(ReadProbe {
         header: answer.header.into(),
     })
@@ -217,11 +217,11 @@ struct AlarmsJson {
 
 /// Parses the output of `alarm list -w json`.
 pub fn parse_alarms(text: &str) -> Result<Vec<Alarm>, String> {
-    let answer: AlarmsJson = read(text)?;
+    let answer: AlarmsJson = parse_json(text)?;
     let alarms = answer.alarms.unwrap_or_default().into_iter();
     Ok(alarms
         .map(|alarm| Alarm {
-            member_id: MemberId(alarm.member_id.id()),
+            member_id: MemberId(alarm.member_id.to_u64()),
             // etcdserverpb.AlarmType by number or by name.
             kind: match (alarm.alarm.as_u64(), alarm.alarm.as_str()) {
                 (Some(1), _) | (_, Some("NOSPACE")) => AlarmKind::NoSpace,
@@ -248,7 +248,7 @@ pub fn parse_hash_kv(text: &str, endpoint: &str, revision: i64) -> Result<HashKv
         header: hash.header.into(),
         revision,
         hash: u32::try_from(hash.hash.0).map_err(|error| error.to_string())?,
-        compact_revision: hash.compact_revision.signed(),
+        compact_revision: hash.compact_revision.to_i64(),
     })
 }
 
@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_member_of_a_batch_never_answers_for_another() {
+    fn batch_entries_match_only_their_own_endpoint() {
         let health = r#"[{"endpoint":"a","health":true},{"endpoint":"b","health":false}]"#;
         assert_eq!(
             ["a", "b", "c"].map(|name| is_healthy(health, name)),
@@ -316,9 +316,9 @@ mod tests {
         let hash = r#"[{"Endpoint":"https://a:2379","HashKV":{"header":{"member_id":2},"hash":4294967295,"compact_revision":-1}}]"#;
         let read = parse_hash_kv(hash, "https://a:2379", 5).unwrap();
         assert_eq!((read.hash, read.compact_revision), (u32::MAX, -1));
-        for rubbish in ["", "Error: context deadline exceeded", "{\"header\":", "[]"] {
-            assert!(parse_member_list(rubbish).is_err(), "{rubbish}");
-            assert!(parse_status(rubbish, "x").is_err(), "{rubbish}");
+        for invalid in ["", "Error: context deadline exceeded", "{\"header\":", "[]"] {
+            assert!(parse_member_list(invalid).is_err(), "{invalid}");
+            assert!(parse_status(invalid, "x").is_err(), "{invalid}");
         }
     }
 }

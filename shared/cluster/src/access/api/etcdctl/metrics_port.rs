@@ -18,7 +18,7 @@ pub(super) async fn open(
     pod: &EtcdPod,
     limit: Duration,
 ) -> Result<(Box<dyn Stream>, Endpoint), String> {
-    let listener = listener(&pod.process.config)
+    let listener = plain_http_listener(&pod.process.config)
         .ok_or("etcd serves its metrics only over TLS, and there is no client certificate")?;
     let forward = port_forward(target, &pod.namespace, &pod.name, listener.port);
     match tokio::time::timeout(limit, forward).await {
@@ -32,19 +32,19 @@ pub(super) async fn open(
     }
 }
 
-fn listener(config: &EtcdConfig) -> Option<Endpoint> {
+fn plain_http_listener(config: &EtcdConfig) -> Option<Endpoint> {
     let flags = [
         "listen-metrics-urls",
         "listen-client-http-urls",
         "listen-client-urls",
     ];
-    let assumed = config
+    let rancher_default = config
         .get("config-file")
         .map(|_| RANCHER_METRICS_URL.to_owned());
     let urls = flags
         .into_iter()
         .flat_map(|flag| config.urls(flag))
-        .chain(assumed);
+        .chain(rancher_default);
     urls.filter_map(|url| Endpoint::parse(&url, true).ok())
         .find(|listener| !listener.tls)
 }
@@ -66,7 +66,7 @@ mod tests {
                 Some(2381),
             ),
         ] {
-            let found = listener(&EtcdConfig::from_command([flag], []));
+            let found = plain_http_listener(&EtcdConfig::from_command([flag], []));
             assert_eq!(found.map(|listener| listener.port), port, "{flag}");
         }
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Runs etcdctl in the etcd pods, and batches the queries for several members to save execs.
+
 mod protobuf;
 
 use std::collections::{HashMap, HashSet};
@@ -32,7 +34,8 @@ pub struct PodEtcdctl {
     pods: Vec<EtcdPod>,
     dial_timeout: Duration,
     command_timeout: Duration,
-    batch: Arc<Batch>,
+    /// Shared by all clones.
+    batch: Arc<BatchCache>,
 }
 
 /// How long a command for several members may take. etcdctl waits for each of them in turn.
@@ -41,13 +44,13 @@ const BATCH_TIMEOUT: Duration = Duration::from_millis(700);
 /// The output of commands that queried all running members at once, because an exec costs far more
 /// than a request. A member that is missing from the output is queried on its own.
 #[derive(Default)]
-struct Batch {
+struct BatchCache {
     /// `endpoint status` and `endpoint health`.
-    overview: OnceCell<(String, String)>,
+    status_and_health: OnceCell<(String, String)>,
     /// The revision, and `endpoint hashkv` at that revision.
     hashes: OnceCell<(i64, String)>,
-    /// The endpoints that have used the overview. A recheck needs new answers.
-    served: Mutex<HashSet<String>>,
+    /// The endpoints that have used `status_and_health`. A recheck needs new answers.
+    served_endpoints: Mutex<HashSet<String>>,
     /// The probes that were started ahead, and whose answers have not been used.
     started: Mutex<HashMap<Endpoint, JoinHandle<EtcdctlAnswers>>>,
 }
@@ -114,7 +117,7 @@ impl PodEtcdctl {
         endpoint: &Endpoint,
     ) -> Result<(Box<dyn Stream>, Endpoint), String> {
         let pod = self
-            .own_pod(endpoint)
+            .pod_at(endpoint)
             .ok_or("no running etcd pod has the member's address")?;
         metrics_port::open(&self.target, pod, self.command_timeout).await
     }
@@ -148,7 +151,7 @@ impl PodEtcdctl {
             .started
             .lock()
             .ok()
-            .and_then(|mut all| all.remove(endpoint));
+            .and_then(|mut probes| probes.remove(endpoint));
         if let Some(started) = started
             && let Ok(answers) = started.await
         {
@@ -160,7 +163,7 @@ impl PodEtcdctl {
     async fn query_all(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
         let list = self.query(endpoint, &["member", "list"], json::parse_member_list);
         let ((status, linearizable_read, alarms), member_list) =
-            tokio::join!(self.state(endpoint), list);
+            tokio::join!(self.query_status_read_and_alarms(endpoint), list);
         // A member that serves a linearizable read also serves a serializable one.
         let serializable_read = match &linearizable_read {
             Probe::Answered { value, took_ms } => Probe::Answered {
@@ -192,7 +195,7 @@ impl PodEtcdctl {
     }
 
     /// Queries the status, a linearizable read and the alarms of one endpoint.
-    async fn state(
+    async fn query_status_read_and_alarms(
         &self,
         endpoint: &Endpoint,
     ) -> (Probe<Status>, Probe<ReadProbe>, Probe<Vec<Alarm>>) {
@@ -227,7 +230,7 @@ impl PodEtcdctl {
     /// Returns the batched status if the member also passed `endpoint health`, a linearizable read.
     async fn healthy_status(&self, name: &str) -> Option<Status> {
         let endpoints = self.batch_endpoints();
-        let is_first = self.batch.served.lock().ok()?.insert(name.to_owned());
+        let is_first = self.batch.served_endpoints.lock().ok()?.insert(name.to_owned());
         if !is_first || !endpoints.iter().any(|endpoint| endpoint == name) {
             return None;
         }
@@ -237,14 +240,14 @@ impl PodEtcdctl {
                 self.run_batch(&endpoints, &["endpoint", "health"]),
             )
         };
-        let (statuses, health) = self.batch.overview.get_or_init(query).await;
+        let (statuses, health) = self.batch.status_and_health.get_or_init(query).await;
         let usable = json::is_healthy(health, name) && json::has_entry(statuses, name);
         json::parse_status(statuses, name).ok().filter(|_| usable)
     }
 
-    /// Returns the hash from the batch, which covers the members that were healthy in the overview.
+    /// Returns the hash from the batch, which covers the members that passed `endpoint health`.
     async fn batched_hash(&self, name: &str, revision: i64) -> Option<HashKv> {
-        let (_, health) = self.batch.overview.get()?;
+        let (_, health) = self.batch.status_and_health.get()?;
         let mut endpoints = self.batch_endpoints();
         endpoints.retain(|endpoint| json::is_healthy(health, endpoint));
         endpoints.iter().find(|endpoint| *endpoint == name)?;
@@ -256,20 +259,20 @@ impl PodEtcdctl {
                     .await,
             )
         };
-        let (at, hashes) = self.batch.hashes.get_or_init(query).await;
-        let usable = *at == revision && json::has_entry(hashes, name);
+        let (batch_revision, hashes) = self.batch.hashes.get_or_init(query).await;
+        let usable = *batch_revision == revision && json::has_entry(hashes, name);
         json::parse_hash_kv(hashes, name, revision)
             .ok()
             .filter(|_| usable)
     }
 
     fn batch_endpoints(&self) -> Vec<String> {
-        let first = |pod: &EtcdPod| {
+        let first_endpoint = |pod: &EtcdPod| {
             endpoints_of(&pod.process.config)
                 .first()
                 .map(Endpoint::to_string)
         };
-        self.pods.iter().filter_map(first).collect()
+        self.pods.iter().filter_map(first_endpoint).collect()
     }
 
     /// Runs a command for several endpoints. The output is empty if it could not be run.
@@ -319,8 +322,8 @@ impl PodEtcdctl {
                 format!("cannot query {name} with etcdctl, because no etcd pod is running"),
             );
         };
-        let own = pod.own_hosts().contains(&endpoint.host);
-        if let Some(other) = conflicting_endpoints(&pod.environment, endpoint, own) {
+        let is_pod_endpoint = pod.own_hosts().contains(&endpoint.host);
+        if let Some(other) = conflicting_endpoints(&pod.environment, endpoint, is_pod_endpoint) {
             return Probe::failed(
                 ProbeErrorKind::Other,
                 format!(
@@ -336,7 +339,7 @@ impl PodEtcdctl {
             dial_timeout: self.dial_timeout,
             // etcdctl retries until its deadline even if nothing listens, and a member whose pod is not
             // running is unlikely to respond.
-            command_timeout: if own {
+            command_timeout: if is_pod_endpoint {
                 self.command_timeout
             } else {
                 self.command_timeout.min(self.dial_timeout)
@@ -369,10 +372,10 @@ impl PodEtcdctl {
 
     /// Returns the pod at the endpoint's address, or else any running pod.
     fn pod_for(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
-        self.own_pod(endpoint).or_else(|| self.pods.first())
+        self.pod_at(endpoint).or_else(|| self.pods.first())
     }
 
-    fn own_pod(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
+    fn pod_at(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
         self.pods
             .iter()
             .find(|pod| pod.own_hosts().contains(&endpoint.host))

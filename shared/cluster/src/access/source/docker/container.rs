@@ -11,18 +11,18 @@ use serde_json::Value;
 ///
 /// RKE1 labels it; kubespray calls it `etcd1`; compose files name it as they like but run a
 /// program called `etcd`; the kubelet's containers carry the pod's container name.
-pub fn may_be_etcd(listed: &Value) -> bool {
-    if is_proxy(listed["Command"].as_str().unwrap_or_default()) {
+pub fn may_be_etcd(list_entry: &Value) -> bool {
+    if is_proxy(list_entry["Command"].as_str().unwrap_or_default()) {
         return false;
     }
-    let label = |name: &str| listed["Labels"][name].as_str();
+    let label = |name: &str| list_entry["Labels"][name].as_str();
     if let Some(name) = label("io.kubernetes.container.name") {
         return name == "etcd";
     }
     if let Some(name) = label("io.rancher.rke.container.name") {
         return name == "etcd";
     }
-    let command = listed["Command"].as_str().unwrap_or_default();
+    let command = list_entry["Command"].as_str().unwrap_or_default();
     let program = command
         .split_whitespace()
         .next()
@@ -32,18 +32,18 @@ pub fn may_be_etcd(listed: &Value) -> bool {
         return true;
     }
     // etcd may be started by a shell (`sh -c "exec etcd …"`) or by an entrypoint script.
-    let names = listed["Names"]
+    let names = list_entry["Names"]
         .as_array()
         .into_iter()
         .flatten()
         .filter_map(Value::as_str);
-    let image = listed["Image"].as_str().unwrap_or_default();
-    let mut named = names.map(|name| name.trim_start_matches('/'));
-    let etcd_name = |name: &str| {
+    let image = list_entry["Image"].as_str().unwrap_or_default();
+    let mut bare_names = names.map(|name| name.trim_start_matches('/'));
+    let is_etcd_name = |name: &str| {
         name.strip_prefix("etcd")
             .is_some_and(|rest| rest.chars().all(|c| c.is_ascii_digit()))
     };
-    named.any(etcd_name) || (image.contains("etcd") && command.contains("etcd --"))
+    bare_names.any(is_etcd_name) || (image.contains("etcd") && command.contains("etcd --"))
 }
 
 /// Whether a command line runs one of etcd's two subcommands, neither of which is a member.
@@ -66,7 +66,7 @@ pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
         command = words(&inspect["Args"]);
     }
     // With `sh -c "etcd --name …"`, the flags are inside one argument.
-    let inside: Vec<String> = command
+    let arguments: Vec<String> = command
         .iter()
         .flat_map(|word| {
             if word.contains("etcd ") && word.contains("--") {
@@ -78,7 +78,7 @@ pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
         .collect();
     let environment = words(&inspect["Config"]["Env"]);
     EtcdConfig::from_command(
-        inside.iter().map(String::as_str),
+        arguments.iter().map(String::as_str),
         environment.iter().map(String::as_str),
     )
 }
@@ -108,7 +108,7 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         "created" => ProcessState::Created,
         _ => ProcessState::Unknown,
     };
-    let ended = matches!(
+    let has_exited = matches!(
         process_state,
         ProcessState::Restarting | ProcessState::Exited
     );
@@ -139,7 +139,7 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         image: text(&inspect["Config"]["Image"]),
         state: process_state,
         state_text,
-        exit_code: exit_code.filter(|code| ended || *code != 0),
+        exit_code: exit_code.filter(|code| has_exited || *code != 0),
         oom_killed: flag("OOMKilled"),
         restart_count: inspect["RestartCount"].as_u64(),
         started_at: time(&state["StartedAt"]),
@@ -204,8 +204,8 @@ mod tests {
                 false,
             ),
         ];
-        for (listed, want) in cases {
-            assert_eq!(may_be_etcd(&listed), want, "{listed}");
+        for (list_entry, want) in cases {
+            assert_eq!(may_be_etcd(&list_entry), want, "{list_entry}");
         }
     }
 

@@ -45,6 +45,7 @@ pub struct EngineTarget {
 }
 
 impl EngineTarget {
+    /// Describes the engine as a node, if the user named it.
     pub(crate) fn named(&self) -> Option<NamedNode> {
         let place = self.engine.host().to_owned();
         let url = url::Url::parse(&place).ok();
@@ -72,12 +73,13 @@ pub fn targets(
     connect_timeout: Duration,
     deadline: Duration,
 ) -> Result<Vec<EngineTarget>, ShownError> {
-    let mut wanted: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
+    // Each entry has the node name, the options, and whether the user named the engine.
+    let mut engine_options: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
     for host in hosts {
         if host.is_pattern() {
             for (node, address) in nodes {
                 let url = host.expand(node, address);
-                wanted.push((
+                engine_options.push((
                     Some(node.clone()),
                     EngineOptions {
                         host: Some(url),
@@ -91,11 +93,11 @@ pub fn targets(
                 host: Some(host.url.clone()),
                 ..Default::default()
             };
-            wanted.push((host.node.clone(), options, true));
+            engine_options.push((host.node.clone(), options, true));
         }
     }
     if let Some(name) = context {
-        wanted.push((
+        engine_options.push((
             None,
             EngineOptions {
                 context: Some(name.to_owned()),
@@ -106,7 +108,7 @@ pub fn targets(
     }
     let environment = Environment::from_process();
     let mut targets = Vec::new();
-    for (node, options, is_named) in wanted {
+    for (node, options, is_named) in engine_options {
         // DOCKER_HOST and DOCKER_CONTEXT must not override an explicit flag.
         let environment = Environment {
             docker_host: None,
@@ -133,23 +135,23 @@ async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Val
         filters: label.into_iter().collect(),
     };
     let listed = engine.list_containers(&filter).await?;
-    let mut found = Vec::new();
+    let mut containers = Vec::new();
     for entry in listed.iter().filter(|entry| may_be_etcd(entry)) {
         if let Some(id) = entry["Id"].as_str() {
             match engine.inspect_container(id).await {
-                Ok(inspect) => found.push(inspect),
+                Ok(inspect) => containers.push(inspect),
                 // The container was removed between the two calls.
                 Err(EngineError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
     }
-    Ok(newest_of_each_member(found))
+    Ok(newest_of_each_member(containers))
 }
 
 /// Keeps one container for each member: a running one, or else the newest. Earlier replacements and the
 /// kubelet both leave stopped containers behind.
-fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
+fn newest_of_each_member(mut containers: Vec<Value>) -> Vec<Value> {
     let rank = |inspect: &Value| {
         let process = process_from_inspect(inspect, "");
         let alive = match process.state {
@@ -161,9 +163,9 @@ fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
             inspect["Created"].as_str().unwrap_or_default().to_owned(),
         )
     };
-    found.sort_by_key(|inspect| std::cmp::Reverse(rank(inspect)));
-    let mut seen = Vec::new();
-    found.retain(|inspect| {
+    containers.sort_by_key(|inspect| std::cmp::Reverse(rank(inspect)));
+    let mut seen_keys = Vec::new();
+    containers.retain(|inspect| {
         let config = process_from_inspect(inspect, "").config;
         let key = (
             config.get("name").unwrap_or("default").to_owned(),
@@ -178,26 +180,26 @@ fn newest_of_each_member(mut found: Vec<Value>) -> Vec<Value> {
                 None => String::new(),
             },
         );
-        let new = !seen.contains(&key);
-        seen.push(key);
-        new
+        let is_first = !seen_keys.contains(&key);
+        seen_keys.push(key);
+        is_first
     });
-    found
+    containers
 }
 
 /// Returns the containers of the target cluster, and the names of the others.
-fn split_by_cluster(found: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
-    let configs: Vec<EtcdConfig> = found.iter().map(config_from_inspect).collect();
-    let belong = in_target_cluster(&configs.iter().collect::<Vec<_>>(), ports);
-    let (mut own, mut others) = (Vec::new(), Vec::new());
-    for (inspect, belongs) in found.into_iter().zip(belong) {
+fn split_by_cluster(containers: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
+    let configs: Vec<EtcdConfig> = containers.iter().map(config_from_inspect).collect();
+    let is_in_target = in_target_cluster(&configs.iter().collect::<Vec<_>>(), ports);
+    let (mut target_containers, mut others) = (Vec::new(), Vec::new());
+    for (inspect, belongs) in containers.into_iter().zip(is_in_target) {
         if belongs {
-            own.push(inspect);
+            target_containers.push(inspect);
         } else {
             others.push(process_from_inspect(&inspect, "").name);
         }
     }
-    (own, others)
+    (target_containers, others)
 }
 
 /// Options for finding etcd containers.
@@ -221,37 +223,37 @@ pub struct DiscoveryOptions {
 pub fn spawn(
     targets: Vec<EngineTarget>,
     options: &DiscoveryOptions,
-    config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+    configs: &mpsc::UnboundedSender<ContainerConfig>,
     processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
 ) {
     for target in targets {
         let options = options.clone();
-        let config_channel = config_channel.clone();
+        let configs = configs.clone();
         let processes = processes.clone();
         tokio::spawn(async move {
             let place = target.engine.host().to_owned();
             // A busy node gets the full timeouts of `targets`, because its log may show the cause of
             // the failure. A silent node must not delay the report.
             let began = Instant::now();
-            let found = etcd_containers(&target.engine, options.label.as_deref());
+            let listing = etcd_containers(&target.engine, options.label.as_deref());
             // A firewall may reject only etcd's port, and do so immediately. ssh still needs time.
             let minimum_wait = tokio::time::sleep(options.dial_timeout);
-            let given_up =
+            let host_is_silent =
                 async { tokio::join!(options.silent.wait_until_silent(&place), minimum_wait) };
-            let found = tokio::select! {
-                found = found => found,
-                _ = given_up => Err(EngineError::TimedOut {
+            let containers = tokio::select! {
+                result = listing => result,
+                _ = host_is_silent => Err(EngineError::TimedOut {
                     host: place.clone(),
                     what: "the list of containers".to_owned(),
                     seconds: began.elapsed().as_secs(),
                 }),
             };
-            let found = found.map(|found| match options.with_neighbours {
-                true => (found, Vec::new()),
-                false => split_by_cluster(found, &options.ports),
+            let containers = containers.map(|containers| match options.with_neighbours {
+                true => (containers, Vec::new()),
+                false => split_by_cluster(containers, &options.ports),
             });
-            match found {
-                Ok((found, others)) if found.is_empty() => {
+            match containers {
+                Ok((containers, others)) if containers.is_empty() => {
                     let mut why = format!("{place} has no etcd container");
                     if !others.is_empty() {
                         why += &format!(" except for another etcd cluster ({})", others.join(", "));
@@ -259,14 +261,14 @@ pub fn spawn(
                     let error = ShownError::unknown(why);
                     let _ = processes.send(SourceResult::Missing { place, error });
                 }
-                Ok((found, _)) => {
-                    for inspect in found {
+                Ok((containers, _)) => {
+                    for inspect in containers {
                         let certificates = options.read_certificates;
                         observe_container(
                             &target,
                             inspect,
                             certificates,
-                            &config_channel,
+                            &configs,
                             &processes,
                         )
                         .await;
@@ -287,16 +289,16 @@ pub fn spawn(
 /// After the first certificate, the other engines get `confirm_timeout` to confirm it. If no container
 /// is found, this returns when the last engine has finished or timed out.
 pub async fn collect_endpoints(
-    config_channel: &mut mpsc::UnboundedReceiver<ContainerConfig>,
+    configs: &mut mpsc::UnboundedReceiver<ContainerConfig>,
     confirm_timeout: Duration,
 ) -> (Vec<Endpoint>, Option<TlsMaterial>) {
     let mut seeds: Vec<Endpoint> = Vec::new();
-    let mut found: Vec<TlsMaterial> = Vec::new();
+    let mut certificates: Vec<TlsMaterial> = Vec::new();
     let mut deadline: Option<Instant> = None;
     loop {
         let container = match deadline {
-            Some(at) => timeout_at(at, config_channel.recv()).await.unwrap_or(None),
-            None => config_channel.recv().await,
+            Some(instant) => timeout_at(instant, configs.recv()).await.unwrap_or(None),
+            None => configs.recv().await,
         };
         let Some(container) = container else { break };
         for endpoint in endpoints_of(&container.config) {
@@ -304,27 +306,27 @@ pub async fn collect_endpoints(
                 seeds.push(endpoint);
             }
         }
-        found.extend(container.tls);
+        certificates.extend(container.tls);
         let wait = if seeds.is_empty() {
             None
-        } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&found) {
+        } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&certificates) {
             Some(LATE_ENGINE_WAIT)
         } else {
-            let is_usable = found.iter().any(TlsMaterial::has_valid_certificate);
+            let is_usable = certificates.iter().any(TlsMaterial::has_valid_certificate);
             is_usable.then_some(confirm_timeout)
         };
         let limit = wait.map(|wait| Instant::now() + wait);
         deadline = deadline.into_iter().chain(limit).min();
     }
-    let best = client_certificate::best(&found);
-    (seeds, best.map(|index| found.swap_remove(index)))
+    let best = client_certificate::best(&certificates);
+    (seeds, best.map(|index| certificates.swap_remove(index)))
 }
 
 async fn observe_container(
     target: &EngineTarget,
     inspect: Value,
     read_certificates: bool,
-    config_channel: &mpsc::UnboundedSender<ContainerConfig>,
+    configs: &mpsc::UnboundedSender<ContainerConfig>,
     processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
 ) {
     let host = target.engine.host();
@@ -344,7 +346,7 @@ async fn observe_container(
         async {
             let tls = certificates.await;
             // The members can be probed while the log is still being read.
-            let _ = config_channel.send(ContainerConfig {
+            let _ = configs.send(ContainerConfig {
                 config: process.config.clone(),
                 tls,
             });
@@ -446,8 +448,8 @@ mod tests {
     use super::*;
 
     /// The engines answer further apart than [`LATE_ENGINE_WAIT`], and a last one never does.
-    async fn chosen(arrivals: &[&TlsMaterial], confirm_timeout: Duration) -> Option<TlsMaterial> {
-        let (sender, mut config_channel) = mpsc::unbounded_channel();
+    async fn chosen_certificate(arrivals: &[&TlsMaterial], confirm_timeout: Duration) -> Option<TlsMaterial> {
+        let (sender, mut configs) = mpsc::unbounded_channel();
         let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
         let engines = async {
             for &tls in arrivals {
@@ -457,7 +459,7 @@ mod tests {
             }
         };
         let ((seeds, tls), ()) = tokio::join!(
-            collect_endpoints(&mut config_channel, confirm_timeout),
+            collect_endpoints(&mut configs, confirm_timeout),
             engines
         );
         assert_eq!(seeds.len(), 1);
@@ -468,7 +470,7 @@ mod tests {
     async fn a_broken_node_that_answers_first_does_not_supply_the_certificate() {
         let [valid, broken @ ..] = &client_certificate::tests::examples();
         for broken in broken {
-            let tls = chosen(&[broken, valid, valid], Duration::from_secs(60)).await;
+            let tls = chosen_certificate(&[broken, valid, valid], Duration::from_secs(60)).await;
             assert_eq!(tls.as_ref(), Some(valid));
         }
     }
@@ -476,7 +478,7 @@ mod tests {
     #[tokio::test]
     async fn an_unconfirmed_certificate_is_used_if_the_other_engines_stay_silent() {
         let [valid, ..] = &client_certificate::tests::examples();
-        let tls = chosen(&[valid], LATE_ENGINE_WAIT).await;
+        let tls = chosen_certificate(&[valid], LATE_ENGINE_WAIT).await;
         assert_eq!(tls.as_ref(), Some(valid));
     }
 

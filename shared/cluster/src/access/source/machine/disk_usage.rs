@@ -8,19 +8,20 @@ use diagnosis::model::{DiskEntry, FileSystem};
 use futures_util::future::join_all;
 use machine::Machine;
 
+/// How many of the largest files and directories are reported.
 const MAX_ENTRIES: usize = 4;
 /// Measuring a node's container images can take minutes. `du` prints each entry when it is done.
-const MEASURING_SECONDS: &str = "2";
+const DU_TIMEOUT_SECONDS: &str = "2";
 
-/// Describes the fullest file system that holds one of `trees`, which are the member's own files.
+/// Describes the fullest file system that holds one of `etcd_dirs`, the member's own directories.
 pub(super) async fn read(
     machine: &dyn Machine,
     data_dir: &str,
-    trees: &[String],
+    etcd_dirs: &[String],
 ) -> Option<FileSystem> {
     let data_dir = machine.real_path(data_dir).await.ok()?;
-    let mut found = Vec::new();
-    for path in [&data_dir].into_iter().chain(trees) {
+    let mut file_systems = Vec::new();
+    for path in [&data_dir].into_iter().chain(etcd_dirs) {
         let command = [
             "df",
             "-B1",
@@ -28,34 +29,34 @@ pub(super) async fn read(
             path,
         ];
         let output = machine.run(&command).await.ok()?;
-        found.push((parse_df(&String::from_utf8_lossy(&output.stdout))?, path));
+        file_systems.push((parse_df(&String::from_utf8_lossy(&output.stdout))?, path));
     }
-    let (mut system, path) = found
+    let (mut file_system, path) = file_systems
         .into_iter()
-        .min_by_key(|(it, _)| (!it.is_out_of_inodes, it.free_bytes))?;
-    let mut directories = ancestors(path, &system.mount_point);
-    directories.retain(|directory| trees.iter().all(|tree| tree != directory));
+        .min_by_key(|(usage, _)| (!usage.is_out_of_inodes, usage.free_bytes))?;
+    let mut directories = ancestors(path, &file_system.mount_point);
+    directories.retain(|directory| etcd_dirs.iter().all(|etcd_dir| etcd_dir != directory));
     let results = join_all(
         directories
             .iter()
             .map(|directory| measure(machine, directory, &directories)),
     )
     .await;
-    system.is_fully_measured = results.iter().all(|(_, is_complete)| *is_complete);
+    file_system.is_fully_measured = results.iter().all(|(_, is_complete)| *is_complete);
     let entries = results.into_iter().flat_map(|(entries, _)| entries);
     let holds_data = |entry: &DiskEntry| {
-        trees
+        etcd_dirs
             .iter()
             .chain([path])
-            .any(|own| ancestors(own, "/").contains(&entry.path.as_str()))
+            .any(|data_path| ancestors(data_path, "/").contains(&entry.path.as_str()))
     };
-    system.largest = entries.filter(|entry| !holds_data(entry)).collect();
-    system.largest.sort_by_key(|entry| Reverse(entry.bytes));
-    system.largest.truncate(MAX_ENTRIES);
-    Some(system)
+    file_system.largest = entries.filter(|entry| !holds_data(entry)).collect();
+    file_system.largest.sort_by_key(|entry| Reverse(entry.bytes));
+    file_system.largest.truncate(MAX_ENTRIES);
+    Some(file_system)
 }
 
-/// The path and the directories above it, up to the mount point.
+/// Returns the path and the directories above it, up to the mount point.
 fn ancestors<'a>(path: &'a str, mount_point: &str) -> Vec<&'a str> {
     let parents = path
         .rmatch_indices('/')
@@ -63,23 +64,24 @@ fn ancestors<'a>(path: &'a str, mount_point: &str) -> Vec<&'a str> {
     [path]
         .into_iter()
         .chain(parents)
-        .filter(|it| it.len() >= mount_point.len())
+        .filter(|ancestor| ancestor.len() >= mount_point.len())
         .collect()
 }
 
-/// The entries of a directory, and whether all were measured. Those in `all` have their own call.
-async fn measure(machine: &dyn Machine, directory: &str, all: &[&str]) -> (Vec<DiskEntry>, bool) {
+/// Returns the sizes of a directory's entries of 1 MiB or more, and whether `du` succeeded.
+/// Subdirectories in `measured_dirs` are skipped, because each has its own call.
+async fn measure(machine: &dyn Machine, directory: &str, measured_dirs: &[&str]) -> (Vec<DiskEntry>, bool) {
     let mut command = vec![
         "timeout",
-        MEASURING_SECONDS,
+        DU_TIMEOUT_SECONDS,
         "du",
         "-xa0",
         "-B1",
         "-d1",
         "-t1M",
     ];
-    for below in all.iter().filter(|other| other.len() > directory.len()) {
-        command.extend(["--exclude", below]);
+    for subdirectory in measured_dirs.iter().filter(|other| other.len() > directory.len()) {
+        command.extend(["--exclude", subdirectory]);
     }
     command.push(directory);
     let output = machine.run(&command).await.unwrap_or_default();

@@ -29,14 +29,14 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
     use Distribution::{Etcdadm, K3s, Kubespray, Rke2};
     // Over ssh every read is a round trip, so all are tried at once. The first match wins.
     let known = join_all([
-        kubeadm(machine).boxed(),
-        rancher(machine, Rke2, &["rke2-server.service"]).boxed(),
-        rancher(machine, K3s, &["k3s.service", "k3s-*.service"]).boxed(),
+        detect_kubeadm(machine).boxed(),
+        detect_rancher(machine, Rke2, &["rke2-server.service"]).boxed(),
+        detect_rancher(machine, K3s, &["k3s.service", "k3s-*.service"]).boxed(),
         environment_file(machine, Some(Kubespray), "/etc/etcd.env").boxed(),
-        rke1(machine).boxed(),
+        detect_rke1(machine).boxed(),
         environment_file(machine, Some(Etcdadm), "/etc/etcd/etcd.env").boxed(),
-        canonical(machine).boxed(),
-        k0s(machine).boxed(),
+        detect_canonical(machine).boxed(),
+        detect_k0s(machine).boxed(),
     ]);
     let known = known.await.into_iter().flatten().next();
     let may_be_service = match &known {
@@ -57,7 +57,7 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
 /// Adds the systemd unit to an installation that was found, or finds an installation from its unit.
 async fn with_systemd_unit(
     machine: &dyn Machine,
-    found: Option<Installation>,
+    installation: Option<Installation>,
 ) -> Option<Installation> {
     let units = EtcdService::candidates(machine).await;
     let loaded = join_all(units.iter().map(|unit| EtcdService::load(machine, unit))).await;
@@ -70,12 +70,12 @@ async fn with_systemd_unit(
     }
     services.retain(|(unit, service)| {
         // Installing a package leaves a unit behind, even where etcd runs in another way.
-        let is_used = unit.get("ActiveState") != "inactive" && found.is_none()
+        let is_used = unit.get("ActiveState") != "inactive" && installation.is_none()
             || service.config.get("initial-advertise-peer-urls").is_some();
         is_used
-            && found
+            && installation
                 .as_ref()
-                .is_none_or(|found| may_share_cluster(&found.config, &service.config))
+                .is_none_or(|installation| may_share_cluster(&installation.config, &service.config))
     });
     services.sort_by_key(|(unit, _)| (unit.is_down(), unit.get("UnitFileState") != "enabled"));
     let configs: Vec<_> = services
@@ -87,12 +87,12 @@ async fn with_systemd_unit(
         .position(|is_target| *is_target)
     else {
         // The state and the log of a unit are useful even if it cannot be interpreted.
-        let mut found = found?;
-        let usual = ["etcd.service", "etcd-member.service"]
+        let mut installation = installation?;
+        let standard_unit = ["etcd.service", "etcd-member.service"]
             .into_iter()
             .find(|name| unparsed_units.contains(name));
-        found.unit = found.unit.or(usual.map(str::to_owned));
-        return Some(found);
+        installation.unit = installation.unit.or(standard_unit.map(str::to_owned));
+        return Some(installation);
     };
     let (unit, service) = services.swap_remove(index);
     let files = unit
@@ -101,16 +101,16 @@ async fn with_systemd_unit(
     let config_file = service.config.config_file.as_deref();
     Some(Installation {
         unit_files: files.chain(config_file).map(str::to_owned).collect(),
-        distribution: found.and_then(|found| found.distribution),
+        distribution: installation.and_then(|installation| installation.distribution),
         file: unit.get("FragmentPath").to_owned(),
         unit: Some(unit.name().to_owned()),
-        certificates: certificates(machine, "", &service.environment, &service.config).await,
+        certificates: find_client_certificate_paths(machine, "", &service.environment, &service.config).await,
         config: service.config,
     })
 }
 
 /// Reads kubeadm's manifest, also where a replacement keeps it while the member is stopped.
-async fn kubeadm(machine: &dyn Machine) -> Option<Installation> {
+async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
     for file in [
         "/etc/kubernetes/manifests/etcd.yaml",
         "/etc/kubernetes/kubectl-etcd/etcd.yaml.new",
@@ -137,7 +137,8 @@ async fn kubeadm(machine: &dyn Machine) -> Option<Installation> {
     None
 }
 
-async fn rancher(
+/// Detects an RKE2 or k3s server that runs etcd. `units` are the patterns of its unit names.
+async fn detect_rancher(
     machine: &dyn Machine,
     distribution: Distribution,
     units: &[&str],
@@ -181,6 +182,7 @@ async fn rancher(
     })
 }
 
+/// Detects an etcd whose `ETCD_*` variables are in `file`.
 async fn environment_file(
     machine: &dyn Machine,
     distribution: Option<Distribution>,
@@ -191,7 +193,7 @@ async fn environment_file(
     if let Some(path) = &config.config_file {
         config = read_config_file(machine, "", path).await?;
     }
-    let certificates = certificates(machine, "", &environment, &config).await;
+    let certificates = find_client_certificate_paths(machine, "", &environment, &config).await;
     (!config.flags.is_empty()).then(|| Installation {
         unit_files: Vec::new(),
         distribution,
@@ -204,7 +206,7 @@ async fn environment_file(
 
 /// Detects RKE1, which keeps only certificates on disk, named after the address with dashes (rke,
 /// pki/pki.go). Every node has those of all members, and any of them works for a client.
-async fn rke1(machine: &dyn Machine) -> Option<Installation> {
+async fn detect_rke1(machine: &dyn Machine) -> Option<Installation> {
     let directory = "/etc/kubernetes/ssl";
     let names = machine.list(directory).await.ok()?;
     let dashed = names
@@ -228,11 +230,11 @@ async fn rke1(machine: &dyn Machine) -> Option<Installation> {
 }
 
 /// Reads the arguments of the Canonical Kubernetes snap, which has one flag on each line.
-async fn canonical(machine: &dyn Machine) -> Option<Installation> {
+async fn detect_canonical(machine: &dyn Machine) -> Option<Installation> {
     let file = "/var/snap/k8s/common/args/etcd";
     let flags = read_assignments(machine, file).await;
     let config = EtcdConfig::from_command(flags.iter().map(String::as_str), []);
-    let certificates = certificates(machine, "", &[], &config).await;
+    let certificates = find_client_certificate_paths(machine, "", &[], &config).await;
     (!flags.is_empty()).then(|| Installation {
         unit_files: Vec::new(),
         distribution: Some(Distribution::Canonical),
@@ -244,7 +246,7 @@ async fn canonical(machine: &dyn Machine) -> Option<Installation> {
 }
 
 /// Assumes the default settings of k0s, which generates etcd's flags and does not store them.
-async fn k0s(machine: &dyn Machine) -> Option<Installation> {
+async fn detect_k0s(machine: &dyn Machine) -> Option<Installation> {
     let data = "/var/lib/k0s/etcd";
     machine.metadata(data).await.ok()?;
     let host = machine
@@ -301,7 +303,7 @@ async fn from_running_process(machine: &dyn Machine, search: Search) -> Option<I
             .filter(|_| is_service(&server))
             .map(|unit| format!("{unit}.service")),
         file: format!("/proc/{}", server.pid),
-        certificates: certificates(machine, &root, &server.environment, &server.config).await,
+        certificates: find_client_certificate_paths(machine, &root, &server.environment, &server.config).await,
         config: server.config,
     })
 }
@@ -312,7 +314,7 @@ fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
 
 /// Returns the first candidate whose key exists, or else the last, so that an error names a configured
 /// file.
-async fn certificates(
+async fn find_client_certificate_paths(
     machine: &dyn Machine,
     root: &str,
     environment: &[String],

@@ -28,24 +28,24 @@ pub async fn processes(
     installation: &Installation,
 ) -> Vec<ProcessObservation> {
     let is_same_cluster = |config: &EtcdConfig| may_share_cluster(&installation.config, config);
-    let (running, ids, pod_logs, mut service) = tokio::join!(
+    let (running, container_ids, pod_logs, mut service) = tokio::join!(
         running_servers(machine),
         machine.list(DOCKER_CONTAINERS),
         pod_logs(machine),
         observe_service(machine, installation)
     );
-    let (mut running, ids) = (running.unwrap_or_default(), ids.unwrap_or_default());
+    let (mut running, container_ids) = (running.unwrap_or_default(), container_ids.unwrap_or_default());
     running.retain(|server| is_same_cluster(&server.config));
 
     let containers = join_all(
-        ids.iter()
+        container_ids.iter()
             .map(|id| observe_container(machine, id, &running)),
     )
     .await;
-    let mut found: Vec<_> = containers.into_iter().flatten().collect();
-    found.retain(|container| is_same_cluster(&container.config));
-    if !found.is_empty() {
-        return found;
+    let mut observations: Vec<_> = containers.into_iter().flatten().collect();
+    observations.retain(|container| is_same_cluster(&container.config));
+    if !observations.is_empty() {
+        return observations;
     }
 
     let is_static_pod = installation.manifest_directory().is_some()
@@ -84,7 +84,7 @@ pub async fn processes(
         else {
             let name = server.unit.as_deref().unwrap_or("etcd");
             let log = journal_tail(machine, name).await;
-            found.push(ProcessObservation {
+            observations.push(ProcessObservation {
                 id: Some(server.pid.to_string()),
                 ..local_process(machine, name, state_of(server), &server.config, log)
             });
@@ -98,7 +98,7 @@ pub async fn processes(
             unit_process.config = server.config.clone();
         }
         unit_process.id = Some(server.pid.to_string());
-        found.push(unit_process);
+        observations.push(unit_process);
     }
     // Only the unit can be reported if etcd is down, about to restart, or embedded in k3s.
     if running.is_empty()
@@ -112,12 +112,12 @@ pub async fn processes(
                 "Not running; k0s restarts it".to_owned(),
             );
         }
-        found.push(service);
+        observations.push(service);
     }
-    if found.is_empty() && !is_static_pod {
-        found.extend(observe_from_journal(machine, installation).await);
+    if observations.is_empty() && !is_static_pod {
+        observations.extend(observe_from_journal(machine, installation).await);
     }
-    found
+    observations
 }
 
 /// Observes a unit through its journal alone, which is readable when systemd does not respond.
@@ -178,7 +178,7 @@ async fn start_hazard(
     }
     let distribution = installation
         .distribution
-        .filter(|found| found.joins_itself())?;
+        .filter(|distribution| distribution.joins_itself())?;
     let server = RancherServer::load(machine, distribution, Some(unit))
         .await
         .ok()?;
@@ -220,7 +220,7 @@ async fn observe_container(
     let state = stored.get_mut("State").filter(|state| state.is_object())?;
     let has_started = state["StartedAt"]
         .as_str()
-        .is_some_and(|at| !at.starts_with("0001-"));
+        .is_some_and(|time| !time.starts_with("0001-"));
     let status = ["Restarting", "Paused", "Running"]
         .into_iter()
         .find(|flag| state[flag] == true)

@@ -68,15 +68,16 @@ fn parse_addresses(text: &str) -> Vec<HostAddress> {
     let parse = |line: &str| {
         let words: Vec<_> = line.split_whitespace().collect();
         let (interface, address) = (words.get(1)?, words.get(3)?.split('/').next()?);
-        let is_own = *interface != "kube-ipvs0" && words.contains(&"global");
+        let is_node_address = *interface != "kube-ipvs0" && words.contains(&"global");
         Some(HostAddress {
-            address: address.parse().ok().filter(|_| is_own)?,
+            address: address.parse().ok().filter(|_| is_node_address)?,
             interface: (*interface).to_owned(),
         })
     };
     text.lines().filter_map(parse).collect()
 }
 
+/// Lists the configuration files that may contain the node's address.
 async fn settings_files(machine: &dyn Machine, installation: &Installation) -> Vec<String> {
     let candidates = match installation.distribution {
         Some(Distribution::Kubeadm) => KUBEADM_FILES,
@@ -113,7 +114,7 @@ async fn certificates(
 ) -> (Vec<CertificateFile>, Vec<String>) {
     use CertificateRole::{ApiServer, Ca, Client, Peer, Server};
     let (etcd, api_server) = (&installation.config, &api_server_flags(machine).await);
-    let named = [
+    let configured = [
         (etcd, Server, ["cert-file", "key-file", "trusted-ca-file"]),
         (
             etcd,
@@ -131,7 +132,7 @@ async fn certificates(
             ["tls-cert-file", "tls-private-key-file", "client-ca-file"],
         ),
     ];
-    let named = named.into_iter().filter_map(|(config, role, flags)| {
+    let configured = configured.into_iter().filter_map(|(config, role, flags)| {
         let [path, key, ca] = flags.map(|flag| config.get(flag));
         Some(CertificatePaths {
             role,
@@ -140,48 +141,48 @@ async fn certificates(
             ca,
         })
     });
-    let mut wanted: Vec<_> = named.collect();
+    let mut to_load: Vec<_> = configured.collect();
     // The client certificate that this tool uses. On kubeadm it is that of the health check.
     if let Some([ca, path, key]) = &installation.certificates
-        && wanted.iter().all(|known| known.path != path)
+        && to_load.iter().all(|known| known.path != path)
     {
         let (key, ca) = (Some(key.as_str()), Some(ca.as_str()));
-        wanted.push(CertificatePaths {
+        to_load.push(CertificatePaths {
             role: Client,
             path,
             key,
             ca,
         });
     }
-    let of_etcd = wanted.iter().filter(|it| it.role != ApiServer);
-    let mut authorities: Vec<_> = of_etcd.filter_map(|it| it.ca).collect();
+    let etcd_certificates = to_load.iter().filter(|paths| paths.role != ApiServer);
+    let mut authorities: Vec<_> = etcd_certificates.filter_map(|paths| paths.ca).collect();
     authorities.sort_unstable();
     authorities.dedup();
-    wanted.extend(authorities.into_iter().map(|path| CertificatePaths {
+    to_load.extend(authorities.into_iter().map(|path| CertificatePaths {
         role: Ca,
         path,
         key: None,
         ca: Some(path),
     }));
     let files = join_all(
-        wanted
+        to_load
             .iter()
-            .map(|wanted| load_certificate(machine, wanted)),
+            .map(|paths| load_certificate(machine, paths)),
     )
     .await;
-    let mut empty = Vec::new();
-    for (wanted, file) in wanted.iter().zip(&files) {
-        let path = wanted.path.to_owned();
+    let mut empty_paths = Vec::new();
+    for (paths, file) in to_load.iter().zip(&files) {
+        let path = paths.path.to_owned();
         if file.is_none()
-            && wanted.role != ApiServer
-            && !empty.contains(&path)
+            && paths.role != ApiServer
+            && !empty_paths.contains(&path)
             && let Ok(text) = machine.read_text(&path).await
             && !text.contains("-----END CERTIFICATE-----")
         {
-            empty.push(path);
+            empty_paths.push(path);
         }
     }
-    (files.into_iter().flatten().collect(), empty)
+    (files.into_iter().flatten().collect(), empty_paths)
 }
 
 async fn api_server_flags(machine: &dyn Machine) -> EtcdConfig {
@@ -192,38 +193,39 @@ async fn api_server_flags(machine: &dyn Machine) -> EtcdConfig {
     EtcdConfig::from_command(words.flatten().map(String::as_str), [])
 }
 
+/// Parses a certificate, and finds the files with which it could be issued again.
 async fn load_certificate(
     machine: &dyn Machine,
-    wanted: &CertificatePaths<'_>,
+    paths: &CertificatePaths<'_>,
 ) -> Option<CertificateFile> {
-    let ca_key = wanted.ca.and_then(|ca| match ca.strip_suffix(".pem") {
+    let ca_key = paths.ca.and_then(|ca| match ca.strip_suffix(".pem") {
         Some(stem) => Some(format!("{stem}-key.pem")),
         None => Some(format!("{}.key", ca.strip_suffix(".crt")?)),
     });
     let has_ca_key = async { machine.metadata(ca_key.as_ref()?).await.ok() };
-    let (text, has_ca_key) = tokio::join!(machine.read_text(wanted.path), has_ca_key);
+    let (text, has_ca_key) = tokio::join!(machine.read_text(paths.path), has_ca_key);
     let text = text.ok()?;
-    let all = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
-    let mut all: Vec<_> = all.filter_map(|der| certificate_facts(&der).ok()).collect();
+    let chain = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
+    let mut chain: Vec<_> = chain.filter_map(|der| certificate_facts(&der).ok()).collect();
     // A bundle can keep an expired CA beside its successor.
-    if wanted.role == CertificateRole::Ca {
-        all.sort_by_key(|facts| std::cmp::Reverse(facts.not_after));
+    if paths.role == CertificateRole::Ca {
+        chain.sort_by_key(|facts| std::cmp::Reverse(facts.not_after));
     }
     // openssl writes one certificate, so a chain, a bundle or a key in the same file would be lost.
-    let ca = wanted
+    let ca = paths
         .ca
         .filter(|_| text.matches("-----BEGIN ").count() == 1);
     let signing = has_ca_key.and(ca_key).zip(ca);
     Some(CertificateFile {
-        role: wanted.role,
-        path: wanted.path.to_owned(),
-        facts: all.into_iter().next()?,
+        role: paths.role,
+        path: paths.path.to_owned(),
+        facts: chain.into_iter().next()?,
         request: ca.map(|ca| RequestFiles {
-            key: wanted.key.map(str::to_owned),
+            key: paths.key.map(str::to_owned),
             ca: ca.to_owned(),
         }),
         signing: signing.map(|(ca_key, ca)| SigningFiles {
-            key: wanted.key.map_or_else(|| ca_key.clone(), str::to_owned),
+            key: paths.key.map_or_else(|| ca_key.clone(), str::to_owned),
             ca: ca.to_owned(),
             ca_key,
         }),
@@ -245,7 +247,7 @@ mod tests {
         let found = parse_addresses(text);
         let found: Vec<_> = found
             .iter()
-            .map(|it| format!("{} {}", it.interface, it.address))
+            .map(|entry| format!("{} {}", entry.interface, entry.address))
             .collect();
         assert_eq!(
             found,

@@ -71,13 +71,14 @@ pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
         .saturating_sub(TAIL_BYTES);
     let bytes = machine.read_range(path, offset, TAIL_BYTES).await.ok()?;
     let text = String::from_utf8_lossy(&bytes);
-    let whole_lines = text.lines().skip(usize::from(offset > 0));
+    // A read from the middle of the file can start inside a line.
+    let complete_lines = text.lines().skip(usize::from(offset > 0));
     Some(LogTail {
         source: match machine.is_local() {
             true => path.to_owned(),
             false => format!("{path} on {}", machine.name()),
         },
-        lines: whole_lines.map(str::to_owned).collect(),
+        lines: complete_lines.map(str::to_owned).collect(),
     })
 }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Finds the running etcd servers in a machine's `/proc`.
+
 use std::io;
 
 use diagnosis::model::EtcdConfig;
@@ -12,10 +14,10 @@ use crate::access::source::docker::container::is_proxy;
 /// An etcd server process, in a container or not.
 pub struct RunningServer {
     pub pid: u32,
-    /// Whether a signal has suspended it.
+    /// Whether a signal has suspended the process.
     pub is_suspended: bool,
     pub config: EtcdConfig,
-    /// Its systemd unit, without `.service`.
+    /// The process's systemd unit, without `.service`.
     pub unit: Option<String>,
     pub(super) environment: Vec<String>,
 }
@@ -23,12 +25,12 @@ pub struct RunningServer {
 /// Lists the etcd servers among the machine's processes.
 pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningServer>> {
     let ids = machine.process_ids(&["etcd"]).await?;
-    let servers = join_all(ids.into_iter().map(|pid| server(machine, pid))).await;
+    let servers = join_all(ids.into_iter().map(|pid| read_server(machine, pid))).await;
     machine.check_connection()?;
     Ok(servers.into_iter().flatten().collect())
 }
 
-async fn server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
+async fn read_server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
     let [stat, cgroup, root] = ["stat", "cgroup", "root"].map(|name| format!("/proc/{pid}/{name}"));
     let (command, environment, stat, cgroup) = tokio::join!(
         machine.process_strings(pid, "cmdline"),

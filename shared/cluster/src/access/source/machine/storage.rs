@@ -26,14 +26,14 @@ const SANDBOX_SETTINGS: [&str; 5] = [
     "TemporaryFileSystem",
 ];
 
-/// How the process sees the node.
-struct Environment {
+/// The user and the mounts with which the etcd process runs.
+struct ProcessContext {
     user: Option<String>,
-    /// In Docker's format. `None` if the process uses the node's paths.
+    /// The mounts, in Docker's format. `None` if the process uses the node's paths.
     mounts: Option<Vec<Value>>,
 }
 
-impl Environment {
+impl ProcessContext {
     fn host_path(&self, path: &str) -> Option<String> {
         let path = match &self.mounts {
             Some(mounts) => host_path(&mounts.iter().collect::<Vec<_>>(), path)?,
@@ -59,47 +59,47 @@ pub(super) async fn read(
         return None;
     }
     let data_dir = process.config.get("data-dir")?;
-    let environment = match process.kind {
-        ProcessKind::DockerContainer => container_environment(machine, process).await?,
-        ProcessKind::Pod => pod_environment(machine.as_ref(), installation?).await?,
+    let context = match process.kind {
+        ProcessKind::DockerContainer => container_context(machine, process).await?,
+        ProcessKind::Pod => pod_context(machine.as_ref(), installation?).await?,
         ProcessKind::LocalProcess => {
-            unit_environment(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
+            unit_context(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await?
         }
     };
     let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
     let parents: Vec<_> = parents
-        .filter_map(|(end, _)| environment.host_path(data_dir.get(..end)?))
+        .filter_map(|(end, _)| context.host_path(data_dir.get(..end)?))
         .collect();
-    let (machine, data_dir) = (machine.as_ref(), environment.host_path(data_dir)?);
+    let (machine, data_dir) = (machine.as_ref(), context.host_path(data_dir)?);
     let wal_dir = match process
         .config
         .get("wal-dir")
         .filter(|path| !path.is_empty())
     {
-        Some(path) => Some(environment.host_path(path)?),
+        Some(path) => Some(context.host_path(path)?),
         None => None,
     };
-    let member = format!("{data_dir}/member");
+    let member_dir = format!("{data_dir}/member");
     let mut facts = StorageFacts {
-        is_empty: is_absent(machine, &format!("{member}/snap/db")).await
+        is_empty: is_absent(machine, &format!("{member_dir}/snap/db")).await
             && is_absent(
                 machine,
-                wal_dir.as_ref().unwrap_or(&format!("{member}/wal")),
+                wal_dir.as_ref().unwrap_or(&format!("{member_dir}/wal")),
             )
             .await,
         data_dir,
         wal_dir,
         ..StorageFacts::default()
     };
-    let mut trees = Vec::new();
-    for path in facts.wal_dir.iter().chain([&member]) {
-        trees.extend(machine.real_path(path).await);
+    let mut etcd_dirs = Vec::new();
+    for path in facts.wal_dir.iter().chain([&member_dir]) {
+        etcd_dirs.extend(machine.real_path(path).await);
     }
     if is_full {
-        facts.file_system = disk_usage::read(machine, &facts.data_dir, &trees).await;
+        facts.file_system = disk_usage::read(machine, &facts.data_dir, &etcd_dirs).await;
     }
-    if let Some(user) = environment.user {
-        facts.ownership = ownership(machine, &facts.data_dir, &parents, trees, user).await;
+    if let Some(user) = context.user {
+        facts.ownership = ownership(machine, &facts.data_dir, &parents, etcd_dirs, user).await;
     }
     Some(facts)
 }
@@ -111,11 +111,11 @@ async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
         .is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
-async fn unit_environment(
+async fn unit_context(
     machine: &dyn Machine,
     name: &str,
     data_dir: &str,
-) -> Option<Environment> {
+) -> Option<ProcessContext> {
     let unit = Unit::list(machine, &[name]).await.ok()?.pop()?;
     let is_set = |property| !matches!(unit.get(property), "" | "no");
     if SANDBOX_SETTINGS.into_iter().any(is_set)
@@ -125,16 +125,16 @@ async fn unit_environment(
     }
     // A unit that runs as root may start etcd as another user, as k0s and RKE2 do.
     let user = Some(unit.get("User")).filter(|user| !matches!(*user, "" | "root" | "0"));
-    Some(Environment {
+    Some(ProcessContext {
         user: user.map(str::to_owned),
         mounts: None,
     })
 }
 
-async fn container_environment(
+async fn container_context(
     machine: &Arc<dyn Machine>,
     process: &ProcessObservation,
-) -> Option<Environment> {
+) -> Option<ProcessContext> {
     let engine = machine.docker_engine().await?;
     let container = engine.inspect_container(process.id.as_ref()?).await.ok()?;
     // A user name only has a meaning inside the image. With `userns-remap`, the same holds for an
@@ -143,43 +143,43 @@ async fn container_environment(
         .as_str()
         .unwrap_or_default()
         .split('/');
-    let is_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
-    let is_remapped = directories.any(|name| name.contains('.') && name.split('.').all(is_id));
+    let is_non_root_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
+    let is_remapped = directories.any(|name| name.contains('.') && name.split('.').all(is_non_root_id));
     let user = container["Config"]["User"]
         .as_str()
         .and_then(|user| user.split(':').next());
-    Some(Environment {
+    Some(ProcessContext {
         user: user
-            .filter(|user| is_id(user) && !is_remapped)
+            .filter(|user| is_non_root_id(user) && !is_remapped)
             .map(str::to_owned),
         mounts: Some(mounts(&container).into_iter().cloned().collect()),
     })
 }
 
-async fn pod_environment(
+async fn pod_context(
     machine: &dyn Machine,
     installation: &Installation,
-) -> Option<Environment> {
+) -> Option<ProcessContext> {
     if installation.manifest_directory().is_none() {
         // RKE2 mounts the directory at the same path.
-        return Some(Environment {
+        return Some(ProcessContext {
             user: None,
             mounts: None,
         });
     }
     let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
-    let container = spec.containers.iter().find(|it| it.name == "etcd")?;
+    let container = spec.containers.iter().find(|container| container.name == "etcd")?;
     let mounts = container.volume_mounts.iter().flatten().filter_map(|mount| {
-        let volume = spec.volumes.iter().flatten().find(|it| it.name == mount.name)?;
+        let volume = spec.volumes.iter().flatten().find(|volume| volume.name == mount.name)?;
         let source = volume.host_path.as_ref().filter(|_| mount.sub_path.is_none())?;
         Some(json!({ "Source": source.path.trim_end_matches('/'), "Destination": mount.mount_path }))
     });
-    let own = container
+    let container_user = container
         .security_context
         .as_ref()
-        .and_then(|it| it.run_as_user);
-    let user = own.or_else(|| spec.security_context.as_ref()?.run_as_user);
-    Some(Environment {
+        .and_then(|context| context.run_as_user);
+    let user = container_user.or_else(|| spec.security_context.as_ref()?.run_as_user);
+    Some(ProcessContext {
         user: user.map(|id| id.to_string()),
         mounts: Some(mounts.collect()),
     })
@@ -190,12 +190,13 @@ async fn ownership(
     machine: &dyn Machine,
     data_dir: &str,
     parents: &[String],
-    trees: Vec<String>,
+    etcd_dirs: Vec<String>,
     user: String,
 ) -> Option<Ownership> {
+    // These are `find` expressions, which follow `! -user USER`.
     const OWNER_LACKS_ACCESS: &str = "-o ! -perm -600 -o -type d ! -perm -700";
     const OTHERS_CANNOT_ENTER: &str = "! -perm -001 ( ! -perm -010 -o -gid 0 )";
-    let directory = find_inaccessible(
+    let inaccessible_data_dir = find_inaccessible(
         machine,
         &[data_dir.to_owned()],
         "0",
@@ -203,16 +204,17 @@ async fn ownership(
         OWNER_LACKS_ACCESS,
     )
     .await?;
-    let below = find_inaccessible(machine, &trees, "2", &user, OWNER_LACKS_ACCESS).await?;
+    let inaccessible_file = find_inaccessible(machine, &etcd_dirs, "2", &user, OWNER_LACKS_ACCESS).await?;
     Some(Ownership {
-        obstacle: directory.or(below),
+        obstacle: inaccessible_data_dir.or(inaccessible_file),
         closed_parent: find_inaccessible(machine, parents, "0", &user, OTHERS_CANNOT_ENTER).await?,
         user,
-        trees,
+        trees: etcd_dirs,
     })
 }
 
-/// The first file that matches `! -user USER CONDITION`. The outer `None` means that the search failed.
+/// Runs `find`, and returns the first file that matches `! -user USER CONDITION`. The outer `None`
+/// means that the search failed.
 async fn find_inaccessible(
     machine: &dyn Machine,
     paths: &[String],
@@ -232,7 +234,7 @@ async fn find_inaccessible(
         .run(&command)
         .await
         .ok()
-        .filter(|it| it.code == Some(0))?;
+        .filter(|output| output.code == Some(0))?;
     let text = String::from_utf8_lossy(&output.stdout);
     let [owner, mode, path] = text.splitn(3, ':').collect::<Vec<_>>()[..] else {
         return Some(None);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Collects the etcd processes, endpoints, certificates and host facts of one machine.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,47 +32,47 @@ pub struct Survey {
 pub async fn survey(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
-    given: &TlsMaterial,
+    given_tls: &TlsMaterial,
     options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
     let (mut survey, host) = tokio::join!(
-        find_processes(machine, installation, given, options, call_timeout),
+        find_processes(machine, installation, given_tls, options, call_timeout),
         async { host::read(machine.as_ref(), installation?).await },
     );
     if let Some((installation, host)) = installation.zip(host) {
-        add_host(machine, installation, &host, &mut survey).await;
+        attach_host_facts(machine, installation, &host, &mut survey).await;
     }
     let reads = survey.processes.iter_mut().map(async |process| {
         let read = storage::read(machine, installation, process);
-        if let Ok(Some(found)) = tokio::time::timeout(call_timeout, read).await {
-            process.host.get_or_insert_default().storage = Some(found);
+        if let Ok(Some(storage_facts)) = tokio::time::timeout(call_timeout, read).await {
+            process.host.get_or_insert_default().storage = Some(storage_facts);
         }
     });
     futures_util::future::join_all(reads).await;
     survey
 }
 
-async fn add_host(
+async fn attach_host_facts(
     machine: &Arc<dyn Machine>,
     installation: &Installation,
     host: &HostFacts,
     survey: &mut Survey,
 ) {
-    let is_own = |process: &&mut ProcessObservation| {
+    let is_same_cluster = |process: &&mut ProcessObservation| {
         may_share_cluster(&installation.config, &process.config)
     };
-    for process in survey.processes.iter_mut().filter(is_own) {
+    for process in survey.processes.iter_mut().filter(is_same_cluster) {
         let mut host = host.clone();
         if process.kind == ProcessKind::Pod && process.restart_count > Some(0) {
             host.kubelet = kubelet::read(machine.as_ref(), &process.name, &installation.file).await;
         }
-        let end = host
+        let termination = host
             .kubelet
             .as_ref()
-            .and_then(|it| it.last_termination.as_ref());
-        if let Some(end) = end.filter(|end| end.reason.as_deref() == Some("OOMKilled")) {
-            (process.oom_killed, process.finished_at) = (true, end.finished_at);
+            .and_then(|facts| facts.last_termination.as_ref());
+        if let Some(termination) = termination.filter(|termination| termination.reason.as_deref() == Some("OOMKilled")) {
+            (process.oom_killed, process.finished_at) = (true, termination.finished_at);
         }
         process.host = Some(host);
     }
@@ -80,7 +82,7 @@ async fn add_host(
 async fn find_processes(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
-    given: &TlsMaterial,
+    given_tls: &TlsMaterial,
     mut options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
@@ -91,7 +93,7 @@ async fn find_processes(
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
         machine.docker_engine(),
-        async { Some(installation?.tls(machine.as_ref(), given).await) },
+        async { Some(installation?.tls(machine.as_ref(), given_tls).await) },
         async {
             manifest_folder::load(machine.as_ref(), installation?.manifest_directory()?).await
         },
@@ -101,20 +103,20 @@ async fn find_processes(
         is_named: false,
         engine: engine.with_deadline(call_timeout),
     });
-    let ((config_channel, mut config_receiver), (sender, mut arrivals)) =
+    let ((config_sender, mut config_receiver), (sender, mut results)) =
         (mpsc::unbounded_channel(), mpsc::unbounded_channel());
     docker::spawn(
         target.into_iter().collect(),
         &options,
-        &config_channel,
+        &config_sender,
         &sender,
     );
-    drop((config_channel, sender));
+    drop((config_sender, sender));
     let (_, container_tls) =
         docker::collect_endpoints(&mut config_receiver, options.dial_timeout).await;
     let (mut processes, mut engine_failure) = (Vec::new(), None);
-    while let Some(arrival) = arrivals.recv().await {
-        match arrival {
+    while let Some(result) = results.recv().await {
+        match result {
             SourceResult::Found(process) => processes.push(process),
             missing => engine_failure = Some(missing),
         }

@@ -15,6 +15,8 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::discovery::NodeVisit;
 
+/// Clears the `signing` files of each certificate whose CA key is unusable, if several nodes have a
+/// key.
 pub async fn rule_out_wrong_ca_keys(visits: &mut [NodeVisit]) {
     let hosts = visits.iter_mut().filter_map(|visit| {
         let mut processes = visit.survey.as_mut()?.processes.iter_mut();
@@ -24,24 +26,24 @@ pub async fn rule_out_wrong_ca_keys(visits: &mut [NodeVisit]) {
     let mut hosts: Vec<_> = hosts.collect();
     let now = jiff::Timestamp::now();
     let is_needed = hosts.iter().any(|(_, host)| host.may_need_certificate(now));
-    hosts.retain(|(_, host)| host.certificates.iter().any(|it| it.signing.is_some()));
+    hosts.retain(|(_, host)| host.certificates.iter().any(|file| file.signing.is_some()));
     if is_needed && hosts.len() > 1 {
         let checks = Vec::from_iter(
             hosts
                 .into_iter()
-                .map(|(machine, host)| check(machine, host)),
+                .map(|(machine, host)| drop_mismatched_keys(machine, host)),
         );
         join_all(checks).await;
     }
 }
 
-async fn check(machine: &dyn Machine, host: &mut HostFacts) {
+async fn drop_mismatched_keys(machine: &dyn Machine, host: &mut HostFacts) {
     let mut pairs = BTreeSet::new();
     for signing in host.certificates.iter().flat_map(|file| &file.signing) {
         pairs.insert((signing.ca.clone(), signing.ca_key.clone()));
     }
     for (ca, key) in pairs {
-        if is_key_of(machine, &key, &ca).await == Some(false) {
+        if key_matches_ca(machine, &key, &ca).await == Some(false) {
             for file in &mut host.certificates {
                 file.signing.take_if(|signing| signing.ca_key == key);
             }
@@ -50,7 +52,7 @@ async fn check(machine: &dyn Machine, host: &mut HostFacts) {
 }
 
 /// Whether `key` belongs to `ca`. False for an encrypted key, and `None` without openssl.
-async fn is_key_of(machine: &dyn Machine, key: &str, ca: &str) -> Option<bool> {
+async fn key_matches_ca(machine: &dyn Machine, key: &str, ca: &str) -> Option<bool> {
     let command = [
         "openssl", "pkey", "-passin", "pass:", "-pubout", "-outform", "DER", "-in", key,
     ];
@@ -60,7 +62,7 @@ async fn is_key_of(machine: &dyn Machine, key: &str, ca: &str) -> Option<bool> {
     match (public.code?, public.stdout.as_slice()) {
         // A certificate holds its public key in this same encoding.
         (0, key @ [_, ..]) => {
-            Some(certificates.any(|der| der.windows(key.len()).any(|it| it == key)))
+            Some(certificates.any(|der| der.windows(key.len()).any(|window| window == key)))
         }
         (1, _) => Some(false),
         _ => None,

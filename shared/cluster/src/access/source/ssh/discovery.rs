@@ -58,13 +58,13 @@ pub struct SshDiscovery<'a> {
 
 impl SshDiscovery<'_> {
     /// Visits all nodes, given the names and addresses that Kubernetes or the cache knows.
-    pub async fn run(&self, known: &[(String, String)]) -> Result<Vec<NodeVisit>, ShownError> {
-        let targets = targets(&self.settings.ssh, known).map_err(invalid)?;
+    pub async fn run(&self, known_nodes: &[(String, String)]) -> Result<Vec<NodeVisit>, ShownError> {
+        let targets = targets(&self.settings.ssh, known_nodes).map_err(invalid_destination_error)?;
         self.settings.nodes.forget_failures();
         let port_probe = PortProbe::default();
         let mut visits = self.visit_all(targets, &port_probe).await;
-        if known.is_empty() {
-            let targets = self.other_nodes(&visits).await.map_err(invalid)?;
+        if known_nodes.is_empty() {
+            let targets = self.other_nodes(&visits).await.map_err(invalid_destination_error)?;
             for mut visit in self.visit_all(targets, &port_probe).await {
                 visit.node.is_from_member_list = true;
                 visits.push(visit);
@@ -76,7 +76,7 @@ impl SshDiscovery<'_> {
             Some(survey) => seen.insert((visit.host_name.clone(), survey.endpoints.clone())),
             None => true,
         });
-        if known.is_empty() && !self.settings.kube_given {
+        if known_nodes.is_empty() && !self.settings.kube_given {
             use_host_names(&mut visits);
         }
         self.settings.nodes.set(nodes_of(&visits));
@@ -98,11 +98,11 @@ impl SshDiscovery<'_> {
             node_name,
             address,
         } = target;
-        let earlier = self.settings.nodes.machine(&destination.to_string());
-        let machine = match earlier.filter(|machine| machine.check_connection().is_ok()) {
+        let previous_connection = self.settings.nodes.machine(&destination.to_string());
+        let machine = match previous_connection.filter(|machine| machine.check_connection().is_ok()) {
             Some(machine) => Ok(machine),
             None => {
-                let silence = port_probe.silence(
+                let ports_time_out = port_probe.silence(
                     self.settings,
                     address.as_deref().unwrap_or(&destination.host),
                 );
@@ -111,15 +111,15 @@ impl SshDiscovery<'_> {
                     &destination,
                     &self.settings.helper,
                     self.connect_timeout,
-                    async { tokio::join!(silence, wait).0 },
+                    async { tokio::join!(ports_time_out, wait).0 },
                 )
                 .await
             }
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];
-        let mut given = self.settings.ssh.iter().filter(|arg| !arg.is_pattern());
+        let mut explicit_args = self.settings.ssh.iter().filter(|arg| !arg.is_pattern());
         let mut visit = NodeVisit {
-            is_named: given.any(|arg| arg.expand("", "").as_ref() == Ok(&destination)),
+            is_named: explicit_args.any(|arg| arg.expand("", "").as_ref() == Ok(&destination)),
             destination,
             node: DiscoveredNode {
                 machine: machine.clone(),
@@ -145,7 +145,7 @@ impl SshDiscovery<'_> {
             )),
         };
         if let Some(failure) = failure {
-            // What was read is incomplete, and could make a running member look stopped.
+            // The survey is incomplete, and could make a running member look stopped.
             (visit.survey, visit.node.installation) = (None, None);
             visit.node.machine = Err(ShownError::unknown(failure).hinted("run the command again"));
         }
@@ -224,7 +224,7 @@ impl SshDiscovery<'_> {
         let configured: BTreeSet<Endpoint> = surveys.flat_map(|s| s.endpoints.clone()).collect();
         let mut members = self.member_list(visits, &configured).await;
         if members.is_empty() {
-            let stored = timeout(self.settings.command_timeout, stored_peers(first)).await;
+            let stored = timeout(self.settings.command_timeout, peers_from_database(first)).await;
             let stored = &stored.ok().flatten().unwrap_or_default() - &configured;
             members = self.member_list(visits, &stored).await;
             // A stored address may since have gone to another cluster.
@@ -256,7 +256,7 @@ impl SshDiscovery<'_> {
             Dialer::new(Arc::new(config), self.settings.dial_timeout).over(Arc::new(tunnels));
         let mut answers: FuturesUnordered<_> = endpoints
             .iter()
-            .map(|at| self.request_member_list(&dialer, at))
+            .map(|endpoint| self.request_member_list(&dialer, endpoint))
             .collect();
         while let Some(answer) = answers.next().await {
             if let Some(members) = answer.filter(|members| members.len() > 1) {
@@ -313,16 +313,16 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
 ///
 /// The text could also come from a stored key, so the result is only used over verified TLS, and
 /// never as an ssh destination.
-async fn stored_peers(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
+async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
     let survey = visit.survey.as_ref()?;
     let is_verified = survey
         .tls
         .as_ref()
         .is_ok_and(|tls| tls.ca.is_some() && !tls.insecure);
-    let own = survey
+    let own_endpoint = survey
         .endpoints
         .first()
-        .filter(|own| own.tls && is_verified)?;
+        .filter(|own_endpoint| own_endpoint.tls && is_verified)?;
     let directory = visit.node.installation.as_ref()?.config.get("data-dir")?;
     let database = format!("{directory}/member/snap/db");
     let command = [
@@ -339,22 +339,23 @@ async fn stored_peers(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
         .filter_map(|found| Endpoint::parse(found.rsplit('"').next()?, true).ok())
         .map(|peer| Endpoint {
             host: peer.host,
-            ..own.clone()
+            ..own_endpoint.clone()
         })
         .collect();
     Some(endpoints.into_iter().take(MAX_STORED_PEERS).collect())
 }
 
-/// The addresses to which a member's etcd has peer connections. Those stay open after its certificates
+/// Lists the addresses to which etcd has peer connections. Those stay open after its certificates
 /// have expired, when no client can get the member list.
 async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
     let config = &visit.node.installation.as_ref()?.config;
-    let own = Endpoint::parse(config.urls("initial-advertise-peer-urls").first()?, true).ok()?;
-    let port = format!(":{}", own.port);
+    let own_endpoint = Endpoint::parse(config.urls("initial-advertise-peer-urls").first()?, true).ok()?;
+    let port = format!(":{}", own_endpoint.port);
     let command = ["ss", "-Htnp", "state", "established", "dport", "=", &port];
     let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
     let text = String::from_utf8_lossy(&output.stdout);
     let lines = text.lines().filter(|line| line.contains("((\"etcd\","));
+    // The fourth column of `ss` is the remote address.
     let peers = lines.filter_map(|line| line.split_whitespace().nth(3)?.parse().ok());
     Some(
         peers
@@ -366,7 +367,7 @@ async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
 /// Without Kubernetes, a node is called by its host name, as the kubelet does by default, unless
 /// that could also mean another node.
 fn use_host_names(visits: &mut [NodeVisit]) {
-    let claims = |name: &str| {
+    let count_nodes_named = |name: &str| {
         visits
             .iter()
             .filter(|visit| visit.host_name == name || visit.node.is_called(name))
@@ -374,7 +375,7 @@ fn use_host_names(visits: &mut [NodeVisit]) {
     };
     let is_unique: Vec<bool> = visits
         .iter()
-        .map(|visit| !visit.host_name.is_empty() && claims(&visit.host_name) == 1)
+        .map(|visit| !visit.host_name.is_empty() && count_nodes_named(&visit.host_name) == 1)
         .collect();
     for (visit, _) in visits
         .iter_mut()
@@ -397,7 +398,7 @@ fn nodes_of(visits: &[NodeVisit]) -> Vec<DiscoveredNode> {
 }
 
 /// Returns the explicit destinations, and expands a pattern for each remaining known node.
-fn targets(args: &[SshArg], known: &[(String, String)]) -> Result<Vec<SshTarget>, String> {
+fn targets(args: &[SshArg], known_nodes: &[(String, String)]) -> Result<Vec<SshTarget>, String> {
     let mut targets: Vec<SshTarget> = Vec::new();
     for arg in args.iter().filter(|arg| !arg.is_pattern()) {
         let destination = arg.expand("", "")?;
@@ -412,16 +413,16 @@ fn targets(args: &[SshArg], known: &[(String, String)]) -> Result<Vec<SshTarget>
             });
         }
     }
-    for (name, address) in known {
-        let own = targets.iter_mut().find(|target| {
-            let own_name = target
+    for (name, address) in known_nodes {
+        let explicit_target = targets.iter_mut().find(|target| {
+            let target_name = target
                 .node_name
                 .as_ref()
                 .unwrap_or(&target.destination.host);
-            own_name == name || target.destination.host == *address
+            target_name == name || target.destination.host == *address
         });
-        if let Some(own) = own {
-            (own.node_name, own.address) = (Some(name.clone()), Some(address.clone()));
+        if let Some(explicit_target) = explicit_target {
+            (explicit_target.node_name, explicit_target.address) = (Some(name.clone()), Some(address.clone()));
         } else if let Some(pattern) = pattern_for(args, name) {
             targets.push(SshTarget {
                 destination: pattern.expand(name, address)?,
@@ -441,7 +442,7 @@ fn pattern_for<'a>(args: &'a [SshArg], node: &str) -> Option<&'a SshArg> {
     find(Some(node)).or_else(|| find(None))
 }
 
-fn invalid(why: String) -> ShownError {
+fn invalid_destination_error(why: String) -> ShownError {
     ShownError::usage(format!("cannot build the ssh destination of a node: {why}"))
         .hinted("name each node with `--ssh NODE=USER@HOST`")
 }
@@ -459,9 +460,9 @@ mod tests {
             "you@10.0.0.4",
         ];
         let args = args.map(|arg| arg.parse().unwrap());
-        let known = [("a", 1), ("b", 2), ("c", 3), ("d", 4)];
-        let known = known.map(|(name, host)| (name.to_owned(), format!("10.0.0.{host}")));
-        let found: Vec<String> = targets(&args, &known)
+        let known_nodes = [("a", 1), ("b", 2), ("c", 3), ("d", 4)];
+        let known_nodes = known_nodes.map(|(name, host)| (name.to_owned(), format!("10.0.0.{host}")));
+        let found: Vec<String> = targets(&args, &known_nodes)
             .unwrap()
             .into_iter()
             .map(|target| format!("{} {}", target.node_name.unwrap(), target.destination))

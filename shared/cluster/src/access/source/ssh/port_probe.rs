@@ -27,13 +27,14 @@ use crate::access::settings::Settings;
 /// A dial between two working nodes ends within this time, so a healthy check takes no early samples.
 const USUAL_DIAL_TIME: Duration = Duration::from_millis(100);
 
+/// A node to which the ssh login succeeded.
 #[derive(Clone)]
 struct ReachedNode {
     node: DiscoveredNode,
     config: EtcdConfig,
     tls: Option<TlsMaterial>,
     /// The client and the peer endpoint of its member.
-    own: [Endpoint; 2],
+    endpoints: [Endpoint; 2],
 }
 
 impl ReachedNode {
@@ -57,7 +58,7 @@ impl ReachedNode {
         let dialer = Dialer::new(tls, settings.dial_timeout).over(Arc::new(tunnel));
         let endpoint = Endpoint {
             host,
-            ..self.own[0].clone()
+            ..self.endpoints[0].clone()
         };
         let mut connection = HttpConnection::open(&dialer, &endpoint).await.ok()?;
         let page = connection
@@ -84,25 +85,26 @@ pub(super) struct PortProbe {
 impl PortProbe {
     /// Makes this node the one to dial from, unless another was reached earlier.
     pub fn offer(&self, visit: &NodeVisit) {
-        let found = || {
+        let reached_node = || {
             let survey = visit.survey.as_ref()?;
             let config = &survey.processes.first()?.config;
-            let own = |flag| Endpoint::parse(config.urls(flag).first()?, false).ok();
+            let endpoint_from_flag = |flag| Endpoint::parse(config.urls(flag).first()?, false).ok();
             Some(ReachedNode {
                 node: visit.node.clone(),
                 config: config.clone(),
                 tls: survey.tls.clone().ok(),
-                own: [
-                    own("advertise-client-urls")?,
-                    own("initial-advertise-peer-urls")?,
+                endpoints: [
+                    endpoint_from_flag("advertise-client-urls")?,
+                    endpoint_from_flag("initial-advertise-peer-urls")?,
                 ],
             })
         };
         self.first
-            .send_modify(|first| *first = first.take().or_else(found));
+            .send_modify(|first| *first = first.take().or_else(reached_node));
     }
 
-    /// Completes only if both etcd ports of `host` drop packets.
+    /// Completes with a message if both etcd ports of `host` drop packets. It never completes
+    /// otherwise, or during a repair.
     pub async fn silence(&self, settings: &Settings, host: &str) -> String {
         self.hosts.send_modify(|hosts| hosts.push(host.to_owned()));
         if !settings.is_repair
@@ -113,27 +115,29 @@ impl PortProbe {
         pending().await
     }
 
+    /// Dials `host` on the reached node's etcd port numbers. If both dials time out, this records the
+    /// failures and returns a message.
     async fn dial(&self, settings: &Settings, host: &str) -> Option<String> {
-        let first = self
+        let origin = self
             .first
             .subscribe()
             .wait_for(Option::is_some)
             .await
             .ok()?
             .clone()?;
-        let (machine, address) = (first.node.machine.clone().ok()?, first.address_of(host)?);
-        let (limit, own) = (settings.dial_timeout, first.own.clone());
-        let dials = own
+        let (machine, address) = (origin.node.machine.clone().ok()?, origin.address_of(host)?);
+        let (limit, templates) = (settings.dial_timeout, origin.endpoints.clone());
+        let dials = templates
             .iter()
-            .map(|own| timeout(limit, machine.connect(Socket::Tcp(&address, own.port))));
+            .map(|template| timeout(limit, machine.connect(Socket::Tcp(&address, template.port))));
         let sample_others = async {
             sleep(USUAL_DIAL_TIME).await;
             let hosts = self.hosts.borrow().clone();
             let mut others =
-                BTreeSet::from_iter(hosts.iter().filter_map(|host| first.address_of(host)));
-            others.insert(first.own[0].host.clone());
+                BTreeSet::from_iter(hosts.iter().filter_map(|host| origin.address_of(host)));
+            others.insert(origin.endpoints[0].host.clone());
             others.remove(&address);
-            join_all(others.into_iter().map(|host| first.sample(settings, host))).await;
+            join_all(others.into_iter().map(|host| origin.sample(settings, host))).await;
             pending::<bool>().await
         };
         let has_answered = tokio::select! {
@@ -143,10 +147,10 @@ impl PortProbe {
         if has_answered {
             return None;
         }
-        for own in own {
+        for template in templates {
             let endpoint = Endpoint {
                 host: address.clone(),
-                ..own
+                ..template
             };
             let error = EtcdError::DialTimeout {
                 endpoint: endpoint.to_string(),

@@ -11,6 +11,7 @@ use tokio::io::DuplexStream;
 use super::{EXEC_OVERHEAD, Etcdctl, PodEtcdctl, failure};
 
 impl PodEtcdctl {
+    /// Runs a command, and returns its protobuf output.
     pub(crate) async fn protobuf(
         &self,
         endpoint: &Endpoint,
@@ -36,6 +37,7 @@ impl PodEtcdctl {
         Ok(exec_pipe(&self.target, &pod.container_ref(), &line, EXEC_OVERHEAD).await?)
     }
 
+    /// Returns the pod to use and the full command line.
     fn protobuf_command(
         &self,
         endpoint: &Endpoint,
