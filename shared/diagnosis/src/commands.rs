@@ -42,15 +42,16 @@ const KUBECTL_FLAGS: &[(&str, &str)] = &[
 /// The location of a process that was found on the local machine.
 const THIS_MACHINE: &str = "this machine";
 
-/// `kubectl …` with those of our access flags that it has.
+/// Builds a kubectl command with the access flags that kubectl supports.
 pub fn kubectl_with(flags: &[String], words: &str) -> String {
-    let flags = translate(flags, KUBECTL_FLAGS);
+    let flags = translate_flags(flags, KUBECTL_FLAGS);
     let flags = flags.iter().map(|(flag, value)| format!("{flag} {value}"));
     let flags: Vec<String> = flags.map(|flag| format!("{} ", flag.trim_end())).collect();
     format!("kubectl {}{words}", flags.concat())
 }
 
-fn translate<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
+/// Returns the flags that `known` maps to another program's names, with their values.
+fn translate_flags<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
     let mut given: Vec<(&str, String)> = Vec::new();
     let mut awaits_value = false;
     for word in flags {
@@ -102,7 +103,7 @@ impl Commands<'_> {
         }
     }
 
-    /// A command of ours with the access flags in use.
+    /// Appends the access flags in use, such as `--ssh`, to a plugin command.
     pub(crate) fn ours(&self, command: &str) -> String {
         let mut words = vec![command.to_owned()];
         words.extend(self.0.access.flags.iter().cloned());
@@ -114,8 +115,8 @@ impl Commands<'_> {
         kubectl_with(&self.0.access.flags, words)
     }
 
-    /// A command of ours that reaches the nodes over ssh. It is valid as printed: the tool fills in
-    /// each address, and ssh chooses the user.
+    /// Builds a plugin command that reaches the nodes over ssh. It is valid as printed: the tool
+    /// fills in each address, and ssh chooses the user.
     pub(crate) fn over_ssh(&self, command: &str) -> String {
         let via = self.0.access.via;
         let command = self.ours(command).replace(&format!(" --via {via}"), "");
@@ -130,7 +131,7 @@ impl Commands<'_> {
         let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
         let known = processes.find(|process| process.node.as_deref() == Some(node));
         let known = known.and_then(|process| self.ssh_host(process));
-        let host = quote(&known.map_or_else(|| self.login_at(node), str::to_owned));
+        let host = quote(&known.map_or_else(|| self.ssh_destination(node), str::to_owned));
         // The remote shell removes one level of quoting.
         if command.contains(['\'', '$']) {
             return format!("ssh {host} sudo {}", quote(command));
@@ -145,7 +146,7 @@ impl Commands<'_> {
         self.on_member_at(member, host.unwrap_or(&member.label), command)
     }
 
-    /// The same, with the `host` to use if the check did not log in to that machine.
+    /// Like `on_member`, with the `host` to use if the check did not log in to that machine.
     pub(crate) fn on_member_at(
         &self,
         member: &MemberObservation,
@@ -157,12 +158,12 @@ impl Commands<'_> {
             Some(process) if process.seen_on.starts_with("ssh://") => {
                 ssh(&process.seen_on, command)
             }
-            _ => ssh(&self.login_at(host), command),
+            _ => ssh(&self.ssh_destination(host), command),
         }
     }
 
     /// Returns the ssh destination of `host`, with the user and port that reached another node.
-    fn login_at(&self, host: &str) -> String {
+    fn ssh_destination(&self, host: &str) -> String {
         let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
         let other = processes.find_map(|it| self.ssh_host(it)?.strip_prefix("ssh://"));
         let Some(other) = other.filter(|_| !host.starts_with("ssh://")) else {
@@ -214,7 +215,7 @@ impl Commands<'_> {
                 } else {
                     ""
                 };
-                let (namespace, pod) = pod_name(&process.name);
+                let (namespace, pod) = split_pod_name(&process.name);
                 self.kubectl(&format!(
                     "logs --namespace {namespace} {pod}{previous} --tail 100"
                 ))
@@ -268,7 +269,7 @@ impl Commands<'_> {
                 self.on_host(process, "crictl ps --all --name etcd")
             }
             ProcessKind::Pod => {
-                let (namespace, pod) = pod_name(&process.name);
+                let (namespace, pod) = split_pod_name(&process.name);
                 self.kubectl(&format!("describe pod --namespace {namespace} {pod}"))
             }
             ProcessKind::LocalProcess => self.systemd(process, "systemctl status"),
@@ -287,11 +288,11 @@ impl Commands<'_> {
     /// Returns an etcdctl command for this member. It runs in the member's container if possible, and
     /// locally otherwise.
     pub(crate) fn etcdctl_command(&self, member: &MemberObservation, arguments: &str) -> String {
-        self.etcdctl_as(member, "", arguments)
+        self.etcdctl_with_exec_options(member, "", arguments)
     }
 
     /// Like `etcdctl_command`, with extra options for `docker exec`.
-    fn etcdctl_as(&self, member: &MemberObservation, options: &str, arguments: &str) -> String {
+    fn etcdctl_with_exec_options(&self, member: &MemberObservation, options: &str, arguments: &str) -> String {
         // etcdctl prompts for the password.
         let user = self.flags_for(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.clone());
@@ -301,7 +302,7 @@ impl Commands<'_> {
                 let settings = certificates(process).into_iter();
                 let settings = settings.map(|(name, _, path)| format!("--env {name}={path} "));
                 let endpoint =
-                    own_endpoint(member).map(|url| format!("--env ETCDCTL_ENDPOINTS={url} "));
+                    non_default_endpoint(member).map(|url| format!("--env ETCDCTL_ENDPOINTS={url} "));
                 let user = user.map(|user| format!("--env ETCDCTL_USER={user} "));
                 let settings: Vec<String> = settings.chain(endpoint).chain(user).collect();
                 let api = if takes_api_variable(member) {
@@ -323,7 +324,7 @@ impl Commands<'_> {
                     ""
                 };
                 let endpoint =
-                    own_endpoint(member).map(|url| format!("--endpoints={} ", quote(url)));
+                    non_default_endpoint(member).map(|url| format!("--endpoints={} ", quote(url)));
                 let given: String = endpoint
                     .into_iter()
                     .chain(user.map(|user| format!("--user={user} ")))
@@ -337,7 +338,7 @@ impl Commands<'_> {
                 )
             }
             Some(process) => {
-                let (namespace, pod) = pod_name(&process.name);
+                let (namespace, pod) = split_pod_name(&process.name);
                 let user = user.map(|user| format!("--user={user} "));
                 let user = user.unwrap_or_default();
                 // OpenShift's containers set the certificates and all endpoints in their environment,
@@ -346,7 +347,7 @@ impl Commands<'_> {
                     "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints=https://localhost:2379 "
                         .to_owned()
                 } else {
-                    let endpoint = own_endpoint(member).map(|url| format!("--endpoints={url} "));
+                    let endpoint = non_default_endpoint(member).map(|url| format!("--endpoints={url} "));
                     format!(
                         "etcdctl {}{}",
                         endpoint.unwrap_or_default(),
@@ -357,7 +358,7 @@ impl Commands<'_> {
                     "exec {tty_flags}--namespace {namespace} {pod} -- {etcdctl}{user}{arguments}"
                 ))
             }
-            None => self.etcdctl_from_here(member, arguments),
+            None => self.local_etcdctl(member, arguments),
         };
         match command.strip_prefix("ssh ") {
             // Without a terminal on the node, the password would be shown as it is typed.
@@ -367,7 +368,7 @@ impl Commands<'_> {
     }
 
     /// Returns an etcdctl command that runs on the local machine.
-    fn etcdctl_from_here(&self, member: &MemberObservation, arguments: &str) -> String {
+    fn local_etcdctl(&self, member: &MemberObservation, arguments: &str) -> String {
         let endpoint = member.endpoint.as_deref().unwrap_or("ENDPOINT");
         let mut settings = self.flags_for(ETCDCTL_VARIABLES);
         if !settings.iter().any(|(name, _)| *name == "ETCDCTL_CERT") {
@@ -401,16 +402,16 @@ impl Commands<'_> {
         )
     }
 
-    /// Returns the commands that save a member's snapshot to the local path `here` and check it.
-    /// Without a local certificate, the file is stored on the member's disk until it is fetched.
-    pub fn snapshot(&self, of: Option<MemberId>, here: &Path) -> Vec<String> {
+    /// Returns the commands that save a member's snapshot to `local_path` and check it. Without a
+    /// local certificate, the file is stored on the member's disk until it is fetched.
+    pub fn snapshot(&self, member_id: Option<MemberId>, local_path: &Path) -> Vec<String> {
         let mut members = self.0.members.iter();
-        let Some(member) = members.find(|member| of.is_some() && member.id() == of) else {
+        let Some(member) = members.find(|member| member_id.is_some() && member.id() == member_id) else {
             return Vec::new();
         };
-        let file = here.file_name().unwrap_or_default().to_string_lossy();
-        let (file, to) = (quote(&file), quote(&here.to_string_lossy()));
-        let folder = here
+        let file = local_path.file_name().unwrap_or_default().to_string_lossy();
+        let (file, to) = (quote(&file), quote(&local_path.to_string_lossy()));
+        let folder = local_path
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
         let folder = folder.map(|folder| quote(&folder.to_string_lossy()));
@@ -422,11 +423,11 @@ impl Commands<'_> {
         match self.exec_target(member).filter(|_| !has_certificate) {
             Some(process) => {
                 let remote_path = format!("{}/{file}", writable_directory(process));
-                commands.push(self.save(member, &remote_path));
-                commands.extend(self.fetch(member, process, &remote_path, &to));
+                commands.push(self.save_command(member, &remote_path));
+                commands.extend(self.fetch_commands(member, process, &remote_path, &to));
             }
             None => {
-                commands.push(self.etcdctl_from_here(member, &format!("snapshot save {to}")));
+                commands.push(self.local_etcdctl(member, &format!("snapshot save {to}")));
             }
         }
         commands.push(format!("kubectl etcd-health db {to}"));
@@ -434,7 +435,7 @@ impl Commands<'_> {
     }
 
     /// Moves a file out of a member's container, or from its node, to this machine.
-    fn fetch(
+    fn fetch_commands(
         &self,
         member: &MemberObservation,
         process: &ProcessObservation,
@@ -459,7 +460,7 @@ impl Commands<'_> {
         let node = member.node.as_ref().map(|node| node.name.as_str());
         let node = self.ssh_host(process).or(node);
         vec![
-            // It holds every Secret.
+            // The snapshot holds every Secret.
             format!(
                 "(umask 077; {} > {to})",
                 self.on_node(node, &format!("cat {remote_path}"))
@@ -469,11 +470,11 @@ impl Commands<'_> {
     }
 
     /// Saves a snapshot as root, because etcd's user may only be able to write to its data.
-    fn save(&self, member: &MemberObservation, path: &str) -> String {
-        self.etcdctl_as(member, "--user 0 ", &format!("snapshot save {path}"))
+    fn save_command(&self, member: &MemberObservation, path: &str) -> String {
+        self.etcdctl_with_exec_options(member, "--user 0 ", &format!("snapshot save {path}"))
     }
 
-    /// A snapshot of this member in the current directory.
+    /// Returns the commands that save this member's snapshot in the current directory.
     pub(crate) fn backup(&self, member: &MemberObservation) -> Vec<String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
         let name = member.label.replace(|c: char| !is_plain(c), "_");
@@ -495,7 +496,7 @@ impl Commands<'_> {
 
     /// Translates the access flags that another program supports to its names, with their values.
     fn flags_for<'k>(&self, known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
-        translate(&self.0.access.flags, known)
+        translate_flags(&self.0.access.flags, known)
     }
 
     /// `docker [-H ENGINE] VERB NAME`.
@@ -589,13 +590,13 @@ fn certificate_flags(process: &ProcessObservation) -> String {
 
 /// Returns the endpoint if etcdctl needs it. The default port 2379 can belong to another member on the
 /// same machine.
-fn own_endpoint(member: &MemberObservation) -> Option<&str> {
+fn non_default_endpoint(member: &MemberObservation) -> Option<&str> {
     let endpoint = member.endpoint.as_deref()?;
     (!endpoint.ends_with(":2379")).then_some(endpoint)
 }
 
-/// `namespace/name`, with the usual namespace where none is given.
-fn pod_name(name: &str) -> (&str, &str) {
+/// Splits `namespace/name`. The namespace defaults to `kube-system`.
+fn split_pod_name(name: &str) -> (&str, &str) {
     name.split_once('/').unwrap_or(("kube-system", name))
 }
 

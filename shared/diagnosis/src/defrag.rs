@@ -44,7 +44,8 @@ impl MemberView<'_> {
         )
     }
 
-    /// Whether a NOSPACE alarm would soon return if it were disarmed now.
+    /// Whether the database fills 90% of the quota, so that a disarmed NOSPACE alarm would soon
+    /// return.
     pub fn is_nearly_full(&self) -> bool {
         self.quota_bytes()
             .is_some_and(|quota| self.database_bytes() >= quota / 10 * 9)
@@ -58,12 +59,13 @@ impl MemberView<'_> {
                 .is_some_and(|quota| self.database_bytes() >= quota)
     }
 
-    /// Whether at least a tenth of its file is free.
+    /// Whether at least a tenth of the database file is free.
     pub fn may_shrink(&self) -> bool {
         self.seen.status.value().is_some_and(may_shrink)
     }
 
-    /// Whether health reports a finding that a defragmentation of this member may resolve.
+    /// Whether the health check reports a finding that a defragmentation of this member may
+    /// resolve.
     pub fn needs_defrag(&self) -> bool {
         let status = self.seen.status.value();
         status.is_some_and(|status| {
@@ -77,13 +79,14 @@ impl MemberView<'_> {
         Duration::from_secs(self.bytes_in_use() / USUAL_BYTES_PER_SECOND + 1)
     }
 
-    /// Whether any client is defragmenting it. Early releases of 3.4 and 3.5 lack this metric.
+    /// Whether any client is defragmenting the member. Early releases of 3.4 and 3.5 lack this
+    /// metric.
     fn is_being_defragmented(&self) -> bool {
         let metrics = self.seen.metrics.value();
         metrics.and_then(|it| it.now.values.get("etcd_disk_defrag_inflight")) > Some(&0.0)
     }
 
-    /// Whether the kubelet could kill it during a defragmentation on a slow disk.
+    /// Whether the kubelet could kill the member during a defragmentation on a slow disk.
     pub fn defrag_may_outlast_probe(&self) -> bool {
         let has_probe = self
             .seen
@@ -145,7 +148,8 @@ impl ClusterView<'_> {
         Some(Refusal::new(RefusalId::LearnerFull, sentence, remedy).with(commands))
     }
 
-    /// Names the members whose size health reports, but which a defragmentation does not help.
+    /// Names the members whose size the health check reports, but which a defragmentation does not
+    /// help.
     pub fn left_by_defrag(&self) -> Option<String> {
         let is_left = |member: &&MemberView<'_>| match member.needs_defrag() {
             true => member.seen.is_learner(),

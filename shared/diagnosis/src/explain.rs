@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements `kubectl etcd-health explain`, which describes a rule, log signature or refusal.
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
@@ -10,7 +12,7 @@ use crate::blockers::quorum::RESTORE_STEPS;
 use crate::model::RefusalId;
 use crate::rules::{self, Rule};
 
-/// What an id means and what to do, as text.
+/// Returns the text that says what an id means and what to do about it.
 pub fn explain(id: &str) -> Result<String, ShownError> {
     // A finding and a refusal can share an id.
     let rule = rules::catalogue().find(|(_, rule)| rule.id == id);
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_id_names_its_neighbours() {
+    fn an_unknown_id_suggests_similar_ids() {
         let error = explain("multiref").unwrap_err();
         assert_eq!(error.kind(), base::error::Kind::Usage);
         assert!(error.to_string().contains("db-multiref"), "{error}");

@@ -15,17 +15,17 @@ const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 const FAST_FSYNC: Duration = Duration::from_millis(10);
 
 /// The total seconds and the number of the syncs.
-fn syncs(sample: &MetricSample) -> Option<(f64, f64)> {
+fn fsync_totals(sample: &MetricSample) -> Option<(f64, f64)> {
     let value = |suffix| sample.values.get(&format!("{FSYNC}_{suffix}")).copied();
     value("sum").zip(value("count"))
 }
 
-/// The same between the member's two samples, if it synced at all.
-fn recent_syncs(member: &MemberView<'_>) -> Option<(f64, f64)> {
+/// Returns the seconds and the number of the syncs between the member's two samples, if any.
+fn recent_fsync_totals(member: &MemberView<'_>) -> Option<(f64, f64)> {
     let metrics = member.seen.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let is_same_process = (now.process_start_seconds - before.process_start_seconds).abs() < 1.0;
-    let (before, now) = (syncs(before)?, syncs(now)?);
+    let (before, now) = (fsync_totals(before)?, fsync_totals(now)?);
     (is_same_process && now.1 > before.1).then_some((now.0 - before.0, now.1 - before.1))
 }
 
@@ -33,9 +33,9 @@ impl<'a> ClusterView<'a> {
     /// The member's mean WAL fsync time between its samples, or since its start if the cluster is idle.
     /// `None` if it finished no sync while another voter did, because its disk may be stalled.
     pub fn fsync_time(&self, member: &MemberView<'_>) -> Option<Duration> {
-        let (seconds, count) = match self.voters().any(|it| recent_syncs(it).is_some()) {
-            true => recent_syncs(member)?,
-            false => syncs(&member.seen.metrics.value()?.now)?,
+        let (seconds, count) = match self.voters().any(|it| recent_fsync_totals(it).is_some()) {
+            true => recent_fsync_totals(member)?,
+            false => fsync_totals(&member.seen.metrics.value()?.now)?,
         };
         Duration::try_from_secs_f64(seconds / count).ok()
     }
@@ -54,7 +54,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Why the member must not lead. etcd drops all writes while it waits for a successor to catch up.
-    fn unfit_to_lead(&self, member: &MemberView<'_>) -> Option<String> {
+    fn reason_not_to_lead(&self, member: &MemberView<'_>) -> Option<String> {
         let mut alarms = self.alarms().into_iter();
         let reason = if !member.is_voter() {
             "has no vote"
@@ -81,14 +81,15 @@ impl<'a> ClusterView<'a> {
         is_suitable: impl Fn(&MemberView<'_>) -> bool,
     ) -> Option<&MemberView<'a>> {
         self.voters_except_leader()
-            .filter(|it| self.unfit_to_lead(it).is_none() && is_suitable(it))
+            .filter(|it| self.reason_not_to_lead(it).is_none() && is_suitable(it))
             .min_by_key(|it| {
                 let read_ms = it.seen.linearizable_read.took_ms().unwrap_or(f64::MAX);
                 (self.fsync_time(it).unwrap_or(Duration::MAX), read_ms as u64)
             })
     }
 
-    /// What blocks a transfer to `successor`, which is `None` if no member could be chosen.
+    /// Returns the reason to refuse a transfer to `successor`, which is `None` if no member could
+    /// be chosen.
     pub fn leadership_blocker(&self, successor: Option<&MemberView<'_>>) -> Option<Refusal> {
         let candidate = Candidate::new(self.clone(), Target::default());
         if let Some(blocker) = quorum::lost(&candidate).or_else(|| candidate.disagreement()) {
@@ -102,7 +103,7 @@ impl<'a> ClusterView<'a> {
             return Some(Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with([health]));
         }
         let reason = match successor {
-            Some(member) => self.unfit_to_lead(member)?,
+            Some(member) => self.reason_not_to_lead(member)?,
             None if self.quorum.voters == 1 => "the leader is the only voting member".to_owned(),
             None if self.fastest_successor(|_| true).is_some() => {
                 "the chosen member has left the cluster".to_owned()
@@ -110,7 +111,7 @@ impl<'a> ClusterView<'a> {
             None => {
                 let reasons = self
                     .voters_except_leader()
-                    .filter_map(|it| self.unfit_to_lead(it));
+                    .filter_map(|it| self.reason_not_to_lead(it));
                 Vec::from_iter(reasons).join(", and ")
             }
         };

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The decision model: from an observation of a cluster to findings and advice, without I/O.
+//! Turns an observation of a cluster into findings and advice, without I/O.
+//!
+//! An *observation* ([`model`]) holds everything that was read from a cluster, and a [`view`] adds
+//! what can be derived from it. The [`rules`] report each problem as a *finding* with a *remedy*.
+//! The [`blockers`] are the reasons to refuse a repair.
 
 pub mod blockers;
 mod commands;

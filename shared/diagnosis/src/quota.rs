@@ -49,17 +49,17 @@ pub fn configured(config: &EtcdConfig) -> Option<u64> {
     Some(if bytes == 0 { DEFAULT_BYTES } else { bytes })
 }
 
-fn size(bytes: u64) -> String {
+fn format_size(bytes: u64) -> String {
     human_bytes(bytes.cast_signed())
 }
 
-/// What a member's node has available for a larger database.
+/// The disk space and memory that a member's node has for a larger database.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Room {
     pub disk_free_bytes: u64,
     /// `None` if it could not be read.
     pub memory_available_bytes: Option<u64>,
-    /// The limit of its container or unit, if it has one.
+    /// The limit of the member's container or unit, if it has one.
     pub memory_limit_bytes: Option<u64>,
 }
 
@@ -91,16 +91,16 @@ impl MemberView<'_> {
         quota.is_some_and(|quota| self.bytes_in_use() as f64 * share >= quota as f64 * 0.9)
     }
 
-    /// The refusals if its database could not grow to `bytes`.
-    pub fn room_blockers(&self, bytes: u64, room: Room) -> Vec<Refusal> {
-        let (name, quota) = (self.label(), size(bytes));
+    /// Returns the refusals if the member's database could not grow to `bytes`.
+    pub fn room_blockers(&self, bytes: u64, capacity: Room) -> Vec<Refusal> {
+        let (name, quota) = (self.label(), format_size(bytes));
         let growth = bytes.saturating_sub(self.database_bytes());
-        let (free, needed) = (room.disk_free_bytes, growth + DISK_MARGIN_BYTES);
+        let (free, needed) = (capacity.disk_free_bytes, growth + DISK_MARGIN_BYTES);
         let disk = (free < needed).then(|| {
             let sentence = format!(
                 "the disk of {name} has {} free, but a quota of {quota} needs {}",
-                size(free),
-                size(needed)
+                format_size(free),
+                format_size(needed)
             );
             Refusal::new(
                 RefusalId::NoRoom,
@@ -108,15 +108,15 @@ impl MemberView<'_> {
                 "Free up space or choose a smaller quota. etcd exits when its disk is full.",
             )
         });
-        let memory = match (room.memory_limit_bytes, room.memory_available_bytes) {
+        let memory = match (capacity.memory_limit_bytes, capacity.memory_available_bytes) {
             (Some(limit), _) if limit < bytes => Some(format!(
                 "{name} has a memory limit of {}, which is below a quota of {quota}",
-                size(limit)
+                format_size(limit)
             )),
             (_, Some(available)) if available < growth => Some(format!(
                 "the node of {name} has {} of memory available, but a quota of {quota} lets the database grow by {}",
-                size(available),
-                size(growth)
+                format_size(available),
+                format_size(growth)
             )),
             _ => None,
         };
@@ -182,8 +182,8 @@ impl ClusterView<'_> {
         let sentence = format!(
             "after the compaction and defragmentation, the database of {} still takes {} with a quota of {}, so the alarm {alarm}",
             member.label(),
-            size(member.database_bytes()),
-            size(member.quota_bytes()?)
+            format_size(member.database_bytes()),
+            format_size(member.quota_bytes()?)
         );
         let Remedy { text, commands, .. } = self.full_quota_remedy("No key was deleted.", contents);
         Some(Refusal::new(RefusalId::OverQuota, sentence, text).with(commands))
@@ -197,7 +197,7 @@ impl ClusterView<'_> {
                     .to_owned(),
                 self.quota_command(bytes),
             ),
-            Some(_) => (self.raise_by_hand(bytes), self.commands().defrag_command()),
+            Some(_) => (self.manual_quota_instructions(bytes), self.commands().defrag_command()),
         };
         let cause = contents.map_or_else(String::new, |it| format!(" {}", it.text));
         let Remedy { text, commands, .. } = self.after_raising_quota(contents);
@@ -294,7 +294,7 @@ impl ClusterView<'_> {
         })
     }
 
-    fn raise_by_hand(&self, bytes: u64) -> String {
+    fn manual_quota_instructions(&self, bytes: u64) -> String {
         let setting = self.observation.procedures().raise_quota(bytes);
         format!(
             "Raise the quota by hand, one member at a time: {setting}. Then clear any alarm with `defrag`."
@@ -306,12 +306,13 @@ impl ClusterView<'_> {
         Refusal::new(
             RefusalId::CannotRaiseQuota,
             format!("the quota cannot be raised automatically: {why}"),
-            self.raise_by_hand(bytes),
+            self.manual_quota_instructions(bytes),
         )
         .with([self.commands().defrag_command()])
     }
 
-    /// What blocks a quota of `bytes`, in addition to the blockers of a defragmentation.
+    /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a
+    /// defragmentation.
     pub fn quota_blocker(&self, bytes: u64) -> Option<Refusal> {
         let mut pending = self
             .voters()
@@ -328,15 +329,15 @@ impl ClusterView<'_> {
         let too_small = pending.clone().find_map(|member| {
             let (name, used) = (member.label(), member.database_bytes());
             match member.reported_quota().filter(|quota| *quota > bytes) {
-                Some(quota) => Some(format!("{name} already has a quota of {}", size(quota))),
+                Some(quota) => Some(format!("{name} already has a quota of {}", format_size(quota))),
                 None => (used >= bytes / 10 * 9)
-                    .then(|| format!("the database of {name} already takes {}", size(used))),
+                    .then(|| format!("the database of {name} already takes {}", format_size(used))),
             }
         });
         if let Some(why) = too_small {
             let refusal = Refusal::new(
                 RefusalId::QuotaTooSmall,
-                format!("a quota of {} is too small, because {why}", size(bytes)),
+                format!("a quota of {} is too small, because {why}", format_size(bytes)),
                 "Choose a larger one.",
             );
             return Some(refusal.with([self.quota_command(self.suggested_quota())]));
@@ -355,8 +356,8 @@ impl ClusterView<'_> {
         ))
     }
 
-    /// What blocks another restart of a member that a run has already changed. That member may be down,
-    /// and starting it may be what restores the quorum.
+    /// Returns the reason to refuse another restart of a member that a run has already changed.
+    /// That member may be down, and starting it may be what restores the quorum.
     pub fn restart_blocker(&self, id: MemberId) -> Option<Refusal> {
         let down = labels(
             self.voters()

@@ -132,13 +132,14 @@ pub fn status(index: usize) -> Status {
     }
 }
 
+/// Returns a healthy member's metrics at this second of the minute before [`now`].
 pub fn sample(second: i64) -> MetricSample {
     let mut sample = MetricSample {
         taken_at: Timestamp::from_second(now().as_second() - 60 + second).ok(),
         process_start_seconds: 1_794_000_000.0,
         ..MetricSample::default()
     };
-    let at = second as f64;
+    let elapsed = second as f64;
     let mut set = |name: &str, value: f64| {
         sample.values.insert(name.to_owned(), value);
     };
@@ -149,7 +150,7 @@ pub fn sample(second: i64) -> MetricSample {
         for (le, share) in [("0.001", 0.5), ("0.008", 1.0), ("+Inf", 1.0)] {
             set(
                 &format!("{name}_bucket{{le=\"{le}\"}}"),
-                (1000.0 + at * 10.0) * share,
+                (1000.0 + elapsed * 10.0) * share,
             );
         }
     }
@@ -236,7 +237,7 @@ pub fn cluster(size: usize) -> Observation {
     }
 }
 
-/// The member of this number.
+/// Returns the member `etcd-n{index}`. Members are numbered from 1.
 pub fn at(observation: &mut Observation, index: usize) -> &mut MemberObservation {
     let label = format!("etcd-n{index}");
     observation
@@ -246,7 +247,6 @@ pub fn at(observation: &mut Observation, index: usize) -> &mut MemberObservation
         .unwrap()
 }
 
-/// No call to this member succeeds.
 pub fn silence(member: &mut MemberObservation, kind: ProbeErrorKind) {
     let message = format!("{kind:?} at {}", member.endpoint.as_deref().unwrap_or(""));
     member.status = Probe::failed(kind, &message);
@@ -263,7 +263,7 @@ pub fn silence(member: &mut MemberObservation, kind: ProbeErrorKind) {
     member.clock_offset_seconds = None;
 }
 
-/// It lives, but there is no quorum for it.
+/// Makes the member respond, but without a leader or a quorum.
 pub fn isolate(member: &mut MemberObservation) {
     member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
     if let Probe::Answered { value, .. } = &mut member.status {
@@ -272,7 +272,7 @@ pub fn isolate(member: &mut MemberObservation) {
     }
 }
 
-/// Its container crash-loops with this log.
+/// Puts the member's container into a crash loop with this log.
 pub fn crash_loop(member: &mut MemberObservation, log: &[&str]) {
     silence(member, ProbeErrorKind::Refused);
     let process = member.process.as_mut().unwrap();
@@ -291,7 +291,6 @@ pub fn set_log(member: &mut MemberObservation, log: &[&str]) {
     });
 }
 
-/// The findings about it, and the whole conclusion.
 pub fn findings(observation: Observation) -> Vec<Finding> {
     assess(observation).findings
 }
@@ -300,7 +299,7 @@ pub fn ids(assessment: &Assessment) -> Vec<&str> {
     assessment.findings.iter().map(|f| f.id.as_str()).collect()
 }
 
-/// The top finding's id of an observation.
+/// Returns the id of the worst finding, or an empty string.
 pub fn top(observation: Observation) -> String {
     findings(observation)
         .first()

@@ -86,7 +86,7 @@ pub struct UpgradeReport {
 /// Members by hex ID, and whether each is a learner.
 pub type StoredMembers = BTreeMap<String, bool>;
 
-/// What a member's files contain.
+/// The facts from a member's files that matter for an upgrade.
 #[derive(Clone, Debug)]
 pub struct DataDirectory {
     pub path: String,
@@ -98,7 +98,7 @@ pub struct DataDirectory {
     pub v2: Result<V2Store, String>,
 }
 
-/// What is left of the v2 API.
+/// The data that remains from the v2 API.
 #[derive(Clone, Debug, Default)]
 pub struct V2Store {
     pub keys: u64,
@@ -110,13 +110,13 @@ pub struct V2Store {
 pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeReport {
     let mut report = UpgradeReport::new(target);
     if matches!(assessment.verdict, Verdict::Degraded | Verdict::QuorumLost) {
-        report.block(
+        report.add_blocker(
             item(
                 "unhealthy",
                 format!("the cluster is not healthy: {}", assessment.summary),
                 "A rolling upgrade stops one member at a time, so fix this first.",
             )
-            .run("kubectl etcd-health"),
+            .with_command("kubectl etcd-health"),
         );
     }
     let mut versions = BTreeMap::<_, Vec<&str>>::new();
@@ -143,20 +143,20 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
     }
     if assessment.verdict == Verdict::Unknown || versions.is_empty() || versions.contains_key(&None)
     {
-        report.inconclusive(
+        report.add_inconclusive(
             item(
                 "versions",
                 "the version of every member",
                 "At least one member did not respond. Find out why:",
             )
-            .run("kubectl etcd-health"),
+            .with_command("kubectl etcd-health"),
         );
     }
     for (version, members) in versions {
         let Some(version) = version else { continue };
         let subject = format!("etcd {version} on {}", members.join(", "));
         if report.check_minor(target, version, &subject) && version < target.minimum {
-            report.block(item(
+            report.add_blocker(item(
                 "patch-too-old",
                 format!("{subject} is too old to upgrade to {target}"),
                 format!(
@@ -174,7 +174,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
             "Remove it, and make sure that nothing depends on it."
         };
         if on_command_line {
-            report.block(item(
+            report.add_blocker(item(
                 "removed-flag",
                 format!("etcd {target} does not start with --{flag}, which is set on {members}"),
                 remedy,
@@ -195,7 +195,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
                 format!("the flags of {}", without_flags.join(", ")),
                 "This access method cannot see them. Run this on each node:",
             )
-            .run(format!(
+            .with_command(format!(
                 "sudo kubectl etcd-health --via local --upgrade-to {target}"
             )),
         );
@@ -206,13 +206,13 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
             .iter()
             .any(|finding| finding.id == "v2-warn")
     {
-        report.block(item(
+        report.add_blocker(item(
             "v2-keys",
             "a member logged at startup that its v2 store contains keys",
             V2_KEYS_REMEDY,
         ));
     }
-    report.not_checked.push(item("v2-store", "v2 content and the stored member lists", "They are only in the data directory. Run this for each member, stopping one at a time:").run(format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}")));
+    report.not_checked.push(item("v2-store", "v2 content and the stored member lists", "They are only in the data directory. Run this for each member, stopping one at a time:").with_command(format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}")));
     report
 }
 
@@ -229,20 +229,20 @@ const V2_KEYS_REMEDY: &str = "On 3.5 with --enable-v2, migrate and delete the v2
 pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> UpgradeReport {
     let mut report = UpgradeReport::new(target);
     if data.is_damaged {
-        report.block(
+        report.add_blocker(
             item(
                 "damaged",
                 "the files are damaged",
                 "Repair or replace the member first. For details, run:",
             )
-            .run(format!(
+            .with_command(format!(
                 "kubectl etcd-health db {}",
                 base::shell::quote(&data.path)
             )),
         );
     }
     if data.changed_while_read {
-        report.inconclusive(item(
+        report.add_inconclusive(item(
             "changed",
             "a consistent state of the files, because they changed during the check",
             "Stop this member while the others are healthy, and run the check again.",
@@ -264,7 +264,7 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
     }
     match &data.v2 {
         Ok(v2) => report.check_v2(target, v2, data),
-        Err(reason) => report.inconclusive(item(
+        Err(reason) => report.add_inconclusive(item(
             "v2-store",
             format!("v2 content and the stored member lists, because {reason}"),
             "Pass a member's whole data directory. A snapshot does not contain the v2 store.",
@@ -279,7 +279,7 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
             ),
             "Check the running cluster:",
         )
-        .run(format!("kubectl etcd-health --upgrade-to {target}")),
+        .with_command(format!("kubectl etcd-health --upgrade-to {target}")),
     );
     report
 }
@@ -303,12 +303,12 @@ impl UpgradeReport {
         }
     }
 
-    fn block(&mut self, item: UpgradeItem) {
+    fn add_blocker(&mut self, item: UpgradeItem) {
         self.verdict = UpgradeVerdict::Blocked;
         self.blockers.push(item);
     }
 
-    fn inconclusive(&mut self, item: UpgradeItem) {
+    fn add_inconclusive(&mut self, item: UpgradeItem) {
         self.verdict = self.verdict.max(UpgradeVerdict::Unknown);
         self.not_checked.push(item);
     }
@@ -316,7 +316,7 @@ impl UpgradeReport {
     /// Returns whether `version` has the target's minor version or the one before it.
     fn check_minor(&mut self, target: UpgradeTarget, version: Version, subject: &str) -> bool {
         if target.version.skips_a_minor_from(version) {
-            self.block(item(
+            self.add_blocker(item(
                 "skips-minor",
                 format!("{subject} cannot be upgraded directly to {target}"),
                 format!(
@@ -326,7 +326,7 @@ impl UpgradeReport {
                 ),
             ));
         } else if version.minor_pair() > target.version.minor_pair() {
-            self.block(item(
+            self.add_blocker(item(
                 "downgrade",
                 format!("{subject} is newer than {target}"),
                 "This would be a downgrade. Follow etcd's downgrade guide instead.",
@@ -339,13 +339,13 @@ impl UpgradeReport {
 
     fn check_v2(&mut self, target: UpgradeTarget, v2: &V2Store, data: &DataDirectory) {
         if v2.wal_requests > 0 {
-            self.block(item("v2-wal", format!("the WAL contains {} that etcd {target} cannot replay", counted(v2.wal_requests, "v2 request")), "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot."));
+            self.add_blocker(item("v2-wal", format!("the WAL contains {} that etcd {target} cannot replay", counted(v2.wal_requests, "v2 request")), "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot."));
         }
         if !target.checks_v2_store() {
             return;
         }
         if v2.keys > 0 {
-            self.block(item(
+            self.add_blocker(item(
                 "v2-keys",
                 format!(
                     "the v2 store contains {}, so etcd {target} would not start",
@@ -365,7 +365,7 @@ impl UpgradeReport {
         for id in BTreeSet::from_iter(v2.members.keys().chain(data.v3_members.keys())) {
             let (old, new) = (role(&v2.members, id), role(&data.v3_members, id));
             if old != new {
-                self.block(item("member-lists-differ", format!("member {id} is {old} in the v2 store but {new} in the v3 store, which {target} uses"), format!("Update to {} or a later patch release, which repairs the v3 store at startup. Then check again.", target.minimum)));
+                self.add_blocker(item("member-lists-differ", format!("member {id} is {old} in the v2 store but {new} in the v3 store, which {target} uses"), format!("Update to {} or a later patch release, which repairs the v3 store at startup. Then check again.", target.minimum)));
             }
         }
     }
@@ -381,7 +381,7 @@ fn item(id: &'static str, title: impl Into<String>, remedy: impl Into<String>) -
 }
 
 impl UpgradeItem {
-    fn run(self, command: impl Into<String>) -> Self {
+    fn with_command(self, command: impl Into<String>) -> Self {
         Self {
             command: Some(command.into()),
             ..self
@@ -466,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_seen_is_listed() {
+    fn unreadable_versions_and_flags_are_listed_as_not_checked() {
         let report = check("3.5.32", "3.6", |member| {
             silence(member, ProbeErrorKind::DialTimeout);
             member.process = None;

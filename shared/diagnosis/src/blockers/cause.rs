@@ -13,13 +13,13 @@ use crate::model::{
 use crate::view::log_reading::signature;
 use crate::view::{ClusterView, MemberView, host};
 
-pub(super) const CHECKS: &[Check] = &[cause];
+pub(super) const CHECKS: &[Check] = &[check_cause];
 
 /// etcd opens its ports before it reads any data, so they are open long before this.
 const LISTENS_WITHIN_SECONDS: i64 = 30;
 
 struct Cause {
-    what: String,
+    description: String,
     remedy: String,
 }
 
@@ -28,7 +28,7 @@ struct Cause {
 /// The evidence is the member's most recent run. The caller must not ask after it has changed the
 /// member, because that run may then be outdated.
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
-    refusal(
+    would_fail_refusal(
         view,
         member,
         member.process_state() == ProcessState::Running,
@@ -63,7 +63,7 @@ fn has_regained_access(member: &MemberView<'_>) -> bool {
         })
 }
 
-fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // The old member is gone, so a refusal would protect nothing and its log is outdated.
     if candidate.is_resumed && candidate.removes.is_none() {
         return None;
@@ -71,7 +71,7 @@ fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member) = (&candidate.view, candidate.member()?);
     // A run observes the process only once, so that no longer describes it after the run has begun.
     let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
-    let mut refusal = refusal(view, member, is_running)?;
+    let mut refusal = would_fail_refusal(view, member, is_running)?;
     refusal.remedy += " If its data is also damaged, replace it after that.";
     // A stopped member keeps its last error in its log until it is started again.
     let process = member.seen.process.as_ref()?;
@@ -84,19 +84,19 @@ fn cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(refusal)
 }
 
-fn refusal(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) -> Option<Refusal> {
+fn would_fail_refusal(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) -> Option<Refusal> {
     let process = member.seen.process.as_ref()?;
     if member.health.is_healthy() {
         return None;
     }
     // A changed address also causes TLS errors, so it is checked before the connections.
-    let Cause { what, remedy } = runtime_cause(view, member)
+    let Cause { description, remedy } = runtime_cause(view, member)
         .or_else(|| moved_node_cause(view, member))
         .or_else(|| logged_cause(member, Origin::Node, is_running))
         .or_else(|| address_cause(view, member, process, is_running))
         .or_else(|| connection_cause(view, member, is_running))?;
     let sentence = format!(
-        "member {} fails for a reason that new data does not fix: {what}",
+        "member {} fails for a reason that new data does not fix: {description}",
         member.label()
     );
     let remedy = format!("{remedy} Then make sure that the member is started, and check it again.");
@@ -113,7 +113,7 @@ fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Caus
         .or_else(|| view.runtime_failure(member))?;
     let reported = finding.evidence.last()?;
     Some(Cause {
-        what: finding.title,
+        description: finding.title,
         remedy: format!(
             "The runtime reports \"{}\". {}",
             reported.text, finding.remedy.text
@@ -124,14 +124,14 @@ fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Caus
 fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
     let moved = view.move_of(member).filter(|it| it.has_old_settings)?;
     Some(Cause {
-        what: format!("its node no longer has the address {}", moved.old),
+        description: format!("its node no longer has the address {}", moved.old),
         remedy: "Give the node that address again, or follow the steps that the health check \
                  prints for the new one."
             .to_owned(),
     })
 }
 
-/// The cause that health reports from the member's log, if it has this origin.
+/// Returns the cause that the health check reports from the member's log, if it has this origin.
 fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Option<Cause> {
     let log = member.log()?;
     let found = log.diagnosis.cause.as_ref()?;
@@ -143,7 +143,7 @@ fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Op
     // The listen URLs may have been corrected since that run.
     let is_repaired = found.id == "bind-addr" && member.can_listen();
     (is_current && !is_repaired && signature(found)?.origin == origin).then(|| Cause {
-        what: found.cause.clone(),
+        description: found.cause.clone(),
         remedy: format!("Its log says \"{}\". {}", found.last.text, found.remedy),
     })
 }
@@ -191,7 +191,7 @@ fn address_cause(
         || peer_port
             .error()
             .is_some_and(|error| !unreachable.contains(&error.kind));
-    let what = if member.silent_with(&unreachable).is_some() && !peer_port_responds {
+    let description = if member.silent_with(&unreachable).is_some() && !peer_port_responds {
         format!("its node was reached, but its address {asked} does not respond")
     } else if is_running && listens_elsewhere(view, member, process) {
         format!("etcd is running, but its address {asked} refuses connections")
@@ -203,7 +203,7 @@ fn address_cause(
          firewall blocks it. To keep a new address, put it in the member's URLs and certificates, \
          and run `etcdctl member update`."
     );
-    Some(Cause { what, remedy })
+    Some(Cause { description, remedy })
 }
 
 /// Whether a running etcd's address refuses connections, as when another machine has taken it.

@@ -12,14 +12,14 @@ use crate::model::{
 use crate::testing::{at, cluster, crash_loop, findings, isolate, now, set_log, silence};
 use crate::view::{ClusterView, Target};
 
-fn recorded(name: &str) -> String {
+fn recorded_log(name: &str) -> String {
     let logs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/logs");
     std::fs::read_to_string(format!("{logs}/{name}.log")).unwrap()
 }
 
 /// etcd-n2 is in a crash loop, and its log consists of these recordings.
 fn crashed(names: &[&str]) -> Observation {
-    let log: String = names.iter().map(|name| recorded(name)).collect();
+    let log: String = names.iter().map(|name| recorded_log(name)).collect();
     let mut observation = cluster(3);
     crash_loop(at(&mut observation, 2), &log.lines().collect::<Vec<_>>());
     observation
@@ -30,7 +30,7 @@ fn running(name: &str, error: ProbeErrorKind) -> Observation {
     let mut observation = cluster(3);
     let member = at(&mut observation, 2);
     silence(member, error);
-    set_log(member, &recorded(name).lines().collect::<Vec<_>>());
+    set_log(member, &recorded_log(name).lines().collect::<Vec<_>>());
     observation
 }
 
@@ -103,7 +103,7 @@ fn a_fault_of_the_node_is_refused_for_the_cause_that_health_reports() {
 }
 
 #[test]
-fn what_a_replacement_renews_is_not_refused() {
+fn faults_that_a_replacement_fixes_are_not_refused() {
     for version in ["3.4.23", "3.5.16"] {
         for fault in [
             "multiref",
@@ -150,7 +150,7 @@ fn a_rejected_flag_is_not_hidden_by_the_previous_run() {
             "invalid value \"x\" for flag -heartbeat-interval: parse error",
             "2026-12-26 04:06:45.244522 E | etcdmain: error verifying flags, 'x' is not a valid flag. See 'etcd --help'.",
         ] {
-            let log = recorded(previous);
+            let log = recorded_log(previous);
             let lines: Vec<_> = log.lines().chain([error]).collect();
             let mut observation = cluster(3);
             crash_loop(at(&mut observation, 2), &lines);

@@ -12,21 +12,21 @@ use crate::releases::{PANICS_AFTER_LEARNER_REMOVAL, PANICS_AFTER_REMOVAL};
 use crate::view::{MemberView, cluster_id, group_by, labels, list_text};
 
 pub(super) const CHECKS: &[Check] = &[
-    unstarted,
-    learner,
+    unstarted_member,
+    other_learner,
     duplicate_names,
     duplicate_urls,
     lists_differ,
     force_new_cluster,
     hashes_differ,
     hashes_unknown,
-    no_space,
-    corrupt,
+    nospace_alarm,
+    corrupt_alarm,
     removal_panic,
     version_skew,
 ];
 
-fn unstarted(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn unstarted_member(candidate: &Candidate<'_>) -> Option<Refusal> {
     let mut others = candidate.others().filter_map(MemberView::listed);
     let other = others.find(|entry| !entry.is_started())?;
     let sentence = format!(
@@ -41,7 +41,7 @@ fn unstarted(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
-fn learner(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn other_learner(candidate: &Candidate<'_>) -> Option<Refusal> {
     let is_learner = |entry: &ListedMember| entry.is_learner && entry.is_started();
     let other = candidate
         .others()
@@ -62,7 +62,7 @@ fn learner(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 /// The first value that two members share, and their ids.
-fn duplicate<'a>(
+fn first_duplicate<'a>(
     mut values: impl Iterator<Item = (&'a String, MemberId)>,
 ) -> Option<(&'a String, MemberId, MemberId)> {
     let mut seen = BTreeMap::new();
@@ -75,7 +75,7 @@ fn duplicate_names(candidate: &Candidate<'_>) -> Option<Refusal> {
         .entry()
         .map(|entry| (&candidate.target.name, entry.id));
     let names = others.map(|entry| (&entry.name, entry.id)).chain(own);
-    let (name, first, second) = duplicate(names.filter(|(name, _)| !name.is_empty()))?;
+    let (name, first, second) = first_duplicate(names.filter(|(name, _)| !name.is_empty()))?;
     let sentence = format!("members {first} and {second} are both named \"{name}\"");
     let remedy = "Restart one of them with a different `--name`.";
     Some(Refusal::new(RefusalId::DuplicateNames, sentence, remedy))
@@ -84,7 +84,7 @@ fn duplicate_names(candidate: &Candidate<'_>) -> Option<Refusal> {
 fn duplicate_urls(candidate: &Candidate<'_>) -> Option<Refusal> {
     let listed = candidate.view.listed();
     let urls = listed.flat_map(|(entry, _)| entry.peer_urls.iter().map(|url| (url, entry.id)));
-    let (url, first, second) = duplicate(urls)?;
+    let (url, first, second) = first_duplicate(urls)?;
     let sentence = format!("members {first} and {second} both have the peer URL {url}");
     let update = candidate.etcdctl(&format!("member update {second} --peer-urls=URL"));
     Some(
@@ -101,11 +101,11 @@ pub(super) fn lists_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let lists = group_by(candidate.survivors(), |m| {
         Some(list_text(m.member_list.value()?))
     });
-    let (id, run) = (RefusalId::ListsDiffer, candidate.view.commands());
+    let (id, builder) = (RefusalId::ListsDiffer, candidate.view.commands());
     let remedy = "Try again in a moment. If the difference remains, compare the lists.";
     let commands = candidate
         .survivors()
-        .map(|m| run.etcdctl_command(m.seen, "member list"));
+        .map(|m| builder.etcdctl_command(m.seen, "member list"));
     (lists.len() > 1).then(|| Refusal::new(id, id.title(), remedy).with(commands))
 }
 
@@ -143,8 +143,8 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
              then replace them."
         ),
     };
-    let run = candidate.view.commands();
-    let backups = candidate.survivors().flat_map(|m| run.backup(m.seen));
+    let builder = candidate.view.commands();
+    let backups = candidate.survivors().flat_map(|m| builder.backup(m.seen));
     Some(
         Refusal::new(RefusalId::HashUnequal, sentence, remedy)
             .with(backups)
@@ -180,7 +180,7 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 /// Refuses if a remaining member has this alarm. The last step disarms those of removed members.
-fn alarm(
+fn alarm_refusal(
     candidate: &Candidate<'_>,
     kind: AlarmKind,
     id: RefusalId,
@@ -197,15 +197,15 @@ fn alarm(
     Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()))
 }
 
-fn no_space(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
     let remedy = "Clear the alarm first. The health report says if anything prevents that.";
-    let refusal = alarm(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)?;
+    let refusal = alarm_refusal(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)?;
     Some(refusal.with([candidate.view.commands().defrag_command()]))
 }
 
-fn corrupt(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
     let remedy = "Replace that member first, or stop it and name it in `--also-remove`.";
-    alarm(
+    alarm_refusal(
         candidate,
         AlarmKind::Corrupt,
         RefusalId::CorruptSurvivor,
@@ -213,6 +213,7 @@ fn corrupt(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
+/// Refuses if a survivor's release can panic at its next restart after this removal.
 pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
     // The cluster id is a hash of the first members' ids. If it still matches, no learner ever joined.
     let original = cluster_id(candidate.view.listed().map(|(entry, _)| entry.id));

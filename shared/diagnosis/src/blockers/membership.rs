@@ -52,6 +52,7 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
     managed_list_refusal("Cluster API", text, vec![command])
 }
 
+/// Appends the note about untested commands to the last step.
 fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
     let line = crate::evidence::caveat(&steps.join("\n"), []);
     if let Some(last) = steps.last_mut() {
@@ -91,7 +92,8 @@ impl Candidate<'_> {
             .filter(|found| !is_container && found.procedures().member_procedures().is_some())
     }
 
-    /// That distribution's procedure. Check the blockers first: they apply to it too.
+    /// Returns the replacement procedure of the distribution that manages the member. Check the
+    /// blockers first: they apply to it too.
     pub fn procedure(&self) -> Option<Remedy> {
         let owner = self.managed_by()?;
         let started = self
@@ -136,7 +138,7 @@ impl Candidate<'_> {
         ))
     }
 
-    fn vacancy<'s>(&'s self, node: &'s str) -> Vacancy<'s> {
+    fn removal_context<'s>(&'s self, node: &'s str) -> Vacancy<'s> {
         Vacancy::of(
             &self.view,
             &self.target,
@@ -152,14 +154,14 @@ impl Candidate<'_> {
             self.view
                 .observation
                 .procedures()
-                .add_machine(&self.vacancy(node)),
+                .add_machine(&self.removal_context(node)),
         )
     }
 
     /// Returns the steps that retire `node` after the cluster was made smaller on purpose.
     pub fn steps_to_retire(&self, node: &str) -> Vec<String> {
         let procedures = self.view.observation.procedures();
-        with_caveat(procedures.retire_machine(&self.vacancy(node)))
+        with_caveat(procedures.retire_machine(&self.removal_context(node)))
     }
 
     /// The command that joins a machine which already has its etcd definition and certificates.

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What blocks the replacement of a member, as far as the observation shows. Health advises a
-//! replacement only if this list is empty. Replace adds only what it finds on the node.
+//! Finds the blockers of a replacement: the reasons in the observation to refuse it.
+//!
+//! `etcd-health` advises a replacement only if there are none. `etcd-replace` adds only the reasons
+//! that it finds on the node. The *target* is the member to replace, and the *survivors* are the
+//! healthy voters that stay.
 
 mod cause;
 #[cfg(test)]
@@ -90,6 +93,7 @@ impl<'a> Candidate<'a> {
         self.view.member_of(&self.target)
     }
 
+    /// Returns the target's entry in the member list.
     pub fn entry(&self) -> Option<&'a ListedMember> {
         self.member()?.listed()
     }
@@ -109,7 +113,7 @@ impl<'a> Candidate<'a> {
         self.adds() && names.iter().any(|name| self.also_remove.contains(name))
     }
 
-    /// Whether `--also-remove` may remove it: it is known to be down and has no newer data.
+    /// Whether `--also-remove` may remove the member: it is known to be down and has no newer data.
     fn is_removable(&self, member: &MemberView<'_>) -> bool {
         matches!(member.health, MemberHealth::Unhealthy { .. })
             && !member.is_own

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What blocks the promotion of a learner. Health advises a promotion only if nothing does.
+//! The reasons to refuse a learner's promotion. The health check advises one only if none applies.
 //!
 //! A healthy learner adds a vote and raises the quorum by at most one, so the quorum is kept.
 

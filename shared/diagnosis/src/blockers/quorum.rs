@@ -15,7 +15,7 @@ pub(super) const CHECKS: &[Check] = &[
     lost,
     list_not_current,
     single_member,
-    would_be_lost,
+    quorum_would_be_lost,
     second_voter_would_stall,
     change_rejected,
 ];
@@ -104,7 +104,7 @@ impl ClusterView<'_> {
                 ..Remedy::default()
             };
         }
-        let run = self.commands();
+        let builder = self.commands();
         let (damaged, intact): (Vec<_>, Vec<_>) =
             self.voters().partition(|m| m.has_lost_its_data());
         if !self.can_regain_quorum() {
@@ -115,7 +115,7 @@ impl ClusterView<'_> {
                 labels(damaged)
             );
             let is_one_running = intact.iter().any(|m| m.is_own);
-            let mut commands = Vec::from_iter(is_one_running.then(|| run.snapshot_command()));
+            let mut commands = Vec::from_iter(is_one_running.then(|| builder.snapshot_command()));
             if !commands.is_empty() {
                 text += " The command before it saves an optional backup.";
             }
@@ -171,13 +171,14 @@ impl ClusterView<'_> {
         let is_unseen = down.clone().any(|m| m.seen.process.is_none());
         let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
         let commands = paused
-            .filter_map(|member| run.unpause_command(member.seen.process.as_ref()?))
-            .chain((!needs_check || is_unseen).then(|| run.next_health_command()))
+            .filter_map(|member| builder.unpause_command(member.seen.process.as_ref()?))
+            .chain((!needs_check || is_unseen).then(|| builder.next_health_command()))
             .chain((needs_check || is_incomplete).then(|| self.recover_command()));
         Remedy::new(text, commands)
     }
 }
 
+/// Refuses unless a quorum was confirmed.
 pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, id) = (&candidate.view, RefusalId::QuorumLost);
     if let Some(refusal) = view.access_refusal() {
@@ -227,7 +228,7 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
 /// Refuses if too few healthy voters would remain. The target is stopped while it is still listed,
 /// so the survivors must be a quorum of all voters. That is stricter than etcd's own check of a
 /// removal, which therefore needs no model here.
-fn would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let others = candidate.other_voters().count();
     let needed = if candidate.adds() {
         candidate.view.quorum.quorum
@@ -279,6 +280,7 @@ pub(crate) fn needed_for_add(version: Version, voters: usize) -> usize {
     }
 }
 
+/// Refuses if `--also-remove` names a member that must stay, or etcd would reject the new member.
 fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let id = RefusalId::ChangeWouldBeRefused;
     if let Some(member) = candidate.others().find(|m| candidate.is_named(m)) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What blocks the removal of a member. Health advises a removal only if nothing does.
+//! The reasons to refuse a member's removal. The health check advises one only if none applies.
 
 use base::shell::quote;
 
@@ -14,7 +14,7 @@ use crate::view::{ClusterView, MemberView, Target, labels, quorum_size};
 pub enum Machine {
     /// The member can be stopped there.
     Reached,
-    /// It is unreachable, and the operator states that it is gone.
+    /// The machine is unreachable, and the operator states that it is gone.
     Destroyed,
     Unreachable,
 }
@@ -72,7 +72,8 @@ impl<'a> ClusterView<'a> {
 }
 
 impl MemberView<'_> {
-    /// Whether its process was seen on its node. The API still shows the pod of a lost machine.
+    /// Whether the member's process was seen on its node. The API still shows the pod of a lost
+    /// machine.
     pub(crate) fn is_seen_on_node(&self) -> bool {
         let process = self.seen.process.as_ref();
         process.is_some_and(|process| process.pod.is_none())
@@ -97,8 +98,8 @@ impl Candidate<'_> {
             quorum::lost(self),
             quorum::list_not_current(self),
             self.managed_membership(member),
-            self.quorum_without_target(),
-            self.may_be_running(member, machine),
+            self.remaining_quorum_refusal(),
+            self.running_member_refusal(member, machine),
             cluster::lists_differ(self),
             self.disagreement(),
             cluster::removal_panic(&removing),
@@ -117,7 +118,7 @@ impl Candidate<'_> {
         self.survivors().count() >= self.view.quorum.quorum
     }
 
-    fn quorum_without_target(&self) -> Option<Refusal> {
+    fn remaining_quorum_refusal(&self) -> Option<Refusal> {
         let (voters, healthy) = (self.other_voters().count(), self.survivors().count());
         if voters == 0 {
             let id = RefusalId::SingleMember;
@@ -135,7 +136,7 @@ impl Candidate<'_> {
         (healthy < needed && self.view.quorum_holds()).then(|| refusal.with(self.health_command()))
     }
 
-    fn may_be_running(&self, member: &MemberView<'_>, machine: Machine) -> Option<Refusal> {
+    fn running_member_refusal(&self, member: &MemberView<'_>, machine: Machine) -> Option<Refusal> {
         let (name, sign) = (member.label(), self.view.sign_of_life(member));
         if self.is_joining() {
             let has_failed = machine == Machine::Reached && self.process != ProcessState::Running;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests when the removal of a member is refused, and which advice is given.
+
 use super::{Candidate, Machine};
 use crate::model::{
     ClusterApiMachine, Distribution, KubernetesObservation, NodeObservation, Observation, Probe,
@@ -10,7 +12,7 @@ use crate::view::{ClusterView, Target};
 
 const ACCESS: &str = "--docker-host 'ssh://root@{address}'";
 
-fn gone(size: usize, members: &[usize]) -> Observation {
+fn with_lost_machines(size: usize, members: &[usize]) -> Observation {
     let mut observation = cluster(size);
     for index in members {
         let member = at(&mut observation, *index);
@@ -21,7 +23,7 @@ fn gone(size: usize, members: &[usize]) -> Observation {
 }
 
 /// etcd-n1 has a stream to etcd-n2.
-fn connected(mut observation: Observation) -> Observation {
+fn with_peer_connection(mut observation: Observation) -> Observation {
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).metrics {
         let (local, remote) = (id(1), id(2));
         let name = format!("etcd_network_active_peers{{Local=\"{local}\",Remote=\"{remote}\"}}");
@@ -31,15 +33,15 @@ fn connected(mut observation: Observation) -> Observation {
 }
 
 /// etcd-n1 still counts that stream, but receives nothing.
-fn miscounted(observation: Observation) -> Observation {
-    let mut observation = connected(observation);
+fn with_stale_peer_connection(observation: Observation) -> Observation {
+    let mut observation = with_peer_connection(observation);
     at(&mut observation, 2).is_heard_by_peers = Some(false);
     observation
 }
 
 /// etcd-n2 was added and never started.
 fn unstarted(size: usize) -> Observation {
-    let mut observation = gone(size, &[2]);
+    let mut observation = with_lost_machines(size, &[2]);
     let mut list: Vec<_> = (1..=size).map(listed).collect();
     list[1].name.clear();
     for member in &mut observation.members {
@@ -51,13 +53,13 @@ fn unstarted(size: usize) -> Observation {
     observation
 }
 
-fn second(observation: &Observation) -> Candidate<'_> {
+fn second_member_candidate(observation: &Observation) -> Candidate<'_> {
     let target = Target::of(Some(&listed(2)), None);
     Candidate::new(ClusterView::new(observation), target)
 }
 
 fn blocker(observation: &Observation, machine: Machine) -> Option<Refusal> {
-    second(observation)
+    second_member_candidate(observation)
         .removal_blockers(machine)
         .into_iter()
         .next()
@@ -72,17 +74,17 @@ fn the_first_blocker_of_each_state() {
     use Machine::{Destroyed, Reached, Unreachable};
     use RefusalId::{JoinInProgress, MemberRunning, NodeUnreachable, QuorumWouldBeLost};
     for (number, (observation, machine, expected)) in (1..).zip([
-        (gone(3, &[2]), Destroyed, None),
-        (gone(5, &[2, 3]), Destroyed, None),
-        (gone(3, &[2]), Unreachable, Some(NodeUnreachable)),
-        (connected(gone(3, &[2])), Destroyed, Some(MemberRunning)),
-        (miscounted(gone(3, &[2])), Destroyed, None),
+        (with_lost_machines(3, &[2]), Destroyed, None),
+        (with_lost_machines(5, &[2, 3]), Destroyed, None),
+        (with_lost_machines(3, &[2]), Unreachable, Some(NodeUnreachable)),
+        (with_peer_connection(with_lost_machines(3, &[2])), Destroyed, Some(MemberRunning)),
+        (with_stale_peer_connection(with_lost_machines(3, &[2])), Destroyed, None),
         (cluster(3), Destroyed, Some(MemberRunning)),
         (cluster(3), Reached, None),
         (cluster(2), Reached, None),
-        (gone(3, &[3]), Reached, Some(QuorumWouldBeLost)),
+        (with_lost_machines(3, &[3]), Reached, Some(QuorumWouldBeLost)),
         (unstarted(4), Unreachable, None),
-        (connected(unstarted(4)), Destroyed, Some(JoinInProgress)),
+        (with_peer_connection(unstarted(4)), Destroyed, Some(JoinInProgress)),
     ]) {
         let found = blocker(&observation, machine).map(|refusal| refusal.id);
         assert_eq!(found, expected, "case {number}");
@@ -91,7 +93,7 @@ fn the_first_blocker_of_each_state() {
 
 #[test]
 fn an_unreachable_member_gets_a_check_and_a_removal() {
-    let remedy = remedy(gone(3, &[2]));
+    let remedy = remedy(with_lost_machines(3, &[2]));
     let removal = format!("kubectl etcd-replace remove etcd-n2 --destroyed etcd-n2 {ACCESS}");
     assert_eq!(remedy.commands, ["ping -c 3 10.0.0.2"]);
     assert_eq!(remedy.choices[0].commands, remedy.commands);
@@ -105,7 +107,7 @@ fn an_unreachable_member_gets_a_check_and_a_removal() {
 
 #[test]
 fn no_removal_is_advised_while_a_peer_is_connected() {
-    let remedy = remedy(connected(gone(3, &[2])));
+    let remedy = remedy(with_peer_connection(with_lost_machines(3, &[2])));
     assert_eq!(remedy.commands, ["ping -c 3 10.0.0.2"]);
     assert!(remedy.text.contains("it is connected to etcd-n1"));
 }
@@ -151,7 +153,7 @@ fn a_failed_join_is_finished_or_recovered() {
 
 /// The removal is refused, and both the refusal and health's advice have the owner's procedure.
 #[track_caller]
-fn assert_owned(observation: Observation, words: &str) {
+fn assert_externally_managed(observation: Observation, words: &str) {
     let refusal = blocker(&observation, Machine::Destroyed).unwrap();
     assert_eq!(refusal.id, RefusalId::NotOursToChange);
     for text in [format!("{refusal:?}"), format!("{:?}", remedy(observation))] {
@@ -172,9 +174,9 @@ fn each_owner_has_its_procedure() {
         (Distribution::Kops, "kops edit cluster"),
         (Distribution::Operator, "number of replicas"),
     ] {
-        let mut observation = gone(3, &[2]);
+        let mut observation = with_lost_machines(3, &[2]);
         observation.access.distribution = Some(distribution);
-        assert_owned(observation, words);
+        assert_externally_managed(observation, words);
     }
 }
 
@@ -190,7 +192,7 @@ fn cluster_api_owns_only_the_members_on_its_machines() {
             }),
             ..NodeObservation::default()
         };
-        let mut observation = gone(3, &[2]);
+        let mut observation = with_lost_machines(3, &[2]);
         at(&mut observation, 2).node = Some(node.clone()).filter(|_| address == "10.0.0.2");
         observation.kubernetes = Some(KubernetesObservation {
             nodes: vec![node],
@@ -199,7 +201,7 @@ fn cluster_api_owns_only_the_members_on_its_machines() {
         observation
     };
     let deletion = "kubectl delete machines.cluster.x-k8s.io --namespace prod cp-x7";
-    assert_owned(with_machine_at("10.0.0.2"), deletion);
+    assert_externally_managed(with_machine_at("10.0.0.2"), deletion);
     assert!(blocker(&with_machine_at("10.9.0.1"), Machine::Destroyed).is_none());
 }
 
@@ -213,7 +215,7 @@ fn the_next_steps_fit_the_distribution_and_spare_a_successor() {
     ] {
         let mut observation = cluster(3);
         observation.access.distribution = Some(distribution);
-        let steps = |it: &Observation| second(it).steps_after_removal("n2").concat();
+        let steps = |it: &Observation| second_member_candidate(it).steps_after_removal("n2").concat();
         // A member with the old name is still listed.
         assert!(!steps(&observation).contains(" n2"), "{distribution:?}");
         observation.members.remove(1);

@@ -9,15 +9,15 @@ use crate::model::{ProbeErrorKind, ProcessState, Refusal, RefusalId};
 use crate::view::{MemberView, Responder};
 
 pub(super) const CHECKS: &[Check] = &[
-    healthy,
-    paused,
-    other_identity,
-    stranger,
+    target_is_healthy,
+    target_is_paused,
+    identity_mismatch,
+    unrelated_cluster,
     more_data,
-    certificate,
+    invalid_certificate,
 ];
 
-fn healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (member, view) = (candidate.member()?, &candidate.view);
     if !member.listed()?.is_started() || candidate.is_new_member || view.has_wrong_data(member.id())
     {
@@ -48,7 +48,7 @@ fn healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::TargetHealthy, sentence, remedy).with(candidate.health_command()))
 }
 
-fn paused(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn target_is_paused(candidate: &Candidate<'_>) -> Option<Refusal> {
     if candidate.process != ProcessState::Paused {
         return None;
     }
@@ -59,7 +59,7 @@ fn paused(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::ProcessPaused, sentence, remedy).with(unpause))
 }
 
-fn other_identity(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (entry, target, id) = (
         candidate.entry()?,
         &candidate.target,
@@ -93,7 +93,7 @@ fn other_identity(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(id, sentence, remedy).with([candidate.etcdctl(&update)]))
 }
 
-fn stranger(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn unrelated_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member) = (&candidate.view, candidate.member()?);
     if view.responder(&candidate.target) != Responder::OtherCluster
         || !view.serves_strangers(member)
@@ -112,31 +112,32 @@ fn stranger(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy).with(candidate.health_command()))
 }
 
+/// Refuses if the target may hold data that the running cluster lacks.
 pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member, name) = (&candidate.view, candidate.member(), &candidate.target.name);
-    let here = view.revision()?;
-    let is_apart = view.responder(&candidate.target) != Responder::Nobody;
-    let there = member
-        .filter(|m| is_apart && !m.is_own)
+    let cluster_revision = view.revision()?;
+    let responds = view.responder(&candidate.target) != Responder::Nobody;
+    let target_revision = member
+        .filter(|m| responds && !m.is_own)
         .and_then(MemberView::revision);
     let may_have_started_over =
         view.lone_founder().is_some() || view.observation.access.replaced_cluster_note().is_some();
-    let outvoted = member
+    let majority_data_loss = member
         .filter(|_| !candidate.is_new_member)
         .and_then(|member| view.outvoted(member));
-    let sentence = if let Some(there) = there.filter(|there| *there > here) {
+    let sentence = if let Some(target_revision) = target_revision.filter(|target_revision| *target_revision > cluster_revision) {
         format!(
-            "{name} runs outside this cluster at revision {there}, and the cluster is only at \
-             revision {here}"
+            "{name} runs outside this cluster at revision {target_revision}, and the cluster is only at \
+             revision {cluster_revision}"
         )
-    } else if let Some(sign) = outvoted {
+    } else if let Some(sign) = majority_data_loss {
         format!("the other members may have started over with empty data: {sign}")
     } else if candidate.has_unlisted_data
         && may_have_started_over
         && !member.is_some_and(MemberView::was_removed)
     {
         format!(
-            "the running cluster (revision {here}) may have started over with empty data, and \
+            "the running cluster (revision {cluster_revision}) may have started over with empty data, and \
              {name} may hold the original data"
         )
     } else {
@@ -147,7 +148,7 @@ pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
 }
 
-fn certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
+fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
     let seen = candidate.member()?.seen;
     let why = [&seen.peer_tls, &seen.client_tls]
         .into_iter()

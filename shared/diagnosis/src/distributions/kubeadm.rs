@@ -68,7 +68,7 @@ impl Procedures for Kubeadm {
         let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
         members.sort_by_key(|member| member.health.is_healthy());
         for member in members {
-            let mut script = vec![restart(&format!("{etcd}kube-apiserver|{CONTROLLERS}"))];
+            let mut script = vec![restart_static_pods(&format!("{etcd}kube-apiserver|{CONTROLLERS}"))];
             if member.health.is_healthy() {
                 script.extend(wait_for_api_server(member));
             }
@@ -103,7 +103,7 @@ impl Procedures for Kubeadm {
         let copies = outside.chain([DIRECTORY]).map(|it| view.keep_copy(it));
         let restarts = [
             "systemctl try-restart kubelet".to_owned(),
-            restart(CONTROLLERS),
+            restart_static_pods(CONTROLLERS),
         ];
         copies.chain([edit]).chain(restarts).collect()
     }
@@ -115,7 +115,7 @@ impl Procedures for Kubeadm {
 
 /// Ends the processes of static pods, so that the kubelet starts them again. Deleting a mirror pod
 /// restarts nothing, and not every node has crictl. pkill exits with 1 if none is running.
-fn restart(programs: &str) -> String {
+fn restart_static_pods(programs: &str) -> String {
     format!(r#"pkill -f "^({programs}) " || test $? = 1"#)
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The topics on which distributions differ.
+//! The traits through which each distribution provides its manual procedures.
 
 use super::{
     Repair, Vacancy, canonical, etcdadm, k0s, kops, kubeadm, kubespray, openshift, operator,
@@ -11,7 +11,8 @@ use crate::procedures::Due;
 use crate::script::step;
 use crate::view::{ClusterView, MemberView, Move};
 
-/// The defaults apply to etcd that was installed by hand.
+/// The instructions that differ between distributions. The defaults apply to etcd that was
+/// installed by hand.
 pub trait Procedures {
     /// Returns the name of a member's node, if the member's name contains it.
     fn node_of<'n>(&self, member: &'n str) -> Option<&'n str> {
@@ -126,9 +127,9 @@ pub trait MemberProcedures {
     fn remove_member(&self, repair: &Repair<'_>) -> Remedy;
 }
 
-struct Plain;
+struct ManualInstallation;
 
-impl Procedures for Plain {}
+impl Procedures for ManualInstallation {}
 
 impl Distribution {
     pub fn procedures(self) -> &'static dyn Procedures {
@@ -151,6 +152,6 @@ impl Distribution {
 
 impl Observation {
     pub fn procedures(&self) -> &'static dyn Procedures {
-        self.distribution().map_or(&Plain, Distribution::procedures)
+        self.distribution().map_or(&ManualInstallation, Distribution::procedures)
     }
 }

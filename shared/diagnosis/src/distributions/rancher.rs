@@ -18,7 +18,7 @@ pub(super) struct Rancher {
     program: &'static str,
     unit: &'static str,
     join_port: u16,
-    token: &'static str,
+    token_backup_note: &'static str,
 }
 
 pub(super) const RKE2: Rancher = Rancher {
@@ -26,14 +26,14 @@ pub(super) const RKE2: Rancher = Rancher {
     program: "rke2",
     unit: "rke2-server",
     join_port: 9345,
-    token: "/var/lib/rancher/rke2/server/token, without which the snapshot's bootstrap data cannot be decrypted",
+    token_backup_note: "/var/lib/rancher/rke2/server/token, without which the snapshot's bootstrap data cannot be decrypted",
 };
 pub(super) const K3S: Rancher = Rancher {
     name: "k3s",
     program: "k3s",
     unit: "k3s",
     join_port: 6443,
-    token: "/var/lib/rancher/k3s/server/token, without which the snapshot's bootstrap data cannot be decrypted",
+    token_backup_note: "/var/lib/rancher/k3s/server/token, without which the snapshot's bootstrap data cannot be decrypted",
 };
 
 impl Procedures for Rancher {
@@ -58,10 +58,10 @@ impl Procedures for Rancher {
     }
 
     fn backup_also_needs(&self) -> &'static str {
-        self.token
+        self.token_backup_note
     }
 
-    /// RKE2 has one in its etcd pod.
+    /// RKE2 has etcdctl in its etcd pod.
     fn etcdctl_note(&self) -> Option<&'static str> {
         (self.program == K3S.program)
             .then_some(" k3s does not include etcdctl, so first install it where the command runs.")

@@ -14,12 +14,12 @@ pub struct Names<'a> {
     pub(super) entry: &'a ListedMember,
     pub(super) node: &'a str,
     pub(super) address: &'a str,
-    seen: &'a MemberObservation,
+    member_observation: &'a MemberObservation,
     commands: Commands<'a>,
 }
 
 impl<'a> Names<'a> {
-    fn of(view: &ClusterView<'a>, member: &MemberView<'a>) -> Option<Self> {
+    fn new(view: &ClusterView<'a>, member: &MemberView<'a>) -> Option<Self> {
         let entry = member.listed()?;
         let node = member
             .seen
@@ -29,15 +29,15 @@ impl<'a> Names<'a> {
         Some(Self {
             entry,
             node,
-            seen: member.seen,
+            member_observation: member.seen,
             commands: Commands(view.observation),
             address: host(entry.peer_urls.first()?)?,
         })
     }
 
-    /// Runs a command as root on the member's node.
+    /// Wraps a command so that it runs as root on the member's node.
     pub(super) fn ssh(&self, command: &str) -> String {
-        self.commands.on_member_at(self.seen, self.address, command)
+        self.commands.on_member_at(self.member_observation, self.address, command)
     }
 }
 
@@ -58,8 +58,8 @@ impl<'a> Repair<'a> {
     ) -> Option<Self> {
         Some(Self {
             view,
-            broken: Names::of(view, broken)?,
-            peer: Names::of(view, peer)?,
+            broken: Names::new(view, broken)?,
+            peer: Names::new(view, peer)?,
             suffix: view.now().strftime("before-%Y%m%dT%H%M%SZ").to_string(),
         })
     }
@@ -68,7 +68,7 @@ impl<'a> Repair<'a> {
     pub(super) fn etcdctl(&self, arguments: &str) -> String {
         self.view
             .commands()
-            .etcdctl_command(self.peer.seen, arguments)
+            .etcdctl_command(self.peer.member_observation, arguments)
     }
 }
 
@@ -101,7 +101,7 @@ impl<'a> Vacancy<'a> {
     }
 
     fn peer(&self) -> Option<Names<'a>> {
-        Names::of(self.view, self.peer?)
+        Names::new(self.view, self.peer?)
     }
 
     /// Returns a healthy member's host, formatted for a URL.

@@ -8,7 +8,7 @@ use super::table::{Basis, NOT_ADVICE, TABLE};
 const NOT_RUN: &str = "We have not run";
 
 /// Returns the line that is appended to advice which no test runs.
-fn not_run(what: &str) -> String {
+fn untested_note(what: &str) -> String {
     format!("\n{NOT_RUN} {what}. The usage was checked against the documentation or source.")
 }
 
@@ -30,6 +30,7 @@ pub(super) fn row_of(words: &[String]) -> Option<(&'static str, Basis)> {
         .max_by_key(|(pattern, _)| pattern.len())
 }
 
+/// Returns the words of each program invocation in a remedy's text and commands.
 pub(super) fn advised<'a>(
     text: &'a str,
     commands: impl IntoIterator<Item = &'a String>,
@@ -49,7 +50,7 @@ pub fn caveat<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>)
             names.push(name);
         }
     }
-    (!names.is_empty() && !text.contains(NOT_RUN)).then(|| not_run(&names.join(" or ")))
+    (!names.is_empty() && !text.contains(NOT_RUN)).then(|| untested_note(&names.join(" or ")))
 }
 
 /// Returns the commands that the table attributes to the test `function`, but that are not in `ran`.

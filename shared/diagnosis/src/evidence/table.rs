@@ -4,6 +4,7 @@
 
 use Basis::{Source, Test};
 
+/// How a command that the plugins print was verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Basis {
     /// The file below `tests/`, and the function in it, that runs the real program.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests that every printed command has a row in the evidence table.
+
 use std::collections::BTreeSet;
 
 use super::lookup::{advised, caveat, row_of, rows};
@@ -7,7 +9,7 @@ use super::parse::invocations;
 use super::table::Basis;
 use crate::testing::procedures::{all, catalogue_remedies, distributions};
 
-fn unknown<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) -> BTreeSet<String> {
+fn commands_without_evidence<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) -> BTreeSet<String> {
     let lines = advised(text, commands)
         .filter(|words| row_of(words).is_none())
         .map(|words| words.join(" "));
@@ -23,7 +25,7 @@ fn unknown<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) ->
 
 /// Every finding that any test of this crate produces is checked here.
 pub(crate) fn assert_known<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) {
-    let unknown = unknown(text, commands);
+    let unknown = commands_without_evidence(text, commands);
     assert!(
         unknown.is_empty(),
         "add evidence to evidence/table.rs for {unknown:?}"
@@ -34,7 +36,7 @@ pub(crate) fn assert_known<'a>(text: &'a str, commands: impl IntoIterator<Item =
 fn every_procedure_and_remedy_was_run_or_says_that_it_was_not() {
     let mut faults = BTreeSet::new();
     for (name, remedy) in distributions().flat_map(all).chain(catalogue_remedies()) {
-        let unknown = unknown(&remedy.text, remedy.all_commands());
+        let unknown = commands_without_evidence(&remedy.text, remedy.all_commands());
         faults.extend(
             unknown
                 .iter()
@@ -56,7 +58,7 @@ fn a_command_is_found_inside_other_commands() {
         ["x 1", "y", "z", "docker exec c", "etcdctl snapshot status"]
     );
     assert_eq!(
-        unknown("Run `fio --rw=write` or `rke up`.", []),
+        commands_without_evidence("Run `fio --rw=write` or `rke up`.", []),
         BTreeSet::from(["fio --rw=write".to_owned()])
     );
 }

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The alternatives that a remedy or a refusal offers to the operator.
+
 use serde::{Deserialize, Serialize};
 
 /// One of several ways forward that exclude each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Choice {
-    /// What it does or when it applies, as one or more sentences.
+    /// What the choice does or when it applies, as one or more sentences.
     pub label: String,
-    /// The data that it gives up, as the object of "This loses".
+    /// The data that the choice gives up, worded to follow "This loses".
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub loses: Option<String>,
-    /// All of its commands, in order.
+    /// The commands to run, in order.
     #[serde(default)]
     pub commands: Vec<String>,
 }
@@ -30,7 +32,7 @@ impl Choice {
         self
     }
 
-    /// The label and the loss.
+    /// Returns the label, followed by a sentence about any lost data.
     pub fn text(&self) -> String {
         match &self.loses {
             Some(what) => format!("{} This loses {what}.", self.label),
@@ -38,7 +40,7 @@ impl Choice {
         }
     }
 
-    /// Each choice with its heading. Letters are used because numbers would suggest steps.
+    /// Pairs each choice with its heading. Letters are used because numbers would suggest steps.
     pub fn headed(choices: &[Self]) -> impl Iterator<Item = (String, &Self)> {
         ('A'..).zip(choices).map(|(letter, choice)| match letter {
             'A' => ("choice A".to_owned(), choice),

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A summary of the data that fills etcd's database.
+
 use serde::{Deserialize, Serialize};
 
-/// What fills the database.
+/// The sizes of the current and old values, with advice on what to delete.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Contents {
     /// The size of the keys' current values, if it is known.

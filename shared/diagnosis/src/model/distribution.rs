@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The Kubernetes distributions and installers that the plugins recognize.
+
 use serde::{Deserialize, Serialize};
 
-/// What installed etcd and manages its configuration.
+/// The tool that installed etcd and manages its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Distribution {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcd's settings from a command line and environment variables.
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -38,7 +40,7 @@ impl EtcdConfig {
         )
     }
 
-    /// Reads etcd's configuration from a process's words and its environment.
+    /// Reads etcd's configuration from a process's arguments and its environment.
     ///
     /// `words` is the whole command (with or without the program), `environment` holds `NAME=value`.
     /// Flags win over `ETCD_*` (etcd pkg/flags/flag.go SetFlagsFromEnv); with `--config-file` both

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A finding is one problem in a health report, with its evidence and its remedy.
+
 use serde::{Deserialize, Serialize};
 
 use super::{Choice, MemberId};
@@ -93,13 +95,13 @@ impl std::fmt::Display for Subject {
 /// An observed fact that supports a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Where it was seen, such as "docker logs etcd" or "status of etcd-n2".
+    /// The origin of the fact, such as "docker logs etcd" or "status of etcd-n2".
     pub source: String,
     /// The log line, number or field.
     pub text: String,
 }
 
-/// What to do.
+/// The advice that resolves a finding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remedy {
     /// One or two sentences.
@@ -149,12 +151,12 @@ pub struct Finding {
     /// One line: what is wrong.
     pub title: String,
     pub evidence: Vec<Evidence>,
-    /// Why, as one sentence.
+    /// The reason for the problem, as one sentence.
     pub cause: String,
     pub remedy: Remedy,
-    /// Where to read more: an issue, a page.
+    /// The issue or documentation page that has more details.
     pub reference: String,
-    /// Ids of findings and log signatures that only follow from this one.
+    /// The ids of the findings and log signatures that are only consequences of this finding.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub echoes: Vec<FindingId>,
     /// Among findings of one severity the one with the higher rank is the better explanation.

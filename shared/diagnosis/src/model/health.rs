@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The health of a single member.
+
 use serde::{Deserialize, Serialize};
 
 use super::MemberId;
@@ -13,12 +15,12 @@ pub enum MemberHealth {
     Healthy,
     /// The member is known not to work.
     Unhealthy {
-        /// Why, as a few words.
+        /// A short description of the failure.
         reason: String,
     },
     /// There is no evidence either way.
     Unknown {
-        /// Why not, as a few words.
+        /// A short explanation of why there is no evidence.
         reason: String,
     },
 }
@@ -46,6 +48,6 @@ pub struct MemberAssessment {
     pub id: Option<MemberId>,
     pub label: String,
     pub health: MemberHealth,
-    /// Id of the worst finding about it.
+    /// The id of the worst finding about the member.
     pub top_finding: Option<String>,
 }

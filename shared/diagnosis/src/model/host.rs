@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What can only be read on a member's machine, with `--ssh` or `--via local`.
+//! The facts that can only be read on a member's machine, with `--ssh` or `--via local`.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ use super::{CertificateFacts, StorageFacts, Termination};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
-    /// Empty if they could not be read.
+    /// The machine's IP addresses. Empty if they could not be read.
     pub addresses: Vec<HostAddress>,
     pub certificates: Vec<CertificateFile>,
     /// The certificate files that were read, but hold no certificate.
@@ -37,19 +37,19 @@ impl HostFacts {
     /// Whether a certificate is due for renewal, or names only addresses that the machine lacks.
     pub fn may_need_certificate(&self, now: jiff::Timestamp) -> bool {
         self.certificates.iter().any(|file| {
-            let named = file
+            let certified = file
                 .facts
                 .ip_addresses
                 .iter()
                 .flat_map(|it| it.parse::<IpAddr>());
-            let named = Vec::from_iter(named.filter(|it| !it.is_loopback()));
-            let is_own = self.addresses.iter().any(|it| named.contains(&it.address));
-            file.facts.is_due(now) || !(named.is_empty() || self.addresses.is_empty() || is_own)
+            let certified = Vec::from_iter(certified.filter(|it| !it.is_loopback()));
+            let matches_host = self.addresses.iter().any(|it| certified.contains(&it.address));
+            file.facts.is_due(now) || !(certified.is_empty() || self.addresses.is_empty() || matches_host)
         })
     }
 }
 
-/// A certificate on disk. Keys are only named.
+/// A certificate on disk. For private keys, only the path is recorded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateFile {
     pub role: CertificateRole,
@@ -86,7 +86,7 @@ pub enum CertificateRole {
     /// A client of etcd, such as the health check or the API server.
     Client,
     Ca,
-    /// The API server's own. etcd does not use it, but it names the same address.
+    /// The API server's serving certificate. etcd does not use it, but it names the same address.
     ApiServer,
 }
 

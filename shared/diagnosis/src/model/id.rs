@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! etcd's member and cluster ids, which are displayed and serialized in hexadecimal.
+
 use std::fmt;
 use std::str::FromStr;
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The etcd manifests in a node's static pod directory.
+
 use serde::{Deserialize, Serialize};
 
 use super::EtcdConfig;
@@ -9,7 +11,7 @@ use super::EtcdConfig;
 pub struct ManifestFolder {
     /// The node's name, where it is known.
     pub node: Option<String>,
-    /// Its path on the node.
+    /// The directory's path on the node.
     pub path: String,
     /// The files that define an etcd pod, and those that are named after etcd but are not valid pods.
     pub files: Vec<ManifestFile>,

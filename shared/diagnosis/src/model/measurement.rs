@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a check measures for a few seconds after a sign of slowness. `None` means unknown.
+//! The figures that a check measures for a few seconds after a sign of slowness. `None` means
+//! unknown.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,9 +9,9 @@ use super::MemberId;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Measurement {
-    /// The length of the window.
+    /// The length of the measurement window.
     pub seconds: f64,
-    /// Whether the member's metrics were read again at its end.
+    /// Whether the member's metrics were read again at the end of the window.
     pub has_metrics: bool,
     /// Empty if the access method cannot time reads.
     pub reads: Vec<ReadTimes>,
@@ -41,7 +42,7 @@ pub struct NodeLoad {
     pub cpu_limits: Option<Vec<CpuLimit>>,
     /// The disk that holds the write-ahead log.
     pub device: Option<DeviceLoad>,
-    /// What etcd writes. If this is unknown, so are the other writers.
+    /// etcd's own write rate. If this is unknown, so are the other writers.
     pub written_bytes_per_second: Option<f64>,
     /// The other program that writes most, to any disk.
     pub top_writer: Option<DiskWriter>,
@@ -65,7 +66,7 @@ pub struct DeviceLoad {
     pub queued_writes: f64,
 }
 
-/// A process. Its arguments are not read, because they can contain secrets.
+/// A process that writes to a disk. Its arguments are not read, because they can contain secrets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DiskWriter {
     pub pid: u32,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The responses of one member to etcd's API and HTTP endpoints.
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
@@ -23,8 +25,8 @@ pub struct ListedMember {
 }
 
 impl ListedMember {
-    /// Whether it ever started: etcd itself calls a member started when it has a published name
-    /// (server/etcdserver/api/membership/member.go, IsStarted).
+    /// Whether the member has ever started: etcd itself calls a member started when it has a
+    /// published name (server/etcdserver/api/membership/member.go, IsStarted).
     pub fn is_started(&self) -> bool {
         !self.name.is_empty()
     }
@@ -54,8 +56,8 @@ pub struct ResponseHeader {
 /// Everything observed about a member, or about a process that claims to be one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MemberObservation {
-    /// Its entry in the reference member list. `None` for a process, an endpoint or a named node
-    /// that matches no entry.
+    /// The member's entry in the list that `Observation::list_source` describes. `None` for a
+    /// process, an endpoint or a named node that matches no entry.
     pub listed: Option<ListedMember>,
     /// Name to show: member name, else node or container name.
     pub label: String,
@@ -83,18 +85,18 @@ pub struct MemberObservation {
     pub client_tls: Probe<TlsObservation>,
     /// TLS of the peer port.
     pub peer_tls: Probe<TlsObservation>,
-    /// The process that runs it, where it can be seen.
+    /// The member's process, if the access method can see it.
     pub process: Option<ProcessObservation>,
     /// The member's clock minus ours, in seconds (from the Date header, hence ±1 s).
     pub clock_offset_seconds: Option<f64>,
-    /// Whether its peers received a message from it during the check. Only measured if it does not
-    /// answer although a peer reports a connection to it.
+    /// Whether the member's peers received a message from it during the check. Only measured if it
+    /// does not answer although a peer reports a connection to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_heard_by_peers: Option<bool>,
     /// Only taken with `--sample`, or after a sign of slowness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Measurement>,
-    /// The Kubernetes node that it belongs to.
+    /// The Kubernetes node that runs the member.
     pub node: Option<NodeObservation>,
 }
 
@@ -116,7 +118,7 @@ impl MemberObservation {
         self.status.value().and_then(|s| s.version.parse().ok())
     }
 
-    /// Who answered at its endpoint.
+    /// Returns a response header, which identifies the member and cluster at the endpoint.
     pub fn header(&self) -> Option<ResponseHeader> {
         let read = self
             .linearizable_read
@@ -126,7 +128,7 @@ impl MemberObservation {
             .or(self.status.value().map(|status| status.header))
     }
 
-    /// Whether its metrics count a connection to this peer.
+    /// Whether the member's metrics count a connection to this peer.
     pub fn reports_connection_to(&self, peer: MemberId) -> bool {
         let remote = format!("Remote=\"{peer}\"");
         let mut series = self.metrics.value().into_iter().flat_map(|m| &m.now.values);
@@ -149,7 +151,7 @@ pub struct Status {
     pub header: ResponseHeader,
     pub version: String,
     pub db_size_bytes: i64,
-    /// Bytes of it in use (from 3.4).
+    /// The bytes of the database file that are in use (from 3.4).
     pub db_size_in_use_bytes: i64,
     /// The quota, or 0 before etcd 3.6, which does not report it.
     pub db_size_quota_bytes: i64,
@@ -162,7 +164,7 @@ pub struct Status {
     pub raft_applied_index: u64,
     /// Errors that the member reports, such as "etcdserver: no leader" (from 3.4).
     pub errors: Vec<String>,
-    /// Whether it says that it is a learner (from 3.4).
+    /// Whether the member reports that it is a learner (from 3.4).
     pub is_learner: bool,
     /// Storage version (from 3.6).
     pub storage_version: String,
@@ -176,7 +178,7 @@ pub struct ReadProbe {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Alarm {
-    /// The member that raised it.
+    /// The member that raised the alarm.
     pub member_id: MemberId,
     pub kind: AlarmKind,
 }
@@ -220,11 +222,11 @@ pub struct HttpHealth {
     pub url: String,
     pub status_code: u16,
     pub healthy: bool,
-    /// The reason it gives, such as "ALARM NOSPACE".
+    /// The reason in the response, such as "ALARM NOSPACE".
     pub reason: String,
 }
 
-/// What `/metrics` gave: the series that the rules need.
+/// The series from `/metrics` that the rules need.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Metrics {
     pub url: String,

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The information that the Kubernetes API provides about etcd and its nodes.
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::Distribution;
 
-/// What the Kubernetes API reports about etcd and its nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct KubernetesObservation {
     /// The API server's address.
@@ -16,7 +17,7 @@ pub struct KubernetesObservation {
     pub version: Option<String>,
     /// Whether the API server answers; the reason if not.
     pub reachable: Option<Result<(), String>>,
-    /// Where etcd is, by the API's objects.
+    /// How etcd is deployed, according to the API's objects.
     #[serde(default)]
     pub etcd: Option<EtcdPlace>,
     /// Control-plane and etcd nodes.
@@ -33,7 +34,7 @@ pub struct KubernetesObservation {
 pub struct EtcdPlace {
     /// The source's name, such as "kubeadm", "rke2", "external".
     pub source: String,
-    /// In words, such as "static pods made by kubeadm".
+    /// A description, such as "static pods made by kubeadm".
     pub what: String,
     /// Whether etcd runs in static pods of the nodes.
     pub static_pods: bool,
@@ -45,11 +46,11 @@ pub struct EtcdPlace {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeObservation {
     pub name: String,
-    /// Its addresses (InternalIP, ExternalIP, Hostname).
+    /// The node's addresses (InternalIP, ExternalIP, Hostname).
     pub addresses: Vec<String>,
     /// Roles from `node-role.kubernetes.io/…` labels.
     pub roles: Vec<String>,
-    /// Whether it is ready; `None` where the condition is missing or Unknown.
+    /// Whether the node is ready; `None` where the condition is missing or Unknown.
     pub ready: Option<bool>,
     /// Conditions other than Ready that are true, such as DiskPressure.
     pub pressures: Vec<NodeCondition>,
@@ -62,7 +63,7 @@ pub struct NodeObservation {
 /// One condition of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeCondition {
-    /// Its type, such as "DiskPressure".
+    /// The condition's type, such as "DiskPressure".
     pub kind: String,
     pub message: String,
     pub since: Option<Timestamp>,
@@ -78,6 +79,6 @@ pub struct ClusterApiMachine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiServer {
     pub node: String,
-    /// The URLs in its `--etcd-servers`.
+    /// The URLs in the API server's `--etcd-servers`.
     pub etcd_servers: Vec<String>,
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The observation of a whole cluster, and the access method with which it was made.
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +54,8 @@ impl std::fmt::Display for Via {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AccessReport {
     pub via: Via,
-    /// Where it came from, in words, such as "flags --endpoints" or "docker engine unix:///…".
+    /// A description of the endpoints' origin, such as "flags --endpoints" or "docker engine
+    /// unix:///…".
     pub source: String,
     /// The distribution whose files were found on a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,7 +89,7 @@ impl AccessReport {
 pub struct Observation {
     /// [`OBSERVATION_SCHEMA`].
     pub schema: String,
-    /// When, by our clock.
+    /// The time of the observation, by the local clock.
     pub taken_at: Timestamp,
     pub access: AccessReport,
     /// The cluster's id by the reference member list.
@@ -96,9 +99,9 @@ pub struct Observation {
     /// Every entry of the member list, followed by the processes, endpoints and named nodes that
     /// match no entry.
     pub members: Vec<MemberObservation>,
-    /// The revision at which HashKV was asked of all.
+    /// The revision at which HashKV was requested from every member.
     pub hash_revision: Option<i64>,
-    /// What Kubernetes says, where it was asked.
+    /// `None` if the Kubernetes API was not queried.
     pub kubernetes: Option<KubernetesObservation>,
     /// The kubelets' manifest folders, where they could be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -115,6 +118,7 @@ impl Observation {
         self.access.distribution.or_else(from_api)
     }
 
+    /// Returns each entry of the member list with the observation of that member.
     pub fn listed(&self) -> impl Iterator<Item = (&ListedMember, &MemberObservation)> {
         self.members
             .iter()
@@ -128,7 +132,8 @@ impl Observation {
     }
 }
 
-/// Where the reference member list comes from: how much it can be trusted.
+/// The origin of the reference member list, against which all members are compared. The origin
+/// decides how far the list can be trusted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 pub enum ListSource {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The status and events of a pod that runs etcd.
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +16,8 @@ pub struct PodFacts {
     pub message: Option<String>,
     /// Whether the etcd container is ready by its probes.
     pub ready: Option<bool>,
-    /// Whether it is the mirror of a static pod: the kubelet's own, made from a file on the node.
+    /// Whether this is the mirror of a static pod, which the kubelet creates from a file on the
+    /// node.
     pub mirror: bool,
     pub deleting: bool,
     /// How the last run of the container ended.
@@ -28,11 +31,11 @@ pub struct PodFacts {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Termination {
     pub exit_code: i64,
-    /// Signal, where one ended it.
+    /// The signal that ended the container, if any.
     pub signal: Option<i64>,
     /// Reason, such as "OOMKilled", "Error", "Completed".
     pub reason: Option<String>,
-    /// What it left in its termination log.
+    /// The contents of the container's termination log.
     pub message: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Timestamp>,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The outcome of a request to a member, and the kinds of errors that it can have.
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -11,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub enum Probe<T> {
     #[default]
     NotTried,
-    /// It was not asked, for this reason.
+    /// The request was deliberately not sent.
     Skipped {
         reason: String,
     },

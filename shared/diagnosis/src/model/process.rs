@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The state and log of the process that runs an etcd member.
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -13,9 +15,9 @@ pub struct ProcessObservation {
     pub name: String,
     /// Container id, where there is one.
     pub id: Option<String>,
-    /// Where it was seen: an engine's address, a node, the API server.
+    /// Where the process was found: a Docker engine's address, a node or the API server.
     pub seen_on: String,
-    /// The Kubernetes node it runs on, if it is known.
+    /// The Kubernetes node that runs the process, if it is known.
     pub node: Option<String>,
     /// Image reference as configured.
     pub image: Option<String>,
@@ -24,7 +26,7 @@ pub struct ProcessObservation {
     pub state_text: String,
     /// Exit code of the last run that ended.
     pub exit_code: Option<i64>,
-    /// Whether the kernel ended it for lack of memory.
+    /// Whether the kernel killed the process for lack of memory.
     pub oom_killed: bool,
     /// Restarts counted by the runtime.
     pub restart_count: Option<u64>,
@@ -32,17 +34,16 @@ pub struct ProcessObservation {
     pub started_at: Option<Timestamp>,
     /// End of the last run.
     pub finished_at: Option<Timestamp>,
-    /// What the runtime says of a failure to start. For a service, why it must not be started.
+    /// The runtime's error after a failed start. For a service, why it must not be started.
     pub error: Option<String>,
     /// Restart policy, such as "always".
     pub restart_policy: Option<String>,
     /// etcd's configuration as the flags and environment of this process give it.
     pub config: EtcdConfig,
-    /// The end of its log.
     pub log: Probe<LogTail>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<PodFacts>,
-    /// What was read on its machine.
+    /// The facts that were read on the process's machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<HostFacts>,
 }
@@ -90,7 +91,7 @@ pub enum ProcessState {
 /// The end of a log, as text lines with the runtime's wrappers taken off.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LogTail {
-    /// Where it was read from, such as "docker logs etcd on ssh://…".
+    /// The origin of the log, such as "docker logs etcd on ssh://…".
     pub source: String,
     /// The lines, oldest first. Not part of the JSON output unless asked for.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]

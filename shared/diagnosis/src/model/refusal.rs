@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A refusal tells the operator why an operation does not proceed, and what to do instead.
+
 use base::error::ShownError;
 use serde::{Deserialize, Serialize};
 
 use super::{Choice, RefusalId};
 use crate::script::indented;
 
-/// A reason why a replacement must not proceed now.
+/// A reason why an operation must not proceed now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
     pub id: RefusalId,
@@ -28,7 +30,8 @@ pub struct Refusal {
 }
 
 impl RefusalId {
-    /// Whether it leaves a decision to the operator, and prints the command for each answer.
+    /// Whether the refusal leaves a decision to the operator, and prints the command for each
+    /// answer.
     pub fn asks_for_consent(self) -> bool {
         matches!(
             self,
@@ -51,14 +54,14 @@ impl Refusal {
         }
     }
 
-    /// Returns the line that names its commands which no test runs.
+    /// Returns a line that names the advised commands which no test runs.
     pub(crate) fn caveat(&self) -> Option<String> {
         let text = format!("{}\n{}", self.remedy, self.steps.join("\n"));
         let of_choices = self.choices.iter().flat_map(|choice| &choice.commands);
         crate::evidence::caveat(&text, self.commands.iter().chain(of_choices))
     }
 
-    /// The refusal as it is printed.
+    /// Formats the refusal as the error that is printed.
     pub fn to_error(&self) -> ShownError {
         let mut hint = self.remedy.clone();
         for (number, step) in (1..).zip(&self.steps) {

@@ -4,6 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+// Each entry has the form `Variant "id" override "--flag": "title", "why";`. The override is
+// optional.
 macro_rules! refusals {
     ($($variant:ident $id:literal $(override $flag:literal)?: $title:literal, $why:literal;)*) => {
         /// The stable id of a refusal. Refusals are shown in this order.
@@ -19,17 +21,17 @@ macro_rules! refusals {
                 match self { $(Self::$variant => $id,)* }
             }
 
-            /// The condition under which it applies.
+            /// The condition under which the refusal applies.
             pub fn title(self) -> &'static str {
                 match self { $(Self::$variant => $title,)* }
             }
 
-            /// What could go wrong without it.
+            /// Describes the harm that the refusal prevents.
             pub fn why(self) -> &'static str {
                 match self { $(Self::$variant => $why,)* }
             }
 
-            /// `None` if overriding it is never safe.
+            /// Returns the flag that overrides the refusal, or `None` if that is never safe.
             pub fn override_flag(self) -> Option<&'static str> {
                 match self {
                     $($(Self::$variant => Some($flag),)?)*

@@ -40,7 +40,7 @@ pub struct FileAccess {
 pub struct FileSystem {
     pub mount_point: String,
     pub total_bytes: u64,
-    /// What an unprivileged user can still write.
+    /// The space that an unprivileged user can still write.
     pub free_bytes: u64,
     pub is_out_of_inodes: bool,
     /// The largest files and directories other than the member's data, the largest first.
@@ -59,6 +59,7 @@ impl StorageFacts {
     /// Whether etcd's user cannot write to the data directory, as after a restore by root.
     pub fn is_closed(&self) -> bool {
         let obstacle = self.ownership.as_ref().and_then(|it| it.obstacle.as_ref());
+        // 0o022 are the write permissions of the group and of other users.
         obstacle.is_some_and(|file| file.path == self.data_dir && file.mode & 0o022 == 0)
     }
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The certificates that a member presents or stores.
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// What a TLS handshake with a port showed.
+/// The result of a TLS handshake with one port.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TlsObservation {
     /// The chain that the server sent, leaf first.
@@ -34,7 +36,7 @@ pub struct CertificateFacts {
 }
 
 impl CertificateFacts {
-    /// Whether it has expired, or will within 30 days.
+    /// Whether the certificate has expired, or will within 30 days.
     pub(crate) fn is_due(&self, now: Timestamp) -> bool {
         self.not_after.as_second() - now.as_second() < 30 * 86_400
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The result of a health check: the verdict, the quorum figures and the findings.
+
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, MemberAssessment, MemberId, Observation};
@@ -42,7 +44,7 @@ pub struct QuorumFacts {
     pub voters: usize,
     /// Voters that are healthy: a linearizable read answered with the list's cluster and member id.
     pub healthy_voters: usize,
-    /// Voters of which it is not known whether they live.
+    /// Voters whose health is unknown.
     pub unknown_voters: usize,
     /// ⌊voters/2⌋ + 1.
     pub quorum: usize,
@@ -62,7 +64,7 @@ pub struct SkippedChecks {
     pub reason: String,
 }
 
-/// The conclusion: what `-o json` prints.
+/// The complete health report, which `-o json` prints.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Assessment {
     /// [`REPORT_SCHEMA`].
@@ -76,7 +78,7 @@ pub struct Assessment {
     pub members: Vec<MemberAssessment>,
     /// Findings, worst first.
     pub findings: Vec<Finding>,
-    /// Where the absence of a finding says nothing.
+    /// The checks that could not run. For these, the absence of a finding proves nothing.
     #[serde(default)]
     pub skipped_checks: Vec<SkippedChecks>,
     /// The input of the assessment.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses and compares etcd versions.
+
 use std::fmt;
 use std::str::FromStr;
 

@@ -12,22 +12,22 @@ impl<'a> ClusterView<'a> {
     /// One procedure for all members that have moved, because its steps depend on each other.
     pub(crate) fn change_of_address(&self, moves: &[(&MemberView<'a>, Move)]) -> Remedy {
         let procedures = self.observation.procedures();
-        let has_new_address = moves.iter().any(|(_, it)| !is_loopback(&it.old));
+        let has_new_address = moves.iter().any(|(_, change)| !is_loopback(&change.old));
         let mut text = match has_new_address {
 true => "The simplest repair is to give each node its old address again, if that is still free.",
 false => "Correct the member list. The data is not changed.",
 }.to_owned();
-        if moves.iter().any(|(_, it)| it.has_old_settings)
+        if moves.iter().any(|(_, change)| change.has_old_settings)
             && let Some(own) = procedures.change_address(self, moves)
         {
             return Remedy::new(format!("{text} {}", own.text), own.commands);
         }
         if let Some(obstacle) = moves
             .iter()
-            .find_map(|(member, it)| self.obstacle(member, it))
+            .find_map(|(member, change)| self.manual_step(member, change))
         {
-            let is_seen = matches!(self.observation.access.via, Via::Ssh | Via::Local);
-            let again = match is_seen || self.observation.kubernetes.is_none() {
+            let has_node_access = matches!(self.observation.access.via, Via::Ssh | Via::Local);
+            let next_check = match has_node_access || self.observation.kubernetes.is_none() {
                 true => self.commands().health_command(),
                 false => self.commands().over_ssh("kubectl etcd-health"),
             };
@@ -35,7 +35,7 @@ false => "Correct the member list. The data is not changed.",
                 text: format!(
                     "{text} To keep the new address, {obstacle} Then run the check again."
                 ),
-                commands: vec![again],
+                commands: vec![next_check],
                 ..Remedy::default()
             };
         }
@@ -45,13 +45,13 @@ false => "Correct the member list. The data is not changed.",
         // Signing is the most likely step to fail, so it comes before every other change.
         let mut commands = Vec::new();
         for (member, moved) in moves {
-            let lacking = member.certificates_lacking(|role| self.hosts_after(member, moved, role));
+            let lacking = member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
             let lacking = lacking.iter();
             commands.extend(lacking.filter_map(|(file, new)| self.reissue(member, file, new)));
         }
         for (member, moved) in moves {
             if self.quorum_holds() && moved.is_listed_at_old {
-                commands.extend(self.member_update(member, moved));
+                commands.extend(self.member_update_command(member, moved));
             }
             if moved.has_old_settings {
                 commands.push(self.rewrite_settings(member, moved, moves));
@@ -79,14 +79,14 @@ false => "Correct the member list. The data is not changed.",
     }
 
     /// The step for which no command can be printed.
-    fn obstacle(&self, member: &MemberView<'_>, moved: &Move) -> Option<String> {
+    fn manual_step(&self, member: &MemberView<'_>, moved: &Move) -> Option<String> {
         let name = member.label();
         let Some(new) = &moved.new else {
             return Some(format!(
                 "put it in the --listen-peer-urls of {name}, whose node has several addresses."
             ));
         };
-        let lacking = member.certificates_lacking(|role| self.hosts_after(member, moved, role));
+        let lacking = member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
         let unsigned = lacking
             .iter()
             .filter(|(file, _)| !self.can_reissue(member, file));
@@ -119,7 +119,7 @@ false => "Correct the member list. The data is not changed.",
     }
 
     /// The address that a certificate of this role has to name after the move.
-    fn hosts_after(
+    fn hosts_after_move(
         &self,
         member: &MemberView<'_>,
         moved: &Move,
@@ -140,7 +140,7 @@ false => "Correct the member list. The data is not changed.",
         Vec::from_iter(moved.new.clone().filter(|_| is_served && !is_automatic))
     }
 
-    fn member_update(&self, member: &MemberView<'_>, moved: &Move) -> Option<String> {
+    fn member_update_command(&self, member: &MemberView<'_>, moved: &Move) -> Option<String> {
         let config = &member.seen.process.as_ref()?.config;
         let urls = config.urls("initial-advertise-peer-urls").into_iter();
         let urls = urls.map(|url| match &moved.new {
@@ -163,15 +163,15 @@ false => "Correct the member list. The data is not changed.",
     ) -> String {
         let all = moves
             .iter()
-            .map(|(_, it)| it)
-            .filter(|it| !is_loopback(&it.old));
+            .map(|(_, change)| change)
+            .filter(|change| !is_loopback(&change.old));
         // If nodes have swapped addresses, one substitution would undo another.
         let is_chained = all
             .clone()
             .any(|a| all.clone().any(|b| a.new.as_ref() == Some(&b.old)));
         let substitutions = all
-            .filter(|it| !is_chained || *it == own)
-            .filter_map(|it| substitution(&it.old, it.new.as_ref()?));
+            .filter(|change| !is_chained || *change == own)
+            .filter_map(|change| substitution(&change.old, change.new.as_ref()?));
         let script = substitutions.collect::<Vec<_>>().join(";");
         let files = member.host().map_or(&[][..], |host| &host.settings_files);
         // sed writes each file under another name, and then renames it.
@@ -198,7 +198,7 @@ false => "Correct the member list. The data is not changed.",
     }
 }
 
-/// Returns a sed command that replaces an address, but no longer address that contains it.
+/// Returns a sed command that replaces an address, but not a longer address that contains it.
 fn substitution(old: &str, new: &str) -> Option<String> {
     // Both become part of a sed script inside double quotes.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || ".:-".contains(c);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds the script that makes containerd use the same cgroup driver as the kubelet.
+
 use crate::model::CgroupDriver;
 use crate::view::{ClusterView, MemberView};
 

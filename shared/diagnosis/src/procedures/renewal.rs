@@ -14,6 +14,7 @@ pub(crate) const NEW_KUBECONFIG: &str = "The new kubeconfig is saved as admin-re
 pub(crate) type Due<'v, 'a> = (&'v MemberView<'a>, Vec<&'a CertificateFile>);
 
 impl<'a> ClusterView<'a> {
+    /// Returns the distribution's renewal commands as one chain, followed by a health check.
     pub(crate) fn renewal(&self, due: &[Due<'_, 'a>]) -> Remedy {
         let mut remedy = self.observation.procedures().renew_certificates(self, due);
         if !remedy.commands.is_empty() {

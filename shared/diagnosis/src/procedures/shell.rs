@@ -18,7 +18,8 @@ impl ClusterView<'_> {
         format!(".new-{}", self.now().strftime("%Y%m%dT%H%M%SZ"))
     }
 
-    /// Runs commands as root on a member's machine, and stops at the first that fails.
+    /// Builds a script that runs as root on a member's machine, and stops at the first command that
+    /// fails.
     pub(crate) fn script(&self, member: &MemberView<'_>, commands: &[String]) -> String {
         self.commands().on_member(member.seen, &bash(commands))
     }

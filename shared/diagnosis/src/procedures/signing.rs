@@ -51,8 +51,8 @@ impl ClusterView<'_> {
             ),
         };
         if let Some(signing) = &file.signing {
-            let issue = format!("{request} | {}", sign(file, signing, added)?);
-            return Some(self.script(member, &self.install(file, ca, &issue)));
+            let issue = format!("{request} | {}", sign_command(file, signing, added)?);
+            return Some(self.script(member, &self.install_commands(file, ca, &issue)));
         }
         let (signer, signing) = self.members.iter().find_map(|other| {
             let files = other.host()?.certificates.iter();
@@ -67,18 +67,18 @@ impl ClusterView<'_> {
             ),
             format!(
                 "signed=$(echo \"$request\" | {})",
-                self.script(signer, &[sign(file, signing, added)?])
+                self.script(signer, &[sign_command(file, signing, added)?])
             ),
             format!(
                 "echo \"$signed\" | {}",
-                self.script(member, &self.install(file, ca, "openssl x509"))
+                self.script(member, &self.install_commands(file, ca, "openssl x509"))
             ),
         ]))
     }
 
     /// Replaces `file` with the output of `issue`, keeping its owner, its mode and any link to it.
     /// etcd reads the file at every handshake, so it must be valid at all times.
-    fn install(&self, file: &CertificateFile, ca: &str, issue: &str) -> Vec<String> {
+    fn install_commands(&self, file: &CertificateFile, ca: &str, issue: &str) -> Vec<String> {
         let verify = match file.role {
 // With the wrong key, openssl would create a different CA of the same name.
 CertificateRole::Ca => r#"diff <(openssl x509 -noout -pubkey -in "$f") <(openssl x509 -noout -pubkey -in "$new")"#.to_owned(),
@@ -100,7 +100,7 @@ _ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
 }
 
 /// Returns the command that reads a request, or the CA's certificate, and prints the new certificate.
-fn sign(file: &CertificateFile, signing: &SigningFiles, added: &[String]) -> Option<String> {
+fn sign_command(file: &CertificateFile, signing: &SigningFiles, added: &[String]) -> Option<String> {
     let (facts, ca, ca_key) = (&file.facts, quote(&signing.ca), quote(&signing.ca_key));
     let lifetime = facts.not_after.duration_since(facts.not_before);
     let days = (lifetime.as_secs() / DAY_SECONDS).max(365);
@@ -141,7 +141,7 @@ fn sign(file: &CertificateFile, signing: &SigningFiles, added: &[String]) -> Opt
 }
 
 impl<'a> MemberView<'a> {
-    /// The hosts of the URLs at which it serves the certificate of this role.
+    /// The hosts of the URLs at which the member serves the certificate of this role.
     pub(crate) fn hosts_to_certify(&self, role: CertificateRole) -> Vec<String> {
         let flag = match role {
             CertificateRole::Peer => "initial-advertise-peer-urls",

@@ -140,6 +140,7 @@ impl<'a> ClusterView<'a> {
         )
     }
 
+    /// Whether the member's machine may have been deleted or rebuilt.
     fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
         use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
         let has_no_kubelet = match &member.seen.node {
@@ -164,8 +165,9 @@ impl<'a> ClusterView<'a> {
         candidate
     }
 
-    /// Older releases add no member while another is down. If all unhealthy voters have lost their
-    /// data, the first replacement removes them all. Every finding shows the same sequence.
+    /// Returns the text and commands that replace several members. Older releases add no member
+    /// while another is down. If all unhealthy voters have lost their data, the first replacement
+    /// removes them all. Every finding shows the same sequence.
     fn replace_together(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<String>)> {
         let member = blocked.member()?;
         let mut broken: Vec<_> = blocked.unhealthy_voters().collect();
@@ -202,7 +204,7 @@ impl<'a> ClusterView<'a> {
         self.with_node_access(member, &command)
     }
 
-    /// A command of ours with access flags that reach the member's node.
+    /// Completes a plugin command with access flags that reach the member's node.
     fn with_node_access(&self, member: &MemberView<'_>, command: &str) -> String {
         if self.needs_ssh(member) {
             return self.commands().over_ssh(command);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Runs all rules on an observation, and assembles the health report.
+
 use crate::model::{
     Assessment, Finding, MemberAssessment, MemberObservation, Observation, REPORT_SCHEMA, Remedy,
     Severity, Subject, Verdict,

@@ -26,7 +26,7 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
             .find(|f| f.subject == subject && f.rank >= rank::SYMPTOM);
         let Some(finding) = finding else { continue };
         let mut lines = 0;
-        for (witness, complaint) in complaints(view, member) {
+        for (witness, complaint) in peer_complaints(view, member) {
             if !is_about(complaint, member, unhealthy.len() == 1) {
                 continue;
             }
@@ -43,7 +43,7 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
 }
 
 /// Collects the messages of the other running members.
-fn complaints<'a>(
+fn peer_complaints<'a>(
     view: &'a ClusterView<'_>,
     about: &MemberView<'_>,
 ) -> Vec<(&'a MemberView<'a>, &'a LogFinding)> {

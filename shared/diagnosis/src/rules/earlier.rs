@@ -24,7 +24,7 @@ pub(super) const EARLIER: Rule = Rule {
     reference: "docs/guides/slow.md",
 };
 
-/// What each log signature and each rule says about the past.
+/// The ids of log signatures and rules, with their descriptions in the past tense.
 const PAST_TENSE_TEXTS: &[(&[&str], &str)] = &[
     (&["slow-fsync", "disk-slow"], "syncing its log was slow"),
     (&["disk-commit-slow"], "writing its database was slow"),
@@ -46,9 +46,9 @@ const PAST_TENSE_TEXTS: &[(&[&str], &str)] = &[
 
 /// A log line that is older than this does not describe the present.
 pub(super) const CURRENT_LINE_SECONDS: f64 = 45.0;
-/// Nor does a comparison with a cached sample that is older than this.
+/// A comparison with a cached sample that is older than this does not describe the present.
 const CURRENT_SAMPLE_SECONDS: f64 = 60.0;
-/// In a shorter measurement, one hiccup would decide a percentile or a rate.
+/// In a shorter measurement, one brief delay would decide a percentile or a rate.
 const SHORTEST_RATE_SECONDS: f64 = 10.0;
 
 fn past_tense_text(id: &str) -> Option<&'static str> {
@@ -70,7 +70,7 @@ pub(super) fn from_log(
     let is_current = match found.id.as_str() {
         // A measurement without writes says nothing about the disk.
         "slow-fsync" => {
-            Latency::of(member).is_none_or(|it| it.fsync.is_none()) && (!is_old || member.is_late())
+            Latency::of(member).is_none_or(|latency| latency.fsync.is_none()) && (!is_old || member.is_late())
         }
         "overload" => !is_old,
         // These name no cause, and lead to a measurement while they continue.
@@ -79,7 +79,7 @@ pub(super) fn from_log(
     let when = found
         .last
         .time
-        .map(|it| format!(", most recently at {}", human_time(it)));
+        .map(|time| format!(", most recently at {}", human_time(time)));
     let mut finding = EARLIER
         .finding(
             member.subject(),
@@ -102,7 +102,7 @@ pub(super) fn by_period(
         matches!(window(metrics), Window::Seconds(seconds) if seconds > CURRENT_SAMPLE_SECONDS);
     for finding in &mut findings {
         match measured {
-            // The limits of these two are counts that one hiccup does not reach.
+            // The limits of these two are counts that one brief delay does not reach.
             Some(_) if finding.id == "leader-changes" || finding.id == "proposals-failed" => {}
             Some(it) if it.seconds < SHORTEST_RATE_SECONDS => {
                 (finding.severity, finding.rank) = (Severity::Info, rank::OWN);

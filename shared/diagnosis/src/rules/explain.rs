@@ -18,7 +18,7 @@ use super::{ClusterView, outage, rank};
 const MAX_EVIDENCE: usize = 8;
 
 /// Pairs of a cause and its consequence, which apply regardless of the subject.
-const FOLLOWS: &[(&str, &str)] = &[
+const CONSEQUENCES: &[(&str, &str)] = &[
     (quorum_loss::LOST.id, consistency::NO_LEADER.id),
     (quorum_loss::LOST.id, consistency::LEADERS.id),
     (quorum_loss::LOST.id, consistency::TERMS.id),
@@ -65,7 +65,7 @@ const FOLLOWS: &[(&str, &str)] = &[
 /// Groups the findings and sorts them by severity. The result does not depend on the order of the
 /// members.
 pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
-    let mut findings = merge_same(findings);
+    let mut findings = merge_duplicates(findings);
     sort(&mut findings);
     let mut findings = fold_per_member(findings);
     super::histories::fold(view, &mut findings);
@@ -84,7 +84,7 @@ pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Fin
 }
 
 /// Merges the evidence of findings with the same id and subject.
-fn merge_same(findings: Vec<Finding>) -> Vec<Finding> {
+fn merge_duplicates(findings: Vec<Finding>) -> Vec<Finding> {
     let mut merged: Vec<Finding> = Vec::with_capacity(findings.len());
     for finding in findings {
         let same = merged
@@ -120,17 +120,17 @@ fn fold_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     kept
 }
 
-/// Merges the consequences in [`FOLLOWS`] into their causes. A finding that is more severe than its
+/// Merges the consequences in [`CONSEQUENCES`] into their causes. A finding that is more severe than its
 /// supposed cause stays separate: a slightly slow disk does not explain lost leaders.
 fn fold_consequences(findings: &mut Vec<Finding>) {
-    for (cause, echo) in FOLLOWS {
-        let Some(at) = findings.iter().position(|f| f.id == *cause) else {
+    for (cause, consequence) in CONSEQUENCES {
+        let Some(cause_index) = findings.iter().position(|f| f.id == *cause) else {
             continue;
         };
-        let mut cause_finding = findings.remove(at);
+        let mut cause_finding = findings.remove(cause_index);
         let mut rest = Vec::with_capacity(findings.len());
         for finding in findings.drain(..) {
-            if finding.id == *echo && finding.severity <= cause_finding.severity {
+            if finding.id == *consequence && finding.severity <= cause_finding.severity {
                 absorb(&mut cause_finding, finding);
             } else {
                 rest.push(finding);
@@ -163,10 +163,10 @@ fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         });
         match target {
             Some(target) if target != index => {
-                let echo = findings.remove(index);
+                let consequence = findings.remove(index);
                 let target = if target > index { target - 1 } else { target };
                 if let Some(cause) = findings.get_mut(target) {
-                    absorb(cause, echo);
+                    absorb(cause, consequence);
                 }
             }
             _ => index += 1,
@@ -174,12 +174,12 @@ fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-/// Makes `echo` a part of `cause`.
-fn absorb(cause: &mut Finding, echo: Finding) {
-    cause.severity = cause.severity.max(echo.severity);
-    cause.evidence.extend(echo.evidence);
-    cause.echoes.push(echo.id);
-    cause.echoes.extend(echo.echoes);
+/// Merges `consequence` into `cause`, which lists it in `echoes`.
+fn absorb(cause: &mut Finding, consequence: Finding) {
+    cause.severity = cause.severity.max(consequence.severity);
+    cause.evidence.extend(consequence.evidence);
+    cause.echoes.push(consequence.id);
+    cause.echoes.extend(consequence.echoes);
 }
 
 /// Removes duplicate evidence, and the finding's own id from its consequences.
@@ -201,10 +201,10 @@ fn deduplicate(finding: &mut Finding) {
 
 /// Worst first; among equals the better explanation, then cluster before members before nodes.
 fn sort(findings: &mut [Finding]) {
-    findings.sort_by_key(key);
+    findings.sort_by_key(sort_key);
 }
 
-fn key(
+fn sort_key(
     finding: &Finding,
 ) -> (
     Reverse<crate::model::Severity>,
@@ -213,7 +213,7 @@ fn key(
     String,
     String,
 ) {
-    let place = match finding.subject {
+    let subject_order = match finding.subject {
         Subject::Cluster => 0,
         Subject::Member { .. } => 1,
         Subject::Node { .. } => 2,
@@ -222,7 +222,7 @@ fn key(
     (
         Reverse(finding.severity),
         Reverse(finding.rank),
-        place,
+        subject_order,
         finding.subject.to_string(),
         finding.id.to_string(),
     )

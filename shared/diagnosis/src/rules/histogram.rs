@@ -170,11 +170,13 @@ fn split_bound(labels: &str) -> Option<(String, f64)> {
     bound.map(|bound| (rest.join(","), bound))
 }
 
-/// Fewer observations have no 99th percentile: it would be their longest.
+/// With fewer observations, the 99th percentile would simply be the longest one.
 const MIN_P99_OBSERVATIONS: f64 = 100.0;
 /// A single observation of this many seconds is reported.
 const STALL_SECONDS: f64 = 1.0;
 
+/// Estimates a quantile from cumulative `(upper bound, count)` buckets. In a small sample, the
+/// longest observation is ignored unless it is a stall.
 fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
     buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
     let total = buckets.last()?.1;
@@ -223,7 +225,7 @@ mod tests {
 
     #[test]
     fn one_slow_observation_of_a_few_is_no_percentile_unless_it_is_a_stall() {
-        for (fast, slow, of_slow, is_slow) in [
+        for (fast, slow, slow_bound, is_slow) in [
             (29.0, 1.0, 0.2, false),
             (28.0, 2.0, 0.2, true),
             (29.0, 1.0, 8.0, true),
@@ -231,9 +233,9 @@ mod tests {
             (296.0, 4.0, 0.2, true),
         ] {
             let all = fast + slow;
-            let buckets = vec![(0.01, fast), (of_slow, all), (f64::INFINITY, all)];
+            let buckets = vec![(0.01, fast), (slow_bound, all), (f64::INFINITY, all)];
             let value = interpolate(buckets, 0.99).unwrap();
-            assert_eq!(value > 0.01, is_slow, "{fast} {slow} {of_slow}: {value}");
+            assert_eq!(value > 0.01, is_slow, "{fast} {slow} {slow_bound}: {value}");
         }
         assert_eq!(interpolate(vec![(0.01, 10.0)], 0.99), None);
     }

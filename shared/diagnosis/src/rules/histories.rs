@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Advice for members that hold different histories. Only the operator knows which one to keep, so
-//! each is a choice that says what it loses.
+//! Advice for members that hold different histories, which means that their data has diverged. Only
+//! the operator knows which one to keep, so each is a choice that says what it loses.
 
 use base::human::counted;
 use base::shell::quote;
@@ -12,7 +12,7 @@ use crate::model::{Choice, Finding, Remedy, Severity, Subject};
 use crate::view::{ClusterView, History, MemberView};
 
 /// The findings that show different histories, the most specific first.
-const SIGNS: &[&str] = &[
+const DIVERGENCE_RULES: &[&str] = &[
     addresses::RESTORED.id,
     identity::SPLIT.id,
     identity::TWO_CLUSTERS.id,
@@ -23,7 +23,7 @@ const SIGNS: &[&str] = &[
     identity::OUTVOTED.id,
 ];
 
-const CHOOSE: &str = "Keep clients from writing, and choose which data to keep, because writes \
+const CHOOSE_DATA_TEXT: &str = "Keep clients from writing, and choose which data to keep, because writes \
                       cannot be merged. The other data is set aside, not deleted.";
 
 /// Without a majority, no member can be blamed. One finding about the cluster replaces the others.
@@ -31,7 +31,7 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if !view.is_divided() {
         return;
     }
-    let position = SIGNS
+    let position = DIVERGENCE_RULES
         .iter()
         .find_map(|id| findings.iter().position(|f| f.id == *id));
     let mut finding = match position {
@@ -72,7 +72,7 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     let finding = view.advise_histories(finding);
     findings.push(finding.clone());
-    let effects = [SIGNS, AFTER_SEPARATE_RESTORES, &[addresses::MOVED.id]].concat();
+    let effects = [DIVERGENCE_RULES, AFTER_SEPARATE_RESTORES, &[addresses::MOVED.id]].concat();
     hide(
         findings,
         |f| *f == finding,
@@ -87,14 +87,14 @@ impl ClusterView<'_> {
         let answering = self.members.iter().filter(|m| m.seen.answered()).count();
         if self.silent_relatives().next().is_some() || self.members_to_reunite().len() > answering {
             let text = format!(
-                "{CHOOSE} A member that does not answer may have the newest data. The dry run reads \
+                "{CHOOSE_DATA_TEXT} A member that does not answer may have the newest data. The dry run reads \
                  the files of all members, and prints each choice with what it loses."
             );
             finding.remedy = Remedy::new(text, [self.recover_command()]);
             return finding;
         }
         let choices = histories.iter().map(|history| self.recovery_from(history));
-        finding.remedied(self.introduction()).with_choices(choices)
+        finding.remedied(self.choice_introduction()).with_choices(choices)
     }
 
     /// Makes the replacement that `finding` advises one choice, and the member's own data the other.
@@ -106,17 +106,17 @@ impl ClusterView<'_> {
         let main = histories.iter().find(|history| history.source().is_own);
         let (text, choices) = match own.zip(main) {
             Some((own, main)) => (
-                self.introduction(),
+                self.choice_introduction(),
                 [
-                    replace.losing(loss(main, [own].into_iter())),
+                    replace.losing(describe_loss(main, [own].into_iter())),
                     self.recovery_from(own),
                 ],
             ),
             None => (
-                CHOOSE.to_owned(),
+                CHOOSE_DATA_TEXT.to_owned(),
                 [
                     replace.losing(format!("any writes that only {name} has")),
-                    self.recovery(member, name)
+                    self.recovery_choice(member, name)
                         .losing("any writes that only the running cluster has"),
                 ],
             ),
@@ -124,14 +124,14 @@ impl ClusterView<'_> {
         finding.remedied(text).with_choices(choices)
     }
 
-    fn introduction(&self) -> String {
+    fn choice_introduction(&self) -> String {
         match self.histories().split_first() {
             Some((newest, others)) if others.iter().all(|other| newest.contains(other)) => format!(
                 "The data of {} includes every write to a key that the other running members have, \
-                 so use it as the source unless you want to go back to older data. {CHOOSE}",
+                 so use it as the source unless you want to go back to older data. {CHOOSE_DATA_TEXT}",
                 newest.names()
             ),
-            _ => CHOOSE.to_owned(),
+            _ => CHOOSE_DATA_TEXT.to_owned(),
         }
     }
 
@@ -141,11 +141,11 @@ impl ClusterView<'_> {
             .iter()
             .filter(|other| !other.has(history.source()));
         let data = format!("{} (revision {})", history.names(), history.revision());
-        self.recovery(history.source(), &data)
-            .losing(loss(history, others))
+        self.recovery_choice(history.source(), &data)
+            .losing(describe_loss(history, others))
     }
 
-    fn recovery(&self, source: &MemberView<'_>, data: &str) -> Choice {
+    fn recovery_choice(&self, source: &MemberView<'_>, data: &str) -> Choice {
         Choice::new(
             format!("Put the data of {data} on every member, which restarts them all."),
             [self.recover_with(&format!(" --source {}", quote(&source.target().name)))],
@@ -153,7 +153,8 @@ impl ClusterView<'_> {
     }
 }
 
-fn loss<'h>(kept: &History<'_>, others: impl Iterator<Item = &'h History<'h>>) -> String {
+/// Describes the writes of `others` that a recovery from `kept` would lose.
+fn describe_loss<'h>(kept: &History<'_>, others: impl Iterator<Item = &'h History<'h>>) -> String {
     let describe = |other: &History<'_>| match other.contains(kept) {
         true => {
             let count = counted(other.revision().abs_diff(kept.revision()), "later revision");

@@ -11,7 +11,7 @@ use crate::model::{FileSystem, Finding, Ownership, ProcessState, Remedy, Storage
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
 /// At its start, etcd can allocate two log segments of 64 MB.
-const NEEDED_BYTES: u64 = 128 << 20;
+const STARTUP_BYTES: u64 = 128 << 20;
 /// A running member has allocated its log, and its database grows in steps of this size.
 const GROWTH_BYTES: u64 = 16 << 20;
 /// A mistaken `--data-dir` must not give one of these to etcd's user.
@@ -31,7 +31,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     let storage = member.storage();
     let ownership = storage.and_then(|it| Some((it.data_dir.as_str(), it.ownership.as_ref()?)));
     let file_system = storage.and_then(|it| it.file_system.as_ref());
-    let logged = finding.evidence.len();
+    let log_evidence_count = finding.evidence.len();
     let mut finding = match (finding.id.as_str(), ownership, file_system) {
         ("perm", Some((directory, found)), _) => {
             advise_ownership(view, member, finding, directory, found)
@@ -48,7 +48,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
         _ => return finding,
     };
     // A short report shows only the first lines, and the log line repeats the title.
-    finding.evidence.rotate_left(logged);
+    finding.evidence.rotate_left(log_evidence_count);
 
     // Without a quorum, only the next check can tell whether a start is safe.
     let process = member
@@ -103,12 +103,12 @@ fn advise_ownership(
     }
     let changes = [["chown", user], ["chmod", "u+rwX"]].into_iter();
     let commands = changes.flat_map(|[program, value]| {
-        let below =
+        let recursive =
             (!trees.is_empty()).then(|| join([&[program, "-R", value][..], &trees].concat()));
-        [join([program, value, directory])].into_iter().chain(below)
+        [join([program, value, directory])].into_iter().chain(recursive)
     });
-    let above = parent.map(|it| join(["chown", user, it.path.as_str()]));
-    let script = above
+    let chown_parent = parent.map(|it| join(["chown", user, it.path.as_str()]));
+    let script = chown_parent
         .into_iter()
         .chain(commands)
         .collect::<Vec<_>>()
@@ -127,52 +127,52 @@ fn advise_freeing_space(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     finding: Finding,
-    system: &FileSystem,
+    file_system: &FileSystem,
 ) -> Finding {
     let size = |bytes: u64| human_bytes(bytes.cast_signed());
     let mut usage = format!(
         "{:?} has {} free of {}",
-        system.mount_point,
-        size(system.free_bytes),
-        size(system.total_bytes)
+        file_system.mount_point,
+        size(file_system.free_bytes),
+        size(file_system.total_bytes)
     );
-    if system.is_out_of_inodes {
+    if file_system.is_out_of_inodes {
         usage += ", and no free inodes";
     }
     let mut finding = finding.shown_by("file system", usage);
-    let list = |unit| {
-        let command = join(["du", "-xa", unit, &system.mount_point]);
+    let list_largest = |unit| {
+        let command = join(["du", "-xa", unit, &file_system.mount_point]);
         format!(
             "{} | sort -rh | head -n 20",
             view.commands().on_member(member.seen, &command)
         )
     };
-    if system.is_out_of_inodes {
+    if file_system.is_out_of_inodes {
         let text = "Find the directory with the most files, and move or delete those that you do not need. \
                     Do not delete anything in etcd's `member` directory.";
-        return finding.remedied(text).with_command(list("--inodes"));
+        return finding.remedied(text).with_command(list_largest("--inodes"));
     }
-    if system.free_bytes >= NEEDED_BYTES {
+    if file_system.free_bytes >= STARTUP_BYTES {
         return finding.remedied(
             "The file system has free space now. If the member fails again, free more space.",
         );
     }
-    let entries = system
+    let entries = file_system
         .largest
         .iter()
         .map(|it| format!("{:?} ({})", it.path, size(it.bytes)));
     let mut entries: Vec<_> = entries.collect();
     entries
-        .extend((!system.is_fully_measured).then(|| "some entries were not measured".to_owned()));
+        .extend((!file_system.is_fully_measured).then(|| "some entries were not measured".to_owned()));
     if !entries.is_empty() {
         finding = finding.shown_by("largest entries beside the data", entries.join(", "));
     }
     let text = format!(
         "Free at least {}: move or delete files that you do not need, or enlarge the file \
          system. Do not delete etcd's database, raft snapshots or write-ahead log.",
-        size(NEEDED_BYTES - system.free_bytes)
+        size(STARTUP_BYTES - file_system.free_bytes)
     );
-    finding.remedied(text).with_command(list("-h"))
+    finding.remedied(text).with_command(list_largest("-h"))
 }
 
 /// The warning for a working member whose log has reported a full disk, if it is still full.

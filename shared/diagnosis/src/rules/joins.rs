@@ -45,7 +45,7 @@ impl ClusterView<'_> {
         finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        let finding = match self.wrong_identity(member) {
+        let finding = match self.setting_to_correct(member) {
             Some(setting) => finding
                 .remedied(format!(
                     "Set `--{setting}` in its configuration, then check it again."
@@ -66,7 +66,7 @@ impl ClusterView<'_> {
     }
 
     /// The setting that must be corrected first, because `node` identifies the process by it.
-    fn wrong_identity(&self, member: &MemberView<'_>) -> Option<String> {
+    fn setting_to_correct(&self, member: &MemberView<'_>) -> Option<String> {
         let (entry, config) = (member.listed()?, &member.seen.process.as_ref()?.config);
         // The settings are in a file that was not read.
         config.get("advertise-client-urls")?;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What etcd itself shows of a member's speed. A node's figures only ever explain these.
+//! Judges a member's speed from etcd's metrics and from timed reads. The node's figures are used
+//! only to explain a delay that these show.
 
 use base::human::human_bytes;
 use etcd_logs::Finding as LogFinding;
@@ -19,16 +20,17 @@ pub(super) const SLOW_SECONDS: f64 = 0.1;
 /// A write can wait for one sync to end and then for its own, so this mean makes it slow.
 pub(super) const SLOW_FSYNC_SECONDS: f64 = SLOW_SECONDS / 2.0;
 
-/// One member during the measurement.
+/// The latency figures of one member during a measurement.
 pub(super) struct Latency<'v, 'a> {
     pub member: &'v MemberView<'a>,
     pub node: Option<&'a NodeLoad>,
-    /// Only set if there are samples of both ends.
+    /// `None` unless the metrics were sampled both before and after the measurement.
     pub metrics: Option<&'a Metrics>,
-    /// The time between those samples, which includes the first look.
+    /// The time between those samples, which includes the initial observation.
     pub seconds: f64,
     pub fsync: Option<Timing>,
     reads: &'a [ReadTimes],
+    /// The length of the period in which `reads` were sent.
     read_seconds: f64,
 }
 
@@ -70,12 +72,13 @@ impl<'v, 'a> Latency<'v, 'a> {
     /// The syncs, if they were slow throughout or stalled for a third of the time. A few seconds have
     /// too few for a percentile, and one short stall is normal on a busy machine.
     pub fn slow_fsync(&self) -> Option<Timing> {
-        self.fsync.filter(|it| {
-            (it.mean() >= SLOW_FSYNC_SECONDS && it.seconds >= 0.5)
-                || it.stalled_seconds >= (self.seconds / 3.0).max(1.0)
+        self.fsync.filter(|syncs| {
+            (syncs.mean() >= SLOW_FSYNC_SECONDS && syncs.seconds >= 0.5)
+                || syncs.stalled_seconds >= (self.seconds / 3.0).max(1.0)
         })
     }
 
+    /// Returns the backend commits if they averaged at least 250 ms and took a second in total.
     pub fn slow_commit(&self) -> Option<Timing> {
         timing(self.metrics?, COMMIT, "").filter(|it| it.mean() >= 0.25 && it.seconds >= 1.0)
     }
@@ -85,11 +88,11 @@ impl<'v, 'a> Latency<'v, 'a> {
         let transport = self
             .reads
             .iter()
-            .map(|it| it.serializable_seconds)
+            .map(|read| read.serializable_seconds)
             .fold(f64::MAX, f64::min);
         self.reads
             .iter()
-            .map(move |it| (it.linearizable_seconds - transport).max(0.0))
+            .map(move |read| (read.linearizable_seconds - transport).max(0.0))
     }
 
     fn span_half_the_window(&self, delays: impl Iterator<Item = f64>) -> bool {
@@ -105,14 +108,15 @@ impl<'v, 'a> Latency<'v, 'a> {
         )
     }
 
-    /// Whether its last read had waited for a second when the measurement ended.
+    /// Whether the member's last read had waited for a second when the measurement ended.
     pub fn is_still_waiting(&self) -> bool {
         self.reads
             .last()
             .is_some_and(|it| it.linearizable_seconds - it.serializable_seconds >= 1.0)
     }
 
-    /// Whether it was slow for so much of the time that this is a finding even without a cause.
+    /// Whether the member was slow for so much of the time that this is a finding even without a
+    /// cause.
     pub fn is_slow(&self) -> bool {
         self.slow_fsync().is_some()
             || self.slow_commit().is_some()
@@ -127,7 +131,7 @@ impl<'v, 'a> Latency<'v, 'a> {
             || !self.member.seen.answered()
     }
 
-    /// Whether it showed any delay or election.
+    /// Whether the member showed any delay or election.
     pub fn is_delayed(&self) -> bool {
         let counters = [
             self.slow_requests(),
@@ -139,19 +143,19 @@ impl<'v, 'a> Latency<'v, 'a> {
             || counters.iter().any(|it| *it > Some(0.0))
     }
 
-    /// Its line in the comparison of the members.
+    /// Formats this member's line in the comparison of the members.
     pub fn figures(&self) -> String {
         let figures = [
             self.fsync
-                .map(|it| format!("mean fsync {}", duration(it.mean()))),
+                .map(|syncs| format!("mean fsync {}", duration(syncs.mean()))),
             self.read_delays()
                 .reduce(f64::max)
-                .map(|it| format!("slowest read {}", duration(it))),
+                .map(|delay| format!("slowest read {}", duration(delay))),
             self.node
-                .and_then(|it| it.cpu_wait_share)
-                .map(|it| format!("CPU wait {}", percent(it))),
+                .and_then(|node| node.cpu_wait_share)
+                .map(|share| format!("CPU wait {}", percent(share))),
             self.slow_requests()
-                .map(|it| format!("slow requests {it:.0}")),
+                .map(|count| format!("slow requests {count:.0}")),
         ];
         let known = figures
             .into_iter()

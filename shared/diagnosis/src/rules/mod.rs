@@ -37,10 +37,10 @@ pub use crate::view::{bootstrap_ids, member_health, parse_initial_cluster};
 
 /// A group of related rules and the function that checks them.
 pub(crate) struct Family {
-    /// Its name, as docs/reference/rules.md heads it.
+    /// The family's heading in docs/reference/rules.md.
     name: &'static str,
     rules: &'static [Rule],
-    /// Looks at the view and adds what it finds.
+    /// Appends the family's findings about the cluster.
     check: fn(&ClusterView<'_>, &mut Vec<Finding>),
 }
 

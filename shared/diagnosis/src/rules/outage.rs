@@ -11,7 +11,7 @@ use super::{ClusterView, MemberView, rank};
 use crate::model::{Finding, ProcessState, Severity, Subject};
 
 /// The causes after whose repair the quorum returns by itself, or whose remedy includes the recovery.
-const SELF_CONTAINED: &[&str] = &[
+const OUTAGE_CAUSES: &[&str] = &[
     expiry::EXPIRED.id,
     certificates::EMPTY.id,
     addresses::MOVED.id,
@@ -21,7 +21,7 @@ const SELF_CONTAINED: &[&str] = &[
     process::OOM.id,
 ];
 
-/// What each node's cluster looks like to the others after separate restores.
+/// The findings that result from restoring each node as a cluster of its own.
 pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
     identity::ANEW.id,
     identity::FOREIGN.id,
@@ -36,6 +36,7 @@ pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
     certificates::ADDRESS.id,
 ];
 
+/// Raises the cause of an outage to critical, and hides its symptoms.
 pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     // The steps for a moved member include its certificates.
     let moved: Vec<_> = findings
@@ -54,10 +55,10 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if cause(view, findings).is_none() {
         return;
     }
-    for finding in findings.iter_mut().filter(|f| is_self_contained(f)) {
+    for finding in findings.iter_mut().filter(|f| is_outage_cause(f)) {
         finding.severity = Severity::Critical;
     }
-    hide(findings, is_self_contained, |finding| {
+    hide(findings, is_outage_cause, |finding| {
         match finding.subject {
             Subject::Access => finding.severity > Severity::Info,
             Subject::Member { .. } => (rank::SYMPTOM..rank::STATE).contains(&finding.rank),
@@ -68,7 +69,7 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 /// The finding that explains why no member serves clients, if every voter has it or only waits.
 pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Option<&'f Finding> {
-    let causes = findings.iter().filter(|finding| is_self_contained(finding));
+    let causes = findings.iter().filter(|finding| is_outage_cause(finding));
     let is_explained = |member: &MemberView<'_>| {
         // Whether a killed member may be started depends on its files, unless it restarts by itself.
         let stays_down = member.process_state() == ProcessState::Exited;
@@ -89,21 +90,22 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
     causes.clone().next().filter(|_| is_outage)
 }
 
-fn is_self_contained(finding: &Finding) -> bool {
-    SELF_CONTAINED.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
+fn is_outage_cause(finding: &Finding) -> bool {
+    OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
 }
 
-/// Lists the findings that follow as related to each cause, if there is one.
+/// Removes the consequences, and lists their ids in the `echoes` of each cause. Does nothing if
+/// there is no cause.
 pub(super) fn hide(
     findings: &mut Vec<Finding>,
     is_cause: impl Fn(&Finding) -> bool,
-    follows: impl Fn(&Finding) -> bool,
+    is_consequence: impl Fn(&Finding) -> bool,
 ) {
     if !findings.iter().any(&is_cause) {
         return;
     }
     let hidden: Vec<_> = findings
-        .extract_if(.., |finding| follows(finding))
+        .extract_if(.., |finding| is_consequence(finding))
         .collect();
     for cause in findings.iter_mut().filter(|finding| is_cause(finding)) {
         cause

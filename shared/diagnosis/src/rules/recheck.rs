@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The members' states are read before a measurement, and can be out of date at its end.
+//! Decides whether to observe the cluster again. The members' states are read before a measurement,
+//! and can be out of date at its end.
 
 use super::ClusterView;
 use super::histogram::{Window, window};
@@ -43,11 +44,11 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
             continue;
         };
         member.measurement.clone_from(&old.measurement);
-        let has_both_ends = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
+        let has_both_samples = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
         if let (Probe::Answered { value, .. }, Some(old)) =
             (&mut member.metrics, old.metrics.value())
         {
-            (value.before, value.earlier) = match has_both_ends {
+            (value.before, value.earlier) = match has_both_samples {
                 true => (old.before.clone(), old.earlier.clone()),
                 false => (Some(old.now.clone()), old.before.clone()),
             };

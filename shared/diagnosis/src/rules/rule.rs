@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Defines a rule, and the builder methods with which the rules assemble their findings.
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use crate::model::{Choice, Evidence, Finding, FindingId, Remedy, Severity, Subject};
 
-/// The levels of [`Finding::rank`]. A member's findings are merged into the one with the highest rank.
-/// Those below [`rank::SYMPTOM`] are independent and are never merged.
+/// The levels of [`Finding::rank`]. An offset, as in `CAUSE + 2`, orders the rules within a level.
+/// A member's findings are merged into the one with the highest rank. Those below [`rank::SYMPTOM`]
+/// are independent and are never merged.
 pub mod rank {
     /// An independent finding. For example, a certificate that expires soon does not explain a broken
     /// database.
@@ -28,11 +31,11 @@ pub struct Rule {
     pub id: &'static str,
     /// One line: what is wrong.
     pub title: &'static str,
-    /// The severity it usually has; a threshold may raise or lower it.
+    /// The usual severity; a threshold may raise or lower it.
     pub severity: Severity,
-    /// Its place in [`rank`].
+    /// How well the finding explains others. See [`rank`].
     pub rank: u8,
-    /// When it fires, with the threshold.
+    /// The condition that triggers the rule, with the threshold.
     pub condition: &'static str,
     /// The source of the threshold.
     pub authority: &'static str,
@@ -60,7 +63,6 @@ impl Rule {
 }
 
 impl Finding {
-    /// Adds evidence.
     pub(crate) fn shown_by(mut self, source: impl Into<String>, text: impl Into<String>) -> Self {
         self.evidence.push(Evidence {
             source: source.into(),
@@ -69,7 +71,7 @@ impl Finding {
         self
     }
 
-    /// With one piece of evidence for each group of members that report the same value.
+    /// Adds one piece of evidence for each group of members that report the same value.
     pub(crate) fn shown_by_groups<K: Display>(
         self,
         source: &str,
@@ -102,7 +104,7 @@ impl Finding {
         self.with_commands([command.into()])
     }
 
-    /// With more commands to run, whichever choice is made.
+    /// Appends commands to run, whichever choice is made.
     pub(crate) fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
         for command in commands {
             for choice in &mut self.remedy.choices {
@@ -113,13 +115,13 @@ impl Finding {
         self
     }
 
-    /// With alternatives in place of its commands. The most cautious one comes first.
+    /// Replaces the commands with alternatives. The most cautious one comes first.
     pub(crate) fn with_choices(mut self, choices: impl IntoIterator<Item = Choice>) -> Self {
         self.remedy = self.remedy.with_choices(choices);
         self
     }
 
-    /// With an alternative to the commands so far, which become the first choice under `label`.
+    /// Adds an alternative to the commands so far, which become the first choice under `label`.
     pub(crate) fn or_choice(mut self, label: &str, other: Choice) -> Self {
         let mut choices = std::mem::take(&mut self.remedy.choices);
         if choices.is_empty() {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides from a first look whether a check measures for a few seconds. A sign is not a finding.
+//! Decides whether the initial observation justifies measuring the cluster for a few seconds. A
+//! *sign* suggests slowness or growth, but is too weak to be a finding.
 
 use super::explain::explain;
 use super::family::{consistency, disk, learners, links, load, quorum_loss};
@@ -19,7 +20,7 @@ const SIGNS: &[fn(&ClusterView<'_>) -> bool] = &[
 ];
 
 /// The log signatures of slowness.
-const SLOW_LINES: &[&str] = &[
+const SLOW_SIGNATURES: &[&str] = &[
     "slow-fsync",
     "slow-heartbeat",
     "slow-apply",
@@ -29,7 +30,7 @@ const SLOW_LINES: &[&str] = &[
     "overload",
 ];
 const RECENT_SECONDS: f64 = 15.0;
-/// etcd logs an unreachable peer every five seconds, and the first look takes some more.
+/// etcd logs an unreachable peer every five seconds, and the initial observation takes some more.
 const PROBE_SECONDS: f64 = 8.0;
 
 pub fn needs_window(view: &ClusterView<'_>) -> bool {
@@ -43,21 +44,21 @@ pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
 
 /// The members that may be in the middle of a long sync, which their metrics do not show yet.
 pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
-    let all = Vec::from_iter(view.own().filter_map(Latency::of));
-    let is_found = |it: &Latency<'_, '_>| it.slow_fsync().is_some() || it.member.leader().is_none();
-    if view.quorum_is_lost() || all.iter().any(is_found) || !links::findings(view).is_empty() {
+    let latencies = Vec::from_iter(view.own().filter_map(Latency::of));
+    let shows_cause = |latency: &Latency<'_, '_>| latency.slow_fsync().is_some() || latency.member.leader().is_none();
+    if view.quorum_is_lost() || latencies.iter().any(shows_cause) || !links::findings(view).is_empty() {
         return Vec::new();
     }
-    let others_sync = all
+    let others_sync = latencies
         .iter()
-        .any(|it| it.fsync.is_some_and(|it| it.count >= 5.0));
-    let is_stalled = |it: &&Latency<'_, '_>| {
-        let owes_a_sync = it.fsync.is_none() && (others_sync || pending(it.member) > Some(0.0));
-        it.metrics.is_some() && (owes_a_sync || it.is_still_waiting())
+        .any(|latency| latency.fsync.is_some_and(|syncs| syncs.count >= 5.0));
+    let is_stalled = |latency: &&Latency<'_, '_>| {
+        let is_sync_overdue = latency.fsync.is_none() && (others_sync || pending_proposals(latency.member) > Some(0.0));
+        latency.metrics.is_some() && (is_sync_overdue || latency.is_still_waiting())
     };
-    all.iter()
+    latencies.iter()
         .filter(is_stalled)
-        .map(|it| it.member.id())
+        .map(|latency| latency.member.id())
         .collect()
 }
 
@@ -76,39 +77,39 @@ pub(super) fn is_explained(view: &ClusterView<'_>) -> bool {
             }
         }
     };
-    if !view.listed().all(|(_, it)| can_measure(it))
+    if !view.listed().all(|(_, member)| can_measure(member))
         || !view.alarms().is_empty()
         || view.is_divided()
     {
         return true;
     }
-    let open = [
+    let needs_measuring = [
         disk::SLOW.id,
         disk::COMMIT_SLOW.id,
         load::SLOW_APPLIES.id,
         learners::STALLED.id,
     ];
-    explain(view, view.check_all()).iter().any(|it| {
-        let id = it.id.as_str();
+    explain(view, view.check_all()).iter().any(|finding| {
+        let id = finding.id.as_str();
         // Any client can cause a line about a rejected connection.
         let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
-        it.rank >= rank::CAUSE
-            && signature.is_none_or(|it| it.origin != etcd_logs::Origin::Connection)
-            && it.severity >= Severity::Degraded
+        finding.rank >= rank::CAUSE
+            && signature.is_none_or(|signature| signature.origin != etcd_logs::Origin::Connection)
+            && finding.severity >= Severity::Degraded
             && id != quorum_loss::LOST.id
-            && !open.contains(&id)
-            && !SLOW_LINES.contains(&id)
+            && !needs_measuring.contains(&id)
+            && !SLOW_SIGNATURES.contains(&id)
     })
 }
 
 fn has_lagging_member(view: &ClusterView<'_>) -> bool {
-    let has_logged = |member: &MemberView<'_>| {
+    let has_logged_slowness = |member: &MemberView<'_>| {
         let lines = logged_within(view, member, RECENT_SECONDS);
-        lines.iter().any(|it| {
-            (SLOW_LINES.contains(&it.id.as_str()) || it.id == "peer-unhealthy") && it.count >= 3
+        lines.iter().any(|logged| {
+            (SLOW_SIGNATURES.contains(&logged.id.as_str()) || logged.id == "peer-unhealthy") && logged.count >= 3
         })
     };
-    let is_far = |member: &MemberView<'_>| {
+    let has_slow_round_trip = |member: &MemberView<'_>| {
         let mut trips = view.listed().filter_map(|(peer, _)| {
             timing(
                 member.seen.metrics.value()?,
@@ -116,13 +117,13 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
                 &format!("To=\"{}\"", peer.id),
             )
         });
-        trips.any(|it| it.mean() > load::SLOW_ROUND_TRIP_SECONDS)
+        trips.any(|trip| trip.mean() > load::SLOW_ROUND_TRIP_SECONDS)
     };
     let mut findings = Vec::new();
     for family in [consistency::FAMILY, load::FAMILY] {
         (family.check)(view, &mut findings);
     }
-    let lags = [
+    let lag_rules = [
         consistency::RAFT_LAG.id,
         consistency::APPLIED_LAG.id,
         consistency::NO_LEADER.id,
@@ -134,47 +135,47 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
             .log()
             .into_iter()
             .flat_map(|log| &log.diagnosis.earlier);
-        ended.any(|it| {
-            it.id == "peer-unhealthy"
-                && it.count >= 3
-                && age_seconds(view, member, it).is_some_and(|age| age <= PROBE_SECONDS)
+        ended.any(|logged| {
+            logged.id == "peer-unhealthy"
+                && logged.count >= 3
+                && age_seconds(view, member, logged).is_some_and(|age| age <= PROBE_SECONDS)
         })
     };
-    findings.iter().any(|it| lags.contains(&it.id.as_str()))
-        || view.listed().any(|(_, it)| {
-            !it.health.is_healthy()
-                || (it.is_late() && view.observation.access.via != Via::ApiExec)
-                || has_waited(view, it)
-                || is_far(it)
-                || has_logged(it)
-                || is_flapping(it)
+    findings.iter().any(|finding| lag_rules.contains(&finding.id.as_str()))
+        || view.listed().any(|(_, member)| {
+            !member.health.is_healthy()
+                || (member.is_late() && view.observation.access.via != Via::ApiExec)
+                || has_waited(view, member)
+                || has_slow_round_trip(member)
+                || has_logged_slowness(member)
+                || is_flapping(member)
         })
 }
 
 /// Whether a request that needs a quorum took much longer than one that does not, or the member
-/// answered much later than another.
+/// answered at least 250 ms later than another.
 fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     // The time of an exec is mostly that of starting a process.
     if view.observation.access.via == Via::ApiExec {
         return false;
     }
-    let seen = member.seen;
-    let Some(local) = seen.serializable_read.took_ms() else {
+    let observed = member.seen;
+    let Some(local_ms) = observed.serializable_read.took_ms() else {
         return false;
     };
     let times = [
-        seen.linearizable_read.took_ms(),
-        seen.http_health.took_ms(),
-        seen.http_readyz.took_ms(),
+        observed.linearizable_read.took_ms(),
+        observed.http_health.took_ms(),
+        observed.http_readyz.took_ms(),
     ];
     let mut others = view
         .own()
-        .filter_map(|it| it.seen.serializable_read.took_ms());
+        .filter_map(|other| other.seen.serializable_read.took_ms());
     times
         .into_iter()
         .flatten()
-        .any(|it| it - local >= SLOW_SECONDS * 1000.0)
-        || others.any(|it| local - it >= 250.0)
+        .any(|quorum_ms| quorum_ms - local_ms >= SLOW_SECONDS * 1000.0)
+        || others.any(|other_ms| local_ms - other_ms >= 250.0)
 }
 
 fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
@@ -199,14 +200,14 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
                 .any(|(_, seconds)| *seconds > SLOW_SECONDS)
                 || slow >= (all.into_iter().flatten().sum::<f64>() / 100.0).max(5.0)
         };
-        pending(member) >= Some(3.0)
+        pending_proposals(member) >= Some(3.0)
             || timing(metrics, FSYNC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
             || (is_recent && has_warning())
             || (member.log().is_none() && has_slow_share())
     })
 }
 
-fn pending(member: &MemberView<'_>) -> Option<f64> {
+fn pending_proposals(member: &MemberView<'_>) -> Option<f64> {
     member
         .seen
         .metrics

@@ -11,14 +11,14 @@ use crate::model::{Probe, SkippedChecks};
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     let mut all: Vec<SkippedChecks> = Vec::new();
     for (_, member) in view.listed() {
-        let own = member.seen.answered().then(|| of_member(member));
-        for one in own.into_iter().flatten().chain(unknown_address(member)) {
+        let own = member.seen.answered().then(|| skipped_for_member(member));
+        for skipped in own.into_iter().flatten().chain(unknown_address(member)) {
             let is_same = |other: &&mut SkippedChecks| {
-                other.checks == one.checks && other.reason == one.reason
+                other.checks == skipped.checks && other.reason == skipped.reason
             };
             match all.iter_mut().find(is_same) {
-                Some(entry) => entry.members.extend(one.members),
-                None => all.push(one),
+                Some(entry) => entry.members.extend(skipped.members),
+                None => all.push(skipped),
             }
         }
     }
@@ -34,7 +34,7 @@ fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
     })
 }
 
-fn of_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
+fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     let seen = member.seen;
     let has_tls = member.endpoint().starts_with("https:");
     let mut peer_urls = seen.listed.iter().flat_map(|listed| &listed.peer_urls);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Writes the one-sentence summary at the top of a health report.
+
 use crate::model::{Finding, Severity, Verdict};
 
 use super::family::identity;
@@ -17,20 +19,20 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
         return format!("no member could serve this check: {}", cause.title);
     }
     match verdict {
-        Verdict::Healthy => format!("{}; {}", all_healthy(view), tolerance_text(view)),
+        Verdict::Healthy => format!("{}; {}", all_healthy_text(view), tolerance_text(view)),
         Verdict::Warning => format!(
             "{}; {}; {}",
-            all_healthy(view),
+            all_healthy_text(view),
             tolerance_text(view),
             attention_text(findings)
         ),
-        Verdict::Degraded => degraded(view, findings),
-        Verdict::QuorumLost => quorum_lost(view),
-        Verdict::Unknown => unknown(view),
+        Verdict::Degraded => degraded_summary(view, findings),
+        Verdict::QuorumLost => quorum_lost_summary(view),
+        Verdict::Unknown => unknown_summary(view),
     }
 }
 
-fn all_healthy(view: &ClusterView<'_>) -> String {
+fn all_healthy_text(view: &ClusterView<'_>) -> String {
     match view.quorum.voters {
         1 => "the only member is healthy".to_owned(),
         n => format!("all {n} voting members are healthy"),
@@ -54,7 +56,7 @@ fn attention_text(findings: &[Finding]) -> String {
     }
 }
 
-fn degraded(view: &ClusterView<'_>, findings: &[Finding]) -> String {
+fn degraded_summary(view: &ClusterView<'_>, findings: &[Finding]) -> String {
     let voters = view.quorum.voters;
     if view.is_slow() {
         return format!(
@@ -93,7 +95,7 @@ fn degraded(view: &ClusterView<'_>, findings: &[Finding]) -> String {
     )
 }
 
-fn quorum_lost(view: &ClusterView<'_>) -> String {
+fn quorum_lost_summary(view: &ClusterView<'_>) -> String {
     let quorum = &view.quorum;
     let mut text = format!("{}; etcd rejects writes", view.quorum_shortfall());
     if quorum.unknown_voters > 0 {
@@ -110,7 +112,7 @@ fn quorum_lost(view: &ClusterView<'_>) -> String {
     text
 }
 
-fn unknown(view: &ClusterView<'_>) -> String {
+fn unknown_summary(view: &ClusterView<'_>) -> String {
     if view.members.is_empty() {
         return "no etcd member was found".to_owned();
     }

@@ -175,8 +175,8 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     Some(roster)
 }
 
-fn names(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<String> {
-    let of = |is_voter: bool| {
+fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<String> {
+    let names_with_role = |is_voter: bool| {
         let members = roster
             .possible_voters()
             .filter(|member| member.is_voter == is_voter && is_included(member.state));
@@ -184,11 +184,11 @@ fn names(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> Option<St
             .filter(|names| !names.is_empty())
     };
     // A member without an ID is probably one of the voters under another name.
-    of(true).or_else(|| of(false))
+    names_with_role(true).or_else(|| names_with_role(false))
 }
 
 fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
-    if let Some(names) = names(roster, |state| state == SavedState::Conflicting) {
+    if let Some(names) = names_in_state(roster, |state| state == SavedState::Conflicting) {
         return (
             Verdict::Unknown,
             format!(
@@ -196,7 +196,7 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
             ),
         );
     }
-    if let Some(names) = names(roster, SavedState::is_failing) {
+    if let Some(names) = names_in_state(roster, SavedState::is_failing) {
         let summary = match roster.lacks_quorum_without(SavedState::is_failing) {
             true => format!(
                 "the input shows a leader, but too few working members to confirm a quorum; check {names}"
@@ -207,7 +207,7 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
         };
         return (Verdict::Degraded, summary);
     }
-    if let Some(names) = names(roster, |state| state == SavedState::Unknown) {
+    if let Some(names) = names_in_state(roster, |state| state == SavedState::Unknown) {
         return (
             Verdict::Unknown,
             format!("the cluster has a leader, but the input does not show the state of {names}"),
@@ -239,12 +239,12 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
 }
 
 fn verdict_without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, String) {
-    let leaderless = names(roster, |state| state == SavedState::NoLeader);
+    let leaderless = names_in_state(roster, |state| state == SavedState::NoLeader);
     let is_lost = (leaderless.is_some() || roster.is_complete && view.quorum_is_lost())
         && roster.lacks_quorum_without(SavedState::is_failing);
     if !is_lost {
         let summary = "the input does not show whether the cluster has a quorum";
-        return match names(roster, SavedState::is_failing) {
+        return match names_in_state(roster, SavedState::is_failing) {
             Some(names) => (Verdict::Degraded, format!("{summary}; check {names}")),
             None => (Verdict::Unknown, summary.to_owned()),
         };

@@ -100,7 +100,7 @@ impl Roster {
             }
         }
         for (position, log) in &latest {
-            let (state, detail) = own_state(log);
+            let (state, detail) = state_from_own_log(log);
             let member = &mut self.members[*position];
             member.set(state, detail);
             if let Some(list) = &log.diagnosis.identity.client_urls {
@@ -169,6 +169,8 @@ impl Roster {
         }
     }
 
+    /// Marks the members that a peer (the witness) cannot reach, unless their own logs show that
+    /// they were still running.
     fn mark_unreachable(&mut self, latest: &LatestLogs<'_>) {
         for (witness_position, witness) in latest {
             if !self.members[*witness_position].is_voter && witness.id.is_some() {
@@ -224,7 +226,7 @@ impl Roster {
     }
 }
 
-fn own_state(log: &MemberLog) -> (SavedState, String) {
+fn state_from_own_log(log: &MemberLog) -> (SavedState, String) {
     let diagnosis = &log.diagnosis;
     let cause = diagnosis
         .cause

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The members that the input mentions, and what it shows about each.
+//! The roster lists the members that the saved logs and etcdctl output mention, with their states.
 
 use serde::Serialize;
 

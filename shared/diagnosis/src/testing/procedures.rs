@@ -74,7 +74,7 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         ("changed address", advice(moved)),
         (
             "quota",
-            refused(ClusterView::new(&full).over_quota(None, None).unwrap()),
+            refusal_as_remedy(ClusterView::new(&full).over_quota(None, None).unwrap()),
         ),
     ];
     if distribution == Some(Distribution::Kubespray) {
@@ -98,17 +98,17 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         if distribution.joins_itself() {
             refusal.steps = restore_steps(distribution, "/var/snap shots/daily.zip");
         }
-        all.push(("recovery", refused(refusal)));
+        all.push(("recovery", refusal_as_remedy(refusal)));
     }
     if distribution == Some(Distribution::Kubeadm) {
-        all.push(("Cluster API", refused(cluster_api_refusal(None))));
+        all.push(("Cluster API", refusal_as_remedy(cluster_api_refusal(None))));
         let mismatch = stopped(|it| it.runtime_driver = Some(CgroupDriver::Cgroupfs));
         all.push(("cgroup driver", advice(mismatch)));
     }
     all
 }
 
-fn refused(refusal: Refusal) -> Remedy {
+fn refusal_as_remedy(refusal: Refusal) -> Remedy {
     let mut text = [std::slice::from_ref(&refusal.remedy), &refusal.steps]
         .concat()
         .join("\n");

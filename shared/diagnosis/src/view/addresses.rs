@@ -31,10 +31,12 @@ pub struct Move {
     pub new: Option<String>,
     /// Whether the member's own settings still have the old address.
     pub has_old_settings: bool,
+    /// Whether the member list still has the old address.
     pub is_listed_at_old: bool,
 }
 
 impl<'a> ClusterView<'a> {
+    /// Returns the member's old and new address, or `None` if nothing shows a change.
     pub(crate) fn move_of(&self, member: &MemberView<'_>) -> Option<Move> {
         let listed = hosts(&member.listed()?.peer_urls);
         let advertised = member.configured_hosts("initial-advertise-peer-urls");
@@ -47,7 +49,7 @@ impl<'a> ClusterView<'a> {
             let mut changed = listed.iter().chain(&listening);
             let chosen = changed.find(|host| member.has_address(host) == Some(true));
             return Some(Move {
-                new: chosen.cloned().or_else(|| member.successor_of(old)),
+                new: chosen.cloned().or_else(|| member.replacement_address(old)),
                 has_old_settings: true,
                 is_listed_at_old: listed.contains(old),
                 old: old.clone(),
@@ -130,12 +132,13 @@ impl<'a> MemberView<'a> {
         self.seen.process.as_ref()?.host.as_ref()
     }
 
+    /// Returns the hosts of the URLs in one of the member's flags.
     pub(crate) fn configured_hosts(&self, flag: &str) -> Vec<String> {
         let process = self.seen.process.as_ref();
         process.map_or_else(Vec::new, |process| hosts(&process.config.urls(flag)))
     }
 
-    /// The addresses of its machine or, failing that, of its Node.
+    /// Returns the addresses of the member's machine or, failing that, of its Node.
     pub(crate) fn node_addresses(&self) -> Vec<IpAddr> {
         let own = self.host().into_iter().flat_map(|host| &host.addresses);
         let own: Vec<_> = own.map(|own| own.address).collect();
@@ -146,7 +149,7 @@ impl<'a> MemberView<'a> {
         }
     }
 
-    /// Whether its machine is known to have every address that it is configured to listen on.
+    /// Whether the machine is known to have every address that etcd is configured to listen on.
     pub(crate) fn can_listen(&self) -> bool {
         let flags = [
             "listen-peer-urls",
@@ -160,7 +163,8 @@ impl<'a> MemberView<'a> {
             })
     }
 
-    /// `None` if its addresses are unknown, or `host` is a name, a wildcard or a loopback address.
+    /// Whether the node has the address `host`. `None` if the node's addresses are unknown, or
+    /// `host` is a name, a wildcard or a loopback address.
     fn has_address(&self, host: &str) -> Option<bool> {
         let address: IpAddr = host.parse().ok()?;
         let own = self.node_addresses();
@@ -169,7 +173,7 @@ impl<'a> MemberView<'a> {
     }
 
     /// The address that has taken the place of `old`, if only one can be meant.
-    fn successor_of(&self, old: &str) -> Option<String> {
+    fn replacement_address(&self, old: &str) -> Option<String> {
         let old: IpAddr = old.parse().ok()?;
         let interfaces = self.host().into_iter().flat_map(|host| &host.addresses);
         let is_virtual = |address: &IpAddr| {

@@ -21,23 +21,23 @@ impl ClusterView<'_> {
     /// The cluster that lists the target, if that is not the observed one. The target's own list does
     /// not count, because it may have formed a cluster by mistake.
     pub fn other_cluster_of(&self, target: &Target) -> Option<ClusterId> {
-        let is_targets = |url: &String| target.peer_urls.contains(url);
+        let is_target_url = |url: &String| target.peer_urls.contains(url);
         if self
             .listed()
-            .any(|(entry, _)| entry.peer_urls.iter().any(is_targets))
+            .any(|(entry, _)| entry.peer_urls.iter().any(is_target_url))
         {
             return None;
         }
-        let lists_it = |member: &&MemberObservation| {
-            let own = member.header().map(|header| header.member_id);
+        let lists_target = |member: &&MemberObservation| {
+            let own_id = member.header().map(|header| header.member_id);
             let mut entries = member.member_list.value().into_iter().flatten();
-            entries.any(|entry| Some(entry.id) != own && entry.peer_urls.iter().any(is_targets))
+            entries.any(|entry| Some(entry.id) != own_id && entry.peer_urls.iter().any(is_target_url))
         };
         let cluster = self
             .observation
             .members
             .iter()
-            .find(lists_it)?
+            .find(lists_target)?
             .header()?
             .cluster_id;
         (Some(cluster) != self.observation.cluster_id).then_some(cluster)

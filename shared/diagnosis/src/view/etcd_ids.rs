@@ -16,7 +16,7 @@ use crate::model::{ClusterId, EtcdConfig, MemberId};
 /// The token etcd uses where none is given (server/embed/config.go).
 const DEFAULT_TOKEN: &str = "etcd-cluster";
 
-/// What a process's own flags would create.
+/// The ids that a process's flags would produce with an empty data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootstrapIds {
     pub cluster: ClusterId,
@@ -41,7 +41,7 @@ pub fn parse_initial_cluster(text: &str) -> BTreeMap<String, Vec<String>> {
     members
 }
 
-/// The cluster id over member ids.
+/// Computes a cluster's id from the ids of its initial members.
 pub fn cluster_id(members: impl IntoIterator<Item = MemberId>) -> ClusterId {
     let mut ids: Vec<_> = members.into_iter().collect();
     ids.sort_unstable();

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::{ClusterView, MemberView, labels};
 use crate::model::{Alarm, AlarmKind, HashKv, MemberId, Probe};
 
+/// A hash and the members that reported it.
 type Group<'v> = (HashKv, Vec<&'v MemberView<'v>>);
 
 /// Hashes are comparable only at the same revision and compact revision (etcd's corrupt.go).
@@ -33,7 +34,7 @@ impl HashComparison<'_> {
             .any(|pair| pair[0].0.hash != pair[1].0.hash)
     }
 
-    /// Such as "HashKV 7 on a, b; HashKV 8 on c".
+    /// Formats the groups, such as "HashKV 7 on a, b; HashKV 8 on c".
     pub fn describe(&self) -> String {
         let group = |(hash, members): &Group<'_>| {
             let names = labels(members.iter().copied());

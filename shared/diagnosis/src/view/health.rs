@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Decides whether a member is healthy, unhealthy or in an unknown state.
+
 use etcd_logs::MemberState;
 
 use super::log_reading::LogReading;
@@ -70,6 +72,7 @@ fn health_by_identity(
     MemberHealth::Healthy
 }
 
+/// Whether the member responds with the listed member id and cluster id, and has not split off.
 pub(super) fn answers_as_listed(observation: &Observation, member: &MemberObservation) -> bool {
     let (Some(listed), Some(header)) = (&member.listed, member.header()) else {
         return false;
@@ -81,8 +84,9 @@ pub(super) fn answers_as_listed(observation: &Observation, member: &MemberObserv
         && !is_split_off(observation, member)
 }
 
-/// Whether it serves a cluster of its own under this cluster's id. A first member that is restarted
-/// with an empty data directory derives its old ids again, so only its member list gives it away.
+/// Whether the member serves a cluster of its own under this cluster's id. A first member that is
+/// restarted with an empty data directory derives its old ids again, so only its member list shows
+/// the split.
 pub(crate) fn is_split_off(observation: &Observation, member: &MemberObservation) -> bool {
     lists_only_itself(member)
         && member.header().map(|header| header.cluster_id) == observation.cluster_id
@@ -91,6 +95,7 @@ pub(crate) fn is_split_off(observation: &Observation, member: &MemberObservation
             .any(|(other, _)| !other.is_learner && Some(other.id) != member.id())
 }
 
+/// Whether the member serves linearizable reads as a single-member cluster.
 pub(super) fn lists_only_itself(member: &MemberObservation) -> bool {
     let list = member.member_list.value();
     list.is_some_and(|list| list.len() == 1) && member.linearizable_read.value().is_some()
@@ -102,7 +107,7 @@ fn health_after_error(
     member: &MemberObservation,
     error: &ProbeError,
 ) -> MemberHealth {
-    if let Some(stopped) = stopped_process(member) {
+    if let Some(stopped) = health_if_stopped(member) {
         return stopped;
     }
     if member.listed.as_ref().is_some_and(|l| !l.is_started()) {
@@ -139,7 +144,7 @@ fn health_after_error(
         ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader => {
             unhealthy("is running but cannot reach a quorum")
         }
-        kind if is_tls_or_protocol(kind) => tls_or_protocol(observation, member, error),
+        kind if is_tls_or_protocol(kind) => health_after_protocol_error(observation, member, error),
         ProbeErrorKind::Other => unknown("could not be checked"),
         _ => unhealthy("is running but fails reads"),
     }
@@ -147,7 +152,7 @@ fn health_after_error(
 
 /// A protocol error on one member is that member's fault. On all members, the client's settings may be
 /// wrong.
-fn tls_or_protocol(
+fn health_after_protocol_error(
     observation: &Observation,
     member: &MemberObservation,
     error: &ProbeError,
@@ -161,7 +166,7 @@ fn tls_or_protocol(
         ProbeErrorKind::NotEtcd => "something else answers on its client port",
         _ => "its TLS handshake fails",
     };
-    if others_answer(observation) && member.listed.is_some() {
+    if any_member_answers(observation) && member.listed.is_some() {
         unhealthy(reason)
     } else {
         unknown(reason)
@@ -169,7 +174,7 @@ fn tls_or_protocol(
 }
 
 /// Whether any member responds, which shows that the access method works.
-fn others_answer(observation: &Observation) -> bool {
+fn any_member_answers(observation: &Observation) -> bool {
     let mut members = observation.members.iter();
     members.any(|member| member.listed.is_some() && member.answered())
 }
@@ -182,7 +187,7 @@ fn all_refuse(observation: &Observation) -> bool {
     })
 }
 
-/// Whether all client URLs of the list are loopback's, as k0s writes them (k0s
+/// Whether a remote member is listed only with loopback client URLs, as k0s writes them (k0s
 /// pkg/component/controller/etcd.go).
 pub(crate) fn listens_to_itself(member: &MemberObservation) -> bool {
     let Some(listed) = &member.listed else {
@@ -200,7 +205,7 @@ pub(crate) fn listens_to_itself(member: &MemberObservation) -> bool {
 
 /// Decides the health of a member that has no client URL, or that the access method cannot reach.
 fn health_without_read(member: &MemberObservation) -> MemberHealth {
-    if let Some(stopped) = stopped_process(member) {
+    if let Some(stopped) = health_if_stopped(member) {
         return stopped;
     }
     match &member.listed {
@@ -210,7 +215,7 @@ fn health_without_read(member: &MemberObservation) -> MemberHealth {
 }
 
 /// A stopped process makes the member unhealthy, regardless of the network.
-fn stopped_process(member: &MemberObservation) -> Option<MemberHealth> {
+fn health_if_stopped(member: &MemberObservation) -> Option<MemberHealth> {
     let process = member.process.as_ref()?;
     let reason = match process.state {
         ProcessState::Running | ProcessState::Unknown => return None,

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Which running members hold the same data, after some were restored, forced or wiped.
+//! Groups the running members by *history*, the sequence of writes that produced their data.
+//!
+//! A cluster has several histories after members were restored, wiped or started with
+//! `--force-new-cluster` without the others.
 
 use std::cmp::Reverse;
 
@@ -11,7 +14,8 @@ use crate::model::{ClusterId, ListedMember, ProbeErrorKind};
 /// The revision of a database to which nothing was ever written.
 pub(crate) const EMPTY_REVISION: i64 = 1;
 
-/// The bump that etcd's documentation suggests: a week at 1500 writes a second.
+/// The amount that a recovery adds to the revision. It is the value that etcd's documentation
+/// suggests: a week at 1500 writes a second.
 pub const REVISION_BUMP: i64 = 1_000_000_000;
 
 /// Running members whose data is not known to differ. There is at least one.
@@ -23,7 +27,7 @@ impl<'v> History<'v> {
         &self.0
     }
 
-    /// The most advanced member.
+    /// Returns the member with the highest revision.
     pub(crate) fn source(&self) -> &'v MemberView<'v> {
         self.0[0]
     }
@@ -42,7 +46,8 @@ impl<'v> History<'v> {
         self.0.iter().any(|own| std::ptr::eq(own.seen, member.seen))
     }
 
-    /// Whether its hash at the current revision of `other` shows that it has all of those writes.
+    /// Whether this history has every write of `other`, judging by both hashes at the current
+    /// revision of `other`.
     pub fn contains(&self, other: &History<'_>) -> bool {
         let hash = |history: &History<'_>| {
             let mut hashes = history.source().seen.history_hashes.iter();
@@ -102,7 +107,7 @@ impl<'a> ClusterView<'a> {
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
         let is_one_cluster = (a.is_own && b.is_own)
             || (a.is_own == b.is_own
-                && a.cluster() == b.cluster()
+                && a.reported_cluster_id() == b.reported_cluster_id()
                 && !lists_only_itself(a.seen)
                 && !lists_only_itself(b.seen));
         is_one_cluster && !self.data_differs(a, b)
@@ -110,7 +115,7 @@ impl<'a> ClusterView<'a> {
 
     /// Whether a node of this cluster answers as part of another cluster on the same nodes.
     pub(crate) fn runs_apart(&self, member: &MemberView<'_>) -> bool {
-        let is_separate = member.cluster() != self.observation.cluster_id
+        let is_separate = member.reported_cluster_id() != self.observation.cluster_id
             || lists_only_itself(member.seen)
             || self.has_own_quorum(member);
         member.seen.answered()
@@ -120,8 +125,8 @@ impl<'a> ClusterView<'a> {
             && !self.serves_strangers(member)
     }
 
-    /// Whether it has a quorum of its own, with a list that names none of the members. One that was
-    /// added or removed a moment ago knows the others.
+    /// Whether the member has a quorum of its own, with a list that names none of the members. One
+    /// that was added or removed a moment ago knows the others.
     pub(crate) fn has_own_quorum(&self, member: &MemberView<'_>) -> bool {
         let list = member.seen.member_list.value();
         member.seen.linearizable_read.value().is_some()
@@ -130,15 +135,15 @@ impl<'a> ClusterView<'a> {
             })
     }
 
-    /// Whether it is listed, or is configured as one cluster with a listed member.
+    /// Whether the member is listed, or is configured as one cluster with a listed member.
     pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
         member.listed().is_some() || self.listed().any(|(_, m)| self.belong_together(member, m))
     }
 
-    /// Whether it answers with the member list of a cluster on other nodes.
+    /// Whether the member answers with the member list of a cluster on other nodes.
     pub(crate) fn serves_strangers(&self, member: &MemberView<'_>) -> bool {
         let list = member.seen.member_list.value();
-        member.cluster() != self.observation.cluster_id
+        member.reported_cluster_id() != self.observation.cluster_id
             && list.is_some_and(|list| !self.is_list_of_these_nodes(list, &member.target()))
     }
 
@@ -173,7 +178,8 @@ impl<'a> ClusterView<'a> {
         .contains(&logged)
     }
 
-    /// Whether the log on its node shows that it is not running as a member of this cluster.
+    /// Whether the log on the member's node shows that it is not running as a member of this
+    /// cluster.
     pub(crate) fn logs_another_cluster(&self, member: &MemberView<'_>) -> bool {
         let ids = member.logged_cluster().zip(self.observation.cluster_id);
         member.is_seen_on_node() && ids.is_some_and(|(logged, cluster)| logged != cluster)
@@ -233,8 +239,7 @@ impl<'a> ClusterView<'a> {
 }
 
 impl MemberView<'_> {
-    /// The cluster as part of which it answers.
-    fn cluster(&self) -> Option<ClusterId> {
+    fn reported_cluster_id(&self) -> Option<ClusterId> {
         Some(self.seen.header()?.cluster_id)
     }
 
@@ -248,7 +253,7 @@ impl MemberView<'_> {
             .ok()
     }
 
-    /// The name and URLs with which it is started.
+    /// Returns the name and URLs with which the member is started.
     pub fn target(&self) -> Target {
         Target::of(self.listed(), self.seen.process.as_ref())
     }

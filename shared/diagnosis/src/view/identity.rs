@@ -17,7 +17,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// The configuration of the process takes precedence over the member list.
+    /// Combines both sources. The configuration of the process takes precedence over the member
+    /// list.
     pub fn of(listed: Option<&ListedMember>, process: Option<&ProcessObservation>) -> Self {
         let listed = listed.cloned().unwrap_or_default();
         let config = process.map(|p| p.config.clone()).unwrap_or_default();
@@ -35,7 +36,7 @@ impl Target {
     }
 }
 
-/// What answers at a target's client URL.
+/// The cluster, if any, that answers at a target's client URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Responder {
     Nobody,
@@ -146,7 +147,7 @@ impl MemberView<'_> {
         Some(self.seen.header()?.revision)
     }
 
-    /// Whether its log shows that the cluster removed it.
+    /// Whether the member's log shows that the cluster removed it.
     pub(crate) fn was_removed(&self) -> bool {
         let cause = self.log().and_then(|log| log.diagnosis.cause.as_ref());
         cause.is_some_and(|cause| cause.id == super::log_reading::MEMBER_REMOVED)

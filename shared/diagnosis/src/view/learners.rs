@@ -19,6 +19,7 @@ pub(crate) enum Stall {
     NotPromoted,
 }
 
+/// Returns why the learner is stuck, or `None` if it may still be making progress.
 pub(crate) fn stall(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Stall> {
     if !member.health.is_healthy() {
         return Some(Stall::Unhealthy);
@@ -28,7 +29,7 @@ pub(crate) fn stall(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<S
         return Some(Stall::NoLeader);
     }
     let is_old = started_long_ago(view, member);
-    if share_of_leader(view, member).is_none_or(|share| share >= READY_SHARE) {
+    if fraction_of_leader_index(view, member).is_none_or(|share| share >= READY_SHARE) {
         return is_old.then_some(Stall::NotPromoted);
     }
     match disconnection_evidence(view, member) {
@@ -37,20 +38,20 @@ pub(crate) fn stall(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<S
     }
 }
 
-/// Whether it is a learner whose promotion etcd would accept.
+/// Whether the member is a learner whose promotion etcd would accept.
 pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     member
         .listed()
         .is_some_and(|entry| entry.is_learner && entry.is_started())
         && matches!(stall(view, member), None | Some(Stall::NotPromoted))
-        && share_of_leader(view, member).is_some_and(|share| share >= READY_SHARE)
+        && fraction_of_leader_index(view, member).is_some_and(|share| share >= READY_SHARE)
 }
 
 pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     member.seen.is_learner() && stall(view, member).is_some()
 }
 
-/// What shows that nothing gets from the leader to the learner: source and text.
+/// Returns the source and text of evidence that the leader cannot reach the learner.
 fn disconnection_evidence(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -61,7 +62,7 @@ fn disconnection_evidence(
             error.message.clone(),
         ));
     }
-    // 0 streams to it, by the leader's own metrics (from 3.4).
+    // From 3.4 on, the leader's metrics count its connections to each peer.
     let id = member.seen.id()?;
     let leader = view.leader()?;
     let metrics = leader.seen.metrics.value()?;
@@ -89,7 +90,7 @@ fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     started.is_some_and(|s| view.now().as_second().saturating_sub(s) > STALLED_SECONDS)
 }
 
-fn share_of_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<f64> {
+fn fraction_of_leader_index(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<f64> {
     let own = member.seen.status.value()?.raft_index;
     let leader = leader_index(view)?;
     #[allow(clippy::cast_precision_loss)]

@@ -8,14 +8,17 @@ use crate::model::MemberObservation;
 
 /// The signature of a member that the cluster has removed.
 pub(crate) const MEMBER_REMOVED: &str = "member-removed";
-/// Ranks of the log catalogue (docs/reference/log-signatures.md): up to here a member's own trouble.
+/// Signatures up to this rank describe a fault of the member that logs them
+/// (docs/reference/log-signatures.md).
 const MAX_OWN_FAULT_RANK: u8 = 49;
 /// Signatures that a healthy member logs about another member's identity.
 const PEER_IDENTITY_RANKS: std::ops::RangeInclusive<u8> = 20..=25;
 /// Signatures of rejected connections. On a healthy member, they concern the other party's certificate.
 const CONNECTION_RANKS: std::ops::RangeInclusive<u8> = 40..=49;
+/// Signatures that only result from another problem.
+const CONSEQUENCE_RANKS: std::ops::RangeInclusive<u8> = 50..=59;
 
-/// What the end of a member's log says.
+/// The diagnosis of the end of a member's log, and where that log was read.
 #[derive(Clone, Debug)]
 pub struct LogReading {
     pub source: String,
@@ -75,7 +78,7 @@ pub(crate) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> boo
     let Some(signature) = signature(finding) else {
         return false;
     };
-    let consequence = (50..=59).contains(&signature.rank);
+    let consequence = CONSEQUENCE_RANKS.contains(&signature.rank);
     let about_others = member_is_healthy
         && (PEER_IDENTITY_RANKS.contains(&signature.rank)
             || CONNECTION_RANKS.contains(&signature.rank));
@@ -84,7 +87,7 @@ pub(crate) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> boo
     signature.echo || consequence || about_others || refused
 }
 
-/// Whether it says that the member's own files are damaged or gone.
+/// Whether the finding shows that the member's own files are damaged or gone.
 pub(crate) fn damages_data(finding: &LogFinding) -> bool {
     signature(finding).is_some_and(|s| {
         matches!(s.group, 'A'..='D')

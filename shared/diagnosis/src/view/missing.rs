@@ -39,7 +39,7 @@ impl ClusterView<'_> {
                     && found.iter().all(|other| other.name != name)
                 {
                     found.push(MissingMember {
-                        flag: self.flag_for(member, &name, host),
+                        flag: self.access_flag_for(member, &name, host),
                         host: host.to_owned(),
                         named_by: member.label().to_owned(),
                         name,
@@ -50,8 +50,8 @@ impl ClusterView<'_> {
         found
     }
 
-    /// One of our commands with access flags that also name the node of `missing`. `None` if they
-    /// already do, or if the flag cannot be derived.
+    /// Returns a plugin command with access flags that also name the node of `missing`. `None` if
+    /// they already do, or if the flag cannot be derived.
     pub fn command_naming(&self, missing: &MissingMember, command: &str) -> Option<String> {
         let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
         let command = self
@@ -66,20 +66,22 @@ impl ClusterView<'_> {
         (!is_named).then(|| format!("{command} {flag}"))
     }
 
-    fn flag_for(&self, like: &MemberView<'_>, name: &str, address: &str) -> Option<String> {
-        let place = &like.seen.process.as_ref()?.seen_on;
+    /// Builds an `--ssh` or `--docker-host` flag for another node, with the user and port that
+    /// reached `known_member`.
+    fn access_flag_for(&self, known_member: &MemberView<'_>, name: &str, address: &str) -> Option<String> {
+        let location = &known_member.seen.process.as_ref()?.seen_on;
         let (flag, login) = match self.observation.access.via {
-            Via::Docker if place.starts_with("unix:") => return None,
-            Via::Docker => ("--docker-host", place.as_str()),
-            _ => ("--ssh", place.strip_prefix("ssh://").unwrap_or_default()),
+            Via::Docker if location.starts_with("unix:") => return None,
+            Via::Docker => ("--docker-host", location.as_str()),
+            _ => ("--ssh", location.strip_prefix("ssh://").unwrap_or_default()),
         };
-        let (prefix, authority) = login.split_at(login.rfind(['@', '/']).map_or(0, |at| at + 1));
+        let (prefix, authority) = login.split_at(login.rfind(['@', '/']).map_or(0, |index| index + 1));
         let port = authority
             .rsplit_once(':')
             .and_then(|(_, port)| port.parse::<u16>().ok());
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
         // An ssh configuration that knows one node by name knows the others by name too.
-        let target = if host(authority) == Some(like.label()) {
+        let target = if host(authority) == Some(known_member.label()) {
             name
         } else {
             address

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The one view of a cluster from which both health's advice and replace's plan are derived.
+//! Derives facts from an observation, such as each member's health and the quorum. The advice of
+//! `etcd-health` and the plans of `etcd-replace` use this same view.
 
 mod addresses;
 mod clusters;
@@ -43,7 +44,7 @@ use crate::model::{
 #[derive(Clone, Debug)]
 pub struct ClusterView<'a> {
     pub observation: &'a Observation,
-    /// Its members with their health, in an order that does not depend on the observation's.
+    /// The members with their health, in an order that does not depend on the observation's.
     pub members: Vec<MemberView<'a>>,
     pub quorum: QuorumFacts,
 }
@@ -53,7 +54,8 @@ pub struct ClusterView<'a> {
 pub struct MemberView<'a> {
     pub seen: &'a MemberObservation,
     pub health: MemberHealth,
-    /// Whether it answers as the listed member of this cluster.
+    /// Whether the member responds with the ids in the member list, and has not split off into a
+    /// cluster of its own.
     pub is_own: bool,
     /// Scanned on first use, because a replacement builds many views and rarely needs it.
     log: OnceCell<Option<LogReading>>,
@@ -65,14 +67,14 @@ impl<'a> ClusterView<'a> {
         let mut members: Vec<_> = observation
             .members
             .iter()
-            .map(|seen| MemberView {
-                seen,
-                health: member_health(observation, seen),
-                is_own: health::answers_as_listed(observation, seen),
+            .map(|member| MemberView {
+                seen: member,
+                health: member_health(observation, member),
+                is_own: health::answers_as_listed(observation, member),
                 log: OnceCell::new(),
             })
             .collect();
-        members.sort_by(|a, b| a.order().cmp(&b.order()));
+        members.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         let quorum = quorum::quorum_facts(members.iter().map(|m| (m.seen, &m.health)));
         let mut view = Self {
             observation,
@@ -100,7 +102,7 @@ impl<'a> ClusterView<'a> {
             .filter_map(|m| m.seen.listed.as_ref().map(|l| (l, m)))
     }
 
-    /// Members that report their status under the listed identity.
+    /// Returns the members that report their status under the listed identity.
     pub fn own(&self) -> impl Iterator<Item = &MemberView<'a>> + Clone {
         self.members
             .iter()
@@ -123,7 +125,7 @@ impl<'a> ClusterView<'a> {
             .max_by_key(|m| m.health.is_healthy())
     }
 
-    /// Every active alarm, once.
+    /// Returns the active alarms without duplicates.
     pub fn alarms(&self) -> Vec<Alarm> {
         let members = self.members.iter().filter(|m| m.is_own);
         let mut alarms: Vec<Alarm> = members
@@ -147,7 +149,8 @@ impl<'a> ClusterView<'a> {
                 || self.has_no_leader_for_login())
     }
 
-    /// Whether it accepts connections but serves nothing, like a restarted member without a leader.
+    /// Whether the member accepts connections but serves nothing, like a restarted member without a
+    /// leader.
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
@@ -176,17 +179,18 @@ impl<'a> MemberView<'a> {
         self.seen.listed.as_ref()
     }
 
-    /// Its id, or etcd's "no member" (0) for a process that is not listed and does not answer.
+    /// Returns the member's id, or etcd's "no member" (0) for a process that is not listed and does
+    /// not answer.
     pub fn id(&self) -> MemberId {
         self.seen.id().unwrap_or_default()
     }
 
-    /// The leader that it follows.
+    /// Returns the leader that this member follows.
     pub fn leader(&self) -> Option<MemberId> {
         Some(self.seen.status.value()?.leader).filter(|id| id.0 != 0)
     }
 
-    /// The size of its database file, or 0 if it did not report one.
+    /// Returns the size of the database file, or 0 if the member did not report one.
     pub fn database_bytes(&self) -> u64 {
         let status = self.seen.status.value();
         status.map_or(0, |status| status.db_size_bytes.unsigned_abs())
@@ -208,7 +212,8 @@ impl<'a> MemberView<'a> {
         process.is_some_and(|p| p.config.is_true("force-new-cluster"))
     }
 
-    /// Whether a restart cannot bring it back: its files are damaged, or it formed its own cluster.
+    /// Whether a restart cannot bring the member back: its files are damaged, or it formed its own
+    /// cluster.
     pub(crate) fn has_lost_its_data(&self) -> bool {
         let cause = || self.log()?.diagnosis.cause.as_ref();
         !self.is_own && (health::lists_only_itself(self.seen) || cause().is_some_and(damages_data))
@@ -278,7 +283,7 @@ impl<'a> MemberView<'a> {
         took_ms.is_some_and(|ms| ms > LATE_MS) || (self.is_voter() && page_fails && has_no_alarm)
     }
 
-    /// Whether nothing of etcd's API answered and the first error is of one of these kinds.
+    /// Returns the first API error if no request was answered and that error is one of `kinds`.
     pub(crate) fn silent_with(&self, kinds: &[ProbeErrorKind]) -> Option<&'a ProbeError> {
         if self.seen.answered() {
             return None;
@@ -287,7 +292,7 @@ impl<'a> MemberView<'a> {
     }
 
     /// Returns a sort key that does not depend on the order of observation.
-    fn order(&self) -> impl Ord + use<'a> {
+    fn sort_key(&self) -> impl Ord + use<'a> {
         let process = self.seen.process.as_ref();
         (
             self.seen.listed.is_none(),
@@ -311,7 +316,7 @@ fn says_no_leader(member: &MemberView<'_>) -> bool {
     member.is_voter() && (no_leader_in_status || no_leader_on_read)
 }
 
-/// The host of a URL, brackets of an IPv6 address taken off.
+/// Returns the host of a URL, without the brackets of an IPv6 address.
 pub(crate) fn host(url: &str) -> Option<&str> {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let authority = rest.split('/').next()?;
@@ -347,7 +352,7 @@ pub fn labels<'v, 'a: 'v>(members: impl IntoIterator<Item = &'v MemberView<'a>>)
     labels.join(", ")
 }
 
-/// The members' names by the value that each reports.
+/// Groups the members' names by the value that `key` returns for each.
 pub(crate) fn group_by<'v, 'a: 'v, K: Ord>(
     members: impl Iterator<Item = &'v MemberView<'a>>,
     key: impl Fn(&'a MemberObservation) -> Option<K>,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Computes the quorum size and the fault tolerance, and finds the leader that a majority follows.
+
 use std::collections::BTreeMap;
 
 use crate::model::{
@@ -17,7 +19,7 @@ pub fn tolerance(healthy_voters: usize, voters: usize) -> i64 {
     count(healthy_voters) - count(quorum_size(voters))
 }
 
-/// The arithmetic over members and their health. Learners and unlisted processes do not count.
+/// Counts the voters by their health. Learners and unlisted processes do not count.
 ///
 /// A voter is healthy only when a linearizable read succeeded, and such a read needs a quorum at
 /// that moment: one healthy voter therefore proves that quorum holds, even where too few voters
@@ -55,30 +57,30 @@ pub(crate) fn quorum_facts<'a>(
 pub fn followed_leader(observation: &Observation) -> Option<MemberId> {
     let voters = observation.listed().filter(|(l, _)| !l.is_learner);
     let mut followers: BTreeMap<(MemberId, u64), usize> = BTreeMap::new();
-    let mut count = 0;
-    for (_, seen) in voters {
-        count += 1;
-        let Some(status) = seen.status.value() else {
+    let mut voter_count = 0;
+    for (_, member) in voters {
+        voter_count += 1;
+        let Some(status) = member.status.value() else {
             continue;
         };
-        let is_its_own = super::health::answers_as_listed(observation, seen);
-        let before = seen.serializable_read.value();
+        let has_listed_identity = super::health::answers_as_listed(observation, member);
+        let before = member.serializable_read.value();
         let is_stable = before.is_none_or(|read| read.header.raft_term == status.raft_term);
         // A rejected read, for example without a login, is no evidence of slowness.
-        let is_late = seen.linearizable_read.error().is_none_or(|error| {
+        let is_late = member.linearizable_read.error().is_none_or(|error| {
             matches!(
                 error.kind,
                 ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
             )
         });
-        if is_its_own && is_stable && is_late && status.leader.0 != 0 {
+        if has_listed_identity && is_stable && is_late && status.leader.0 != 0 {
             *followers
                 .entry((status.leader, status.raft_term))
                 .or_default() += 1;
         }
     }
     let mut followed = followers.into_iter();
-    let quorum = quorum_size(count);
+    let quorum = quorum_size(voter_count);
     followed
         .find(|(_, followers)| *followers >= quorum)
         .map(|((leader, _), _)| leader)

@@ -11,7 +11,7 @@ use crate::model::ProcessState;
 
 /// A revision can be this far ahead after an ordinary corruption, such as a repeated entry. In a
 /// young cluster, the margin is a tenth of the revision.
-const REPEATED_WRITES: i64 = 10;
+const REVISION_MARGIN: i64 = 10;
 
 impl ClusterView<'_> {
     /// Returns evidence that this member may have data that the quorum has lost.
@@ -19,8 +19,8 @@ impl ClusterView<'_> {
         if !self.quorum_holds() || !member.is_voter() {
             return None;
         }
-        self.never_joined(member)
-            .or_else(|| self.further_ahead(member))
+        self.never_joined_evidence(member)
+            .or_else(|| self.higher_revision_evidence(member))
     }
 
     /// Whether any member may have data that the quorum has lost.
@@ -43,7 +43,7 @@ impl ClusterView<'_> {
     }
 
     /// Reports a member that has a name from the bootstrap, but no client URL from its own start.
-    fn never_joined(&self, member: &MemberView<'_>) -> Option<String> {
+    fn never_joined_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
         let has_not_joined = listed.is_started() && listed.client_urls.is_empty() && !member.is_own;
         let has_no_data = member.process_state() == ProcessState::Created
@@ -53,7 +53,8 @@ impl ClusterView<'_> {
             .then(|| format!("{} has never joined the running cluster", member.label()))
     }
 
-    fn further_ahead(&self, member: &MemberView<'_>) -> Option<String> {
+    /// Reports a member whose revision is further ahead of the majority than lag explains.
+    fn higher_revision_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         let is_behind = |other: &&MemberView<'_>| {
             let ahead = self.voters_ahead_of(other);
             ahead.iter().any(|one| one.id() == member.id())
@@ -62,7 +63,7 @@ impl ClusterView<'_> {
         let behind: Vec<_> = self.voters().filter(is_behind).collect();
         // Unless the hashes differ, it may simply have been restored from a later backup.
         let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
-            true => REPEATED_WRITES.min(own / REPEATED_WRITES),
+            true => REVISION_MARGIN.min(own / REVISION_MARGIN),
             false => 0,
         };
         (own.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(|| {
@@ -75,7 +76,8 @@ impl ClusterView<'_> {
 }
 
 impl MemberView<'_> {
-    /// Whether its log shows that it fails on its settings or its node before it reads any data.
+    /// Whether the member's log shows that it fails on its settings or its node before it reads any
+    /// data.
     fn has_never_opened_its_data(&self) -> bool {
         self.log().is_some_and(|log| {
             let cause = log.diagnosis.cause.as_ref();

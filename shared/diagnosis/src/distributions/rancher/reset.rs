@@ -17,14 +17,15 @@ pub const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrit
 
 /// The file that a replacement also uses for its join. It sorts after the usual configuration files.
 pub const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
+/// This path and the next are relative to the server's `data-dir`.
 pub const DATA: &str = "server/db/etcd";
 pub const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
 
-/// What was read on the node of one server.
+/// The settings that were read on the node of one server.
 pub struct Server {
-    /// The name of its member.
+    /// The name of the server's etcd member.
     pub name: String,
-    /// The host of its peer URL.
+    /// The host of the member's peer URL.
     pub host: String,
     /// The URL at which other servers join it.
     pub url: String,

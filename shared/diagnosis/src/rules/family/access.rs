@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for problems with this tool's access to etcd, such as wrong endpoints or credentials.
+
 use crate::model::{Finding, ListSource, ProbeErrorKind, Severity, Subject, Via};
 use crate::rules::advice::SSH_USER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -8,21 +10,21 @@ use crate::view::labels;
 pub(crate) const FAMILY: Family = Family {
     name: "access",
     rules: &[
-        NOTHING,
-        REFUSED,
+        ALL_UNREACHABLE,
+        ALL_REFUSED,
         CLIENT_CERT,
-        CA,
+        WRONG_CA,
         PLAIN_HTTP,
         NOT_ETCD,
         AUTH,
-        LOGIN,
-        LEARNER,
+        LOGIN_TIMEOUT,
+        ONLY_LEARNER,
         FROM_CACHE,
     ],
     check,
 };
 
-const NOTHING: Rule = Rule {
+const ALL_UNREACHABLE: Rule = Rule {
     id: "access-nothing-answers",
     title: "all endpoints are unreachable",
     severity: Severity::Critical,
@@ -33,7 +35,7 @@ const NOTHING: Rule = Rule {
     remedy: "Check that this machine can reach port 2379 on the members, or use `--ssh`.",
     reference: "docs/guides/access.md",
 };
-const REFUSED: Rule = Rule {
+const ALL_REFUSED: Rule = Rule {
     id: "access-refused",
     title: "every endpoint refuses the connection",
     severity: Severity::Critical,
@@ -56,7 +58,7 @@ const CLIENT_CERT: Rule = Rule {
     remedy: "Pass a certificate signed by etcd's CA with `--cert` and `--key`.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
-const CA: Rule = Rule {
+const WRONG_CA: Rule = Rule {
     id: "access-ca",
     title: "etcd's certificate is not signed by the given CA",
     severity: Severity::Critical,
@@ -101,7 +103,7 @@ const AUTH: Rule = Rule {
              ETCDCTL_PASSWORD or from the terminal.",
     reference: "https://etcd.io/docs/latest/op-guide/authentication/",
 };
-const LOGIN: Rule = Rule {
+const LOGIN_TIMEOUT: Rule = Rule {
     id: "access-login-timeout",
     title: "no login is possible",
     severity: Severity::Warning,
@@ -114,7 +116,7 @@ const LOGIN: Rule = Rule {
              login: pass it with `--cert` and `--key`, and omit `--user`.",
     reference: "https://etcd.io/docs/latest/op-guide/authentication/",
 };
-const LEARNER: Rule = Rule {
+const ONLY_LEARNER: Rule = Rule {
     id: "access-learner",
     title: "only a learner responds",
     severity: Severity::Critical,
@@ -138,9 +140,9 @@ const FROM_CACHE: Rule = Rule {
 };
 
 /// Failures that indicate an access problem if every member shows them.
-const BY_KIND: &[(&[ProbeErrorKind], &Rule)] = &[
+const RULES_BY_ERROR_KIND: &[(&[ProbeErrorKind], &Rule)] = &[
     (&[ProbeErrorKind::ClientCertificate], &CLIENT_CERT),
-    (&[ProbeErrorKind::UnknownCa], &CA),
+    (&[ProbeErrorKind::UnknownCa], &WRONG_CA),
     (&[ProbeErrorKind::PlainHttp], &PLAIN_HTTP),
     (&[ProbeErrorKind::NotEtcd], &NOT_ETCD),
 ];
@@ -157,13 +159,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(rejected_user(view));
     findings.extend(login_timeout(view));
     if let Some(error) = view.learner_only_error() {
-        let finding = LEARNER.finding(Subject::Access, "a learner cannot list the members");
+        let finding = ONLY_LEARNER.finding(Subject::Access, "a learner cannot list the members");
         findings.push(finding.shown_by("linearizable read", &error.message));
     }
     if view.members.is_empty() || view.members.iter().any(|m| m.seen.answered()) {
         return;
     }
-    for (kinds, rule) in BY_KIND {
+    for (kinds, rule) in RULES_BY_ERROR_KIND {
         findings.extend(shared_failure(view, kinds, rule));
     }
     findings.extend(no_endpoint_connects(view));
@@ -198,7 +200,7 @@ fn login_timeout(view: &ClusterView<'_>) -> Option<Finding> {
         "a login needs a quorum, which {} could not confirm",
         labels(members.clone())
     );
-    let mut finding = LOGIN.finding(Subject::Access, cause);
+    let mut finding = LOGIN_TIMEOUT.finding(Subject::Access, cause);
     for member in members {
         let error = member.seen.linearizable_read.error()?;
         finding = finding.shown_by(member.endpoint(), &error.message);
@@ -252,13 +254,13 @@ fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
     let refused = failing_with(view, &[ProbeErrorKind::Refused]);
     let (rule, failing, cause) = if unreachable.len() == all {
         (
-            &NOTHING,
+            &ALL_UNREACHABLE,
             unreachable,
             "every connection attempt timed out or had no route",
         )
     } else if refused.len() == all {
         (
-            &REFUSED,
+            &ALL_REFUSED,
             refused,
             "the hosts are reachable, but nothing listens on these ports",
         )

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for members whose address has changed, or that were restored as separate clusters.
+
 use crate::model::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{Move, is_loopback, labels};
 
-/// Whether the member list matches where the members are.
 pub(crate) const FAMILY: Family = Family {
     name: "addresses",
     rules: &[MOVED, RESTORED],
@@ -43,7 +44,7 @@ pub(crate) const RESTORED: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    findings.extend(restored(view));
+    findings.extend(separate_restore_finding(view));
     let moves = view.moves();
     if moves.is_empty() {
         return;
@@ -51,15 +52,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let remedy = view.change_of_address(&moves);
     findings.extend(moves.iter().map(|(member, moved)| Finding {
         remedy: remedy.clone(),
-        ..describe(member, moved)
+        ..moved_finding(member, moved)
     }));
 }
 
-fn describe(member: &MemberView<'_>, moved: &Move) -> Finding {
+fn moved_finding(member: &MemberView<'_>, moved: &Move) -> Finding {
     let (name, old) = (member.label(), &moved.old);
-    let own = member.node_addresses();
-    let own: Vec<_> = own.iter().map(ToString::to_string).collect();
-    let new = moved.new.clone().unwrap_or_else(|| own.join(" or "));
+    let addresses = member.node_addresses();
+    let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+    let new = moved.new.clone().unwrap_or_else(|| addresses.join(" or "));
     let cause = match (moved.has_old_settings, is_loopback(old)) {
         (true, _) => format!("it is configured for {old}, but its node now has {new}"),
         (false, true) => format!("it is listed at {old}, as after a restore, but advertises {new}"),
@@ -80,7 +81,7 @@ fn describe(member: &MemberView<'_>, moved: &Move) -> Finding {
     finding
 }
 
-fn restored(view: &ClusterView<'_>) -> Option<Finding> {
+fn separate_restore_finding(view: &ClusterView<'_>) -> Option<Finding> {
     let members = view.separately_restored();
     members.first()?;
     let cause = format!(

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for etcd's alarms, such as NOSPACE and CORRUPT.
+
 use crate::model::{Alarm, AlarmKind, Finding, RefusalId, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "alarms",
-    rules: &[NOSPACE, CORRUPT, REMOVED, OTHER],
+    rules: &[NOSPACE, CORRUPT, OF_REMOVED_MEMBER, UNKNOWN_TYPE],
     check,
 };
 
@@ -13,7 +15,7 @@ pub(crate) const NOSPACE: Rule = Rule {
     id: "alarm-nospace",
     title: "etcd rejects writes because of a NOSPACE alarm",
     severity: Severity::Critical,
-    // It stops the whole cluster: whatever else is wrong with that member must not hide it.
+    // The alarm stops the whole cluster: whatever else is wrong with that member must not hide it.
     rank: rank::OWN + 8,
     condition: "a NOSPACE alarm is active",
     authority: "etcd",
@@ -35,7 +37,7 @@ pub(crate) const CORRUPT: Rule = Rule {
     remedy: "Replace the member whose HashKV differs. Disarm the alarm only after that.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
-const REMOVED: Rule = Rule {
+const OF_REMOVED_MEMBER: Rule = Rule {
     id: "alarm-of-removed-member",
     title: "an alarm of a removed member is still active",
     severity: Severity::Critical,
@@ -46,7 +48,7 @@ const REMOVED: Rule = Rule {
     remedy: "Disarm the alarm once all remaining members are known to hold the same data.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/",
 };
-const OTHER: Rule = Rule {
+const UNKNOWN_TYPE: Rule = Rule {
     id: "alarm-other",
     title: "an alarm of an unknown type is active",
     severity: Severity::Warning,
@@ -63,16 +65,16 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let member = view.member(member_id);
         let subject = member.map_or(Subject::Cluster, MemberView::subject);
         let finding = match kind {
-            AlarmKind::Other => OTHER.finding(subject, "this tool does not know the alarm type"),
+            AlarmKind::Other => UNKNOWN_TYPE.finding(subject, "this tool does not know the alarm type"),
             // etcd raises CORRUPT under id 0 when it cannot tell which member is wrong.
-            _ if member.is_none() && member_id.0 != 0 => REMOVED
+            _ if member.is_none() && member_id.0 != 0 => OF_REMOVED_MEMBER
                 .finding(subject, "the member that raised it was removed")
-                .with_commands(disarm(view).filter(|_| view.data_is_equal())),
-            AlarmKind::NoSpace => no_space(
+                .with_commands(disarm_command(view).filter(|_| view.data_is_equal())),
+            AlarmKind::NoSpace => advise_nospace(
                 view,
                 NOSPACE.finding(subject, "its database reached the quota"),
             ),
-            AlarmKind::Corrupt => corrupt(
+            AlarmKind::Corrupt => advise_corrupt(
                 view,
                 CORRUPT.finding(subject, "etcd detected that members hold different data"),
             ),
@@ -82,7 +84,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn no_space(view: &ClusterView<'_>, finding: Finding) -> Finding {
+fn advise_nospace(view: &ClusterView<'_>, finding: Finding) -> Finding {
     match view.defrag_blockers().into_iter().next() {
         None => match view.live_data_remedy() {
             Some(remedy) => finding.remedied(remedy.text).with_commands(remedy.commands),
@@ -107,16 +109,16 @@ fn no_space(view: &ClusterView<'_>, finding: Finding) -> Finding {
     }
 }
 
-fn corrupt(view: &ClusterView<'_>, finding: Finding) -> Finding {
+fn advise_corrupt(view: &ClusterView<'_>, finding: Finding) -> Finding {
     if !view.data_is_equal() {
         return finding.with_command(view.commands().health_command());
     }
     let remedy = "All members hold the same data now. If you repaired or replaced the affected \
                   member, disarm the alarm. Otherwise read the logs first.";
-    finding.remedied(remedy).with_commands(disarm(view))
+    finding.remedied(remedy).with_commands(disarm_command(view))
 }
 
-fn disarm(view: &ClusterView<'_>) -> Option<String> {
+fn disarm_command(view: &ClusterView<'_>) -> Option<String> {
     let voter = view.own().find(|m| m.is_voter())?;
     Some(view.commands().etcdctl_command(voter.seen, "alarm disarm"))
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Relates one member's latency to the figures of its node. `slowness` reports these findings.
+//! Relates one member's latency to the figures of its node. The `slowness` module reports these
+//! findings. Each rule's `condition` states its main thresholds.
 
 use base::human::counted;
 use base::shell::quote;
@@ -63,22 +64,23 @@ pub(super) const EXPENSIVE: Rule = Rule {
 
 const MIB: f64 = 1_048_576.0;
 
-/// A cause that holds even if another member is slow too. A lack of CPU or memory lengthens the
-/// syncs that etcd measures, so the disk is considered after them.
-pub(super) fn own_cause(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
-    cpu_limit(view, it)
-        .or_else(|| paging(it))
-        .or_else(|| slow_writes(view, it))
-        .or_else(|| expensive_requests(view, it))
+/// Finds a cause that holds even if another member is slow too. A lack of CPU or memory lengthens
+/// the syncs that etcd measures, so the disk is considered after them.
+pub(super) fn own_cause(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
+    cpu_limit(view, latency)
+        .or_else(|| paging(latency))
+        .or_else(|| slow_writes(view, latency))
+        .or_else(|| expensive_requests(view, latency))
 }
 
-fn cpu_limit(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
-    let limits = it.node?.cpu_limits.iter().flatten();
+fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
+    let limits = latency.node?.cpu_limits.iter().flatten();
     let limit = limits.max_by(|a, b| a.throttled_share.total_cmp(&b.throttled_share))?;
-    let sync_share = it
+    let sync_share = latency
         .slow_fsync()
-        .map_or(0.0, |syncs| syncs.seconds / it.seconds);
-    if !it.is_delayed() || limit.throttled_share < (sync_share.min(1.0) / 2.0).max(0.25) {
+        .map_or(0.0, |syncs| syncs.seconds / latency.seconds);
+    // The throttling must also be enough to explain half of the time spent in slow syncs.
+    if !latency.is_delayed() || limit.throttled_share < (sync_share.min(1.0) / 2.0).max(0.25) {
         return None;
     }
     let cause = format!(
@@ -87,7 +89,7 @@ fn cpu_limit(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
         sanitize(&limit.file),
         percent(limit.throttled_share)
     );
-    let finding = CPU_LIMIT.finding(it.member.subject(), cause);
+    let finding = CPU_LIMIT.finding(latency.member.subject(), cause);
     let group = sanitize(limit.cgroup.rsplit('/').next().unwrap_or_default());
     Some(if limit.cgroup.contains("kubepods") {
         finding.remedied("Remove resources.limits.cpu from etcd's pod. That restarts it, so change one member at a time.")
@@ -100,7 +102,7 @@ fn cpu_limit(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
             .remedied(format!(
                 "Remove CPUQuota from {group}. This command lists the files that can set it."
             ))
-            .with_command(view.commands().on_member(it.member.seen, &show))
+            .with_command(view.commands().on_member(latency.member.seen, &show))
     } else if limit.cgroup.contains("docker") {
         finding.remedied("Raise or remove --cpus or --cpu-quota on etcd's container.")
     } else {
@@ -108,18 +110,18 @@ fn cpu_limit(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
     })
 }
 
-fn paging(it: &Latency<'_, '_>) -> Option<Finding> {
-    let node = it.node.filter(|_| it.may_be_slow())?;
-    let faults = node.major_faults_per_second.filter(|it| *it >= 20.0)?;
+fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
+    let node = latency.node.filter(|_| latency.may_be_slow())?;
+    let faults = node.major_faults_per_second.filter(|rate| *rate >= 20.0)?;
     let cause = format!("etcd waited for a page from the disk or swap {faults:.0} times a second");
-    let is_short = node.memory_pressure_share.is_none_or(|it| it >= 0.1);
-    is_short.then(|| PAGING.finding(it.member.subject(), cause))
+    let is_short = node.memory_pressure_share.is_none_or(|pressure| pressure >= 0.1);
+    is_short.then(|| PAGING.finding(latency.member.subject(), cause))
 }
 
-pub(super) fn starved(it: &Latency<'_, '_>) -> Option<Finding> {
-    let node = it
+pub(super) fn starved(latency: &Latency<'_, '_>) -> Option<Finding> {
+    let node = latency
         .node
-        .filter(|_| it.may_be_slow() || it.grown(ELECTIONS) >= Some(2.0))?;
+        .filter(|_| latency.may_be_slow() || latency.grown(ELECTIONS) >= Some(2.0))?;
     let mut cause = match (node.steal_share, node.cpu_wait_share) {
         (Some(steal @ 0.2..), _) => format!(
             "the hypervisor withheld {} of the node's CPU time",
@@ -134,20 +136,20 @@ pub(super) fn starved(it: &Latency<'_, '_>) -> Option<Finding> {
     if node.cpu_limits.is_none() {
         cause.push_str("; whether etcd has a CPU limit could not be read");
     }
-    Some(STARVED.finding(it.member.subject(), cause))
+    Some(STARVED.finding(latency.member.subject(), cause))
 }
 
-fn slow_writes(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     // A very slow disk may complete no sync during the measurement, so only the log shows them.
-    let recent = logged_within(view, it.member, CURRENT_LINE_SECONDS);
+    let recent = logged_within(view, latency.member, CURRENT_LINE_SECONDS);
     let logs_slow_syncs = recent.iter().any(|found| found.id == "slow-fsync");
-    let (rule, what, timing) = match it.slow_fsync() {
+    let (rule, what, timing) = match latency.slow_fsync() {
         Some(timing) => (&disk::SLOW, "syncing its log", timing),
-        None if logs_slow_syncs => (&disk::SLOW, "writing its database", it.slow_commit()?),
+        None if logs_slow_syncs => (&disk::SLOW, "writing its database", latency.slow_commit()?),
         None => (
             &disk::COMMIT_SLOW,
             "writing its database",
-            it.slow_commit()?,
+            latency.slow_commit()?,
         ),
     };
     let severity = if timing.mean() > 1.0 && *rule == disk::SLOW {
@@ -155,52 +157,52 @@ fn slow_writes(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> 
     } else {
         Severity::Warning
     };
-    let device = it.node.and_then(|it| it.device.as_ref());
-    let writer = it.node.and_then(heavy_writer);
+    let device = latency.node.and_then(|node| node.device.as_ref());
+    let writer = latency.node.and_then(heavy_writer);
     if let (Some(writer), Some(device)) = (writer, device) {
         let cause = format!(
             "{}, and etcd's disk {} receives {}",
-            describe(writer),
+            describe_writer(writer),
             sanitize(&device.name),
             throughput(device.written_bytes_per_second)
         );
         return Some(
             CONTENDED
-                .finding(it.member.subject(), cause)
+                .finding(latency.member.subject(), cause)
                 .rated(severity),
         );
     }
     // Several threads wait for a CPU at once, and only one of them syncs.
-    let share = timing.seconds / it.seconds;
-    let lacks_cpu = it.node.is_some_and(|it| {
-        it.cpu_wait_share >= Some(share * 3.0) || it.steal_share >= Some(share / 2.0)
+    let share = timing.seconds / latency.seconds;
+    let lacks_cpu = latency.node.is_some_and(|node| {
+        node.cpu_wait_share >= Some(share * 3.0) || node.steal_share >= Some(share / 2.0)
     });
-    if let Some(starved) = starved(it).filter(|_| lacks_cpu) {
-        return expensive_requests(view, it).or(Some(starved));
+    if let Some(starved) = starved(latency).filter(|_| lacks_cpu) {
+        return expensive_requests(view, latency).or(Some(starved));
     }
     let mut cause = format!(
         "etcd spent {} of {} {what}",
-        duration(timing.seconds.min(it.seconds)),
-        duration(it.seconds)
+        duration(timing.seconds.min(latency.seconds)),
+        duration(latency.seconds)
     );
     cause.extend(
         device
             .filter(|_| *rule == disk::SLOW)
-            .map(|it| format!(" to {}", sanitize(&it.name))),
+            .map(|device| format!(" to {}", sanitize(&device.name))),
     );
-    let mut checks = node_checks(it).to_vec();
+    let mut checks = node_checks(latency).to_vec();
     match writer {
-        Some(writer) => cause += &format!("; {}, possibly to the same disk", describe(writer)),
+        Some(writer) => cause += &format!("; {}, possibly to the same disk", describe_writer(writer)),
         None => checks.push((
             "another writer",
-            it.node
-                .is_some_and(|it| it.written_bytes_per_second.is_some()),
+            latency.node
+                .is_some_and(|node| node.written_bytes_per_second.is_some()),
         )),
     }
     let finding = rule
-        .finding(it.member.subject(), cause + &exclusions(&checks))
+        .finding(latency.member.subject(), cause + &exclusions(&checks))
         .rated(severity);
-    Some(finding.remedied(match it.node {
+    Some(finding.remedied(match latency.node {
         Some(_) => "Give etcd a faster disk, or raise the I/O limits of its volume.",
         None => "Add `--ssh USER@HOST` to check the node for other causes. If it has none, give etcd a faster disk.",
     }))
@@ -209,24 +211,24 @@ fn slow_writes(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> 
 /// Returns the program that keeps etcd's disk busy. The kernel does not say to which disk a process
 /// writes, so the disk's own figures have to agree.
 fn heavy_writer(node: &NodeLoad) -> Option<&DiskWriter> {
-    let least = (node.written_bytes_per_second? * 3.0).max(MIB);
+    let min_rate = (node.written_bytes_per_second? * 3.0).max(MIB);
     let writer = node
         .top_writer
         .as_ref()
-        .filter(|it| it.written_bytes_per_second >= least)?;
+        .filter(|writer| writer.written_bytes_per_second >= min_rate)?;
     let agrees = node.device.as_ref().is_none_or(|device| {
         (device.queued_writes >= 0.5 || node.io_pressure_share >= Some(0.3))
-            && device.written_bytes_per_second >= least
+            && device.written_bytes_per_second >= min_rate
             && writer.written_bytes_per_second >= 0.3 * device.written_bytes_per_second
     });
     agrees.then_some(writer)
 }
 
-fn describe(writer: &DiskWriter) -> String {
+fn describe_writer(writer: &DiskWriter) -> String {
     let owner = writer
         .owner
         .as_ref()
-        .map(|it| format!(", {it}"))
+        .map(|owner| format!(", {owner}"))
         .unwrap_or_default();
     let rate = throughput(writer.written_bytes_per_second);
     sanitize(&format!(
@@ -235,44 +237,44 @@ fn describe(writer: &DiskWriter) -> String {
     ))
 }
 
-fn expensive_requests(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
-    let slow = it.slow_requests().filter(|count| *count > 0.0)?;
-    let sent = it.sent_bytes_per_second()?;
-    // The log was read before the first look, and a large list takes seconds.
-    let lines = logged_within(view, it.member, it.seconds + 15.0);
-    let trace = lines.iter().find(|it| it.id == "expensive-read");
-    let is_frequent = slow >= (it.seconds / 2.0).max(3.0);
-    let is_large = sent >= 5.0 * MIB && sent * it.seconds >= slow * MIB;
+fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
+    let slow = latency.slow_requests().filter(|count| *count > 0.0)?;
+    let sent = latency.sent_bytes_per_second()?;
+    // The log was read before the initial observation, and a large list takes seconds.
+    let lines = logged_within(view, latency.member, latency.seconds + 15.0);
+    let trace = lines.iter().find(|line| line.id == "expensive-read");
+    let is_frequent = slow >= (latency.seconds / 2.0).max(3.0);
+    let is_large = sent >= 5.0 * MIB && sent * latency.seconds >= slow * MIB;
     // One large list is normal, and so are slow requests that only waited.
-    let signs = [is_frequent, is_large, trace.is_some_and(|it| it.count >= 3)];
-    if signs.iter().filter(|it| **it).count() < 2 {
+    let signs = [is_frequent, is_large, trace.is_some_and(|trace| trace.count >= 3)];
+    if signs.iter().filter(|is_present| **is_present).count() < 2 {
         return None;
     }
     let mut cause = format!(
         "{} in {} took over 100 ms, and the member sent {} to clients",
         counted(slow as u64, "request"),
-        duration(it.seconds),
+        duration(latency.seconds),
         throughput(sent)
     );
-    cause.extend(trace.map(|it| format!("; {}", it.cause)));
-    Some(EXPENSIVE.finding(it.member.subject(), cause))
+    cause.extend(trace.map(|trace| format!("; {}", trace.cause)));
+    Some(EXPENSIVE.finding(latency.member.subject(), cause))
 }
 
 /// The causes on a node, each with whether its figures were read.
-pub(super) fn node_checks(it: &Latency<'_, '_>) -> [(&'static str, bool); 3] {
+pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3] {
     [
         (
             "a CPU limit",
-            it.node.is_some_and(|it| it.cpu_limits.is_some()),
+            latency.node.is_some_and(|node| node.cpu_limits.is_some()),
         ),
         (
             "a lack of CPU",
-            it.node.is_some_and(|it| it.cpu_wait_share.is_some()),
+            latency.node.is_some_and(|node| node.cpu_wait_share.is_some()),
         ),
         (
             "paging",
-            it.node
-                .is_some_and(|it| it.major_faults_per_second.is_some()),
+            latency.node
+                .is_some_and(|node| node.major_faults_per_second.is_some()),
         ),
     ]
 }
@@ -280,7 +282,7 @@ pub(super) fn node_checks(it: &Latency<'_, '_>) -> [(&'static str, bool); 3] {
 /// Lists the causes that were ruled out and those that were not checked, to follow a sentence.
 pub(super) fn exclusions(checks: &[(&str, bool)]) -> String {
     let list = |(label, wanted): (&str, bool)| {
-        let names = Vec::from_iter(checks.iter().filter(|it| it.1 == wanted).map(|it| it.0));
+        let names = Vec::from_iter(checks.iter().filter(|check| check.1 == wanted).map(|check| check.0));
         (!names.is_empty()).then(|| format!("; {label}: {}", names.join(", ")))
     };
     [("ruled out", true), ("not checked", false)]

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for a certificate's issuer, addresses and key usage. The `expiry` module checks its dates.
+
 use std::collections::BTreeMap;
 
 use crate::model::{CertificateFacts, Finding, ProcessState, Severity, Subject, TlsObservation};
@@ -8,7 +10,7 @@ use crate::view::host;
 
 pub(crate) const FAMILY: Family = Family {
     name: "certificates",
-    rules: &[FOREIGN, ADDRESS, USAGE, EMPTY],
+    rules: &[FOREIGN, ADDRESS, MISSING_USAGE, EMPTY],
     check,
 };
 
@@ -45,7 +47,7 @@ pub(super) const ADDRESS_REFUSED: Rule = Rule {
     rank: rank::CAUSE + 18,
     ..ADDRESS
 };
-const USAGE: Rule = Rule {
+const MISSING_USAGE: Rule = Rule {
     id: "cert-usage",
     title: "the certificate lacks a usage that etcd needs",
     severity: Severity::Warning,
@@ -75,7 +77,8 @@ pub(crate) const EMPTY: Rule = Rule {
 /// One port of one member.
 struct Port<'a> {
     member: &'a MemberView<'a>,
-    what: &'static str,
+    /// Either "client" or "peer".
+    kind: &'static str,
     urls: &'a [String],
     tls: &'a TlsObservation,
 }
@@ -88,11 +91,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     findings.extend(
         view.listed()
-            .filter_map(|(_, member)| address_in_files(view, member)),
+            .filter_map(|(_, member)| missing_address_in_files(view, member)),
     );
     findings.extend(view.members.iter().filter_map(|it| empty_files(view, it)));
-    for what in ["client", "peer"] {
-        foreign_issuers(&ports, what, findings);
+    for kind in ["client", "peer"] {
+        foreign_issuers(&ports, kind, findings);
     }
 }
 
@@ -115,14 +118,14 @@ fn empty_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
 fn ports<'a>(view: &'a ClusterView<'_>) -> Vec<Port<'a>> {
     let mut ports = Vec::new();
     for (listed, member) in view.listed() {
-        for (what, urls, probe) in [
+        for (kind, urls, probe) in [
             ("client", &listed.client_urls, &member.seen.client_tls),
             ("peer", &listed.peer_urls, &member.seen.peer_tls),
         ] {
             if let Some(tls) = probe.value() {
                 ports.push(Port {
                     member,
-                    what,
+                    kind,
                     urls,
                     tls,
                 });
@@ -136,7 +139,7 @@ impl Port<'_> {
     fn source(&self) -> String {
         format!(
             "certificate on the {} port of {}",
-            self.what,
+            self.kind,
             self.member.label()
         )
     }
@@ -181,8 +184,8 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
     )
 }
 
-/// The same for a member whose ports show no certificate.
-fn address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+/// Checks the addresses in the certificate files of a member whose ports show no certificate.
+fn missing_address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let lacking = member.certificates_lacking(|role| member.hosts_to_certify(role));
     let (file, missing) = lacking.first()?;
     let cause = format!(
@@ -206,14 +209,14 @@ fn missing_usage(port: &Port<'_>) -> Option<Finding> {
     if leaf.server_auth == Some(false) {
         missing.push("serverAuth");
     }
-    if port.what == "peer" && leaf.client_auth == Some(false) {
+    if port.kind == "peer" && leaf.client_auth == Some(false) {
         missing.push("clientAuth");
     }
     if missing.is_empty() {
         return None;
     }
     Some(
-        USAGE
+        MISSING_USAGE
             .finding(
                 port.subject(),
                 format!("its extended key usage lacks {}", missing.join(" and ")),
@@ -224,8 +227,8 @@ fn missing_usage(port: &Port<'_>) -> Option<Finding> {
 
 /// Reports certificates whose issuer differs from the majority's, regardless of the CA that the user
 /// gave.
-fn foreign_issuers(ports: &[Port<'_>], what: &str, findings: &mut Vec<Finding>) {
-    let ports: Vec<_> = ports.iter().filter(|p| p.what == what).collect();
+fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) {
+    let ports: Vec<_> = ports.iter().filter(|p| p.kind == kind).collect();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for port in &ports {
         if let Some(leaf) = port.leaf() {

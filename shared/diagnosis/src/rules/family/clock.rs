@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The rule for a member whose clock differs from those of the other members.
+
 use crate::model::{Finding, Severity};
 use crate::rules::{ClusterView, Family, Rule, rank};
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules that compare the members' data, leaders, raft terms and progress.
+
 use crate::model::{Finding, Severity, Status, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{group_by, labels};
@@ -22,9 +24,9 @@ pub(crate) const FAMILY: Family = Family {
 /// etcd refuses requests when it has applied this many entries less than are committed
 /// (server/etcdserver/v3_server.go, maxGapBetweenApplyAndCommitIndex).
 const MAX_APPLIED_LAG: u64 = 5000;
-/// Entries a follower may be behind the leader; etcd's own snapshot catch-up entries
+/// The number of entries by which a follower may lag. etcd keeps this many for catching up
 /// (server/etcdserver/server.go, DefaultSnapshotCatchUpEntries). Calls are not made at the same
-/// instant, so a busy cluster shows some distance always.
+/// instant, so a busy cluster always shows some lag.
 const MAX_RAFT_LAG: u64 = 5000;
 
 pub(crate) const HASH: Rule = Rule {
@@ -125,12 +127,12 @@ pub(crate) const APPLIED_LAG: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    findings.extend(hashes(view));
+    findings.extend(check_hashes(view));
     findings.extend(not_compared(view));
-    leaders(view, findings);
-    findings.extend(terms(view));
+    check_leaders(view, findings);
+    findings.extend(check_terms(view));
     for member in view.own() {
-        findings.extend(revision(view, member));
+        findings.extend(check_revision(view, member));
         if let Some(status) = member.seen.status.value() {
             findings.extend(raft_lag(view, member, status));
             findings.extend(applied_lag(member, status));
@@ -138,7 +140,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn hashes(view: &ClusterView<'_>) -> Option<Finding> {
+fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
     let hashes = view.compare_hashes(|_| true);
     let (_, largest) = hashes
         .groups
@@ -159,26 +161,26 @@ fn hashes(view: &ClusterView<'_>) -> Option<Finding> {
         );
         finding = finding.shown_by(format!("HashKV of {}", labels(members.clone())), text);
     }
-    let run = view.commands();
+    let commands = view.commands();
     Some(match hashes.minority[..] {
         // The replacement saves the majority's data itself.
-        [one] => {
-            finding.subject = one.subject();
+        [member] => {
+            finding.subject = member.subject();
             let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has.";
             view.advise_replacement(
-                finding.remedied(remedy).with_commands(run.backup(one.seen)),
-                one,
+                finding.remedied(remedy).with_commands(commands.backup(member.seen)),
+                member,
             )
         }
         _ => finding.with_commands(
             view.voters()
                 .filter(|m| m.is_own)
-                .flat_map(|m| run.backup(m.seen)),
+                .flat_map(|m| commands.backup(m.seen)),
         ),
     })
 }
 
-fn revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let ahead = view.voters_ahead_of(member);
     let hashes = view.compare_hashes(|_| true);
     // Another rule reports a member that is ahead of the whole majority.
@@ -220,7 +222,7 @@ fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     Some(finding.with_command(view.commands().health_command()))
 }
 
-fn leaders(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+fn check_leaders(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in view.own().filter(|m| m.leader().is_none()) {
         let finding = NO_LEADER.finding(member.subject(), "it has no contact with a leader");
         findings.push(finding.shown_by(format!("status of {}", member.label()), "leader 0"));
@@ -239,7 +241,7 @@ fn leaders(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn terms(view: &ClusterView<'_>) -> Option<Finding> {
+fn check_terms(view: &ClusterView<'_>) -> Option<Finding> {
     let healthy = view.own().filter(|m| m.health.is_healthy());
     let terms = group_by(healthy, |m| {
         Some(format!("raft term {}", m.status.value()?.raft_term))

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for a slow or full disk.
+
 use crate::model::{Finding, Metrics, Severity};
 use crate::rules::earlier::by_period;
 use crate::rules::histogram::{Window, p99, window};
@@ -57,8 +59,10 @@ pub(crate) const NO_ROOM: Rule = Rule {
 struct Thresholds {
     rule: &'static Rule,
     metric: &'static str,
-    what: &'static str,
+    description: &'static str,
+    /// The thresholds for the period between two samples, highest first.
     sampled: &'static [(f64, Severity)],
+    /// The thresholds for the period since the process started.
     lifetime: &'static [(f64, Severity)],
 }
 
@@ -66,7 +70,7 @@ const THRESHOLDS: &[Thresholds] = &[
     Thresholds {
         rule: &SLOW,
         metric: FSYNC,
-        what: "WAL fsync p99",
+        description: "WAL fsync p99",
         sampled: &[
             (1.0, Severity::Degraded),
             (0.1, Severity::Warning),
@@ -77,7 +81,7 @@ const THRESHOLDS: &[Thresholds] = &[
     Thresholds {
         rule: &COMMIT_SLOW,
         metric: COMMIT,
-        what: "backend commit p99",
+        description: "backend commit p99",
         sampled: &[(0.25, Severity::Warning), (0.025, Severity::Info)],
         lifetime: &[(0.025, Severity::Info)],
     },
@@ -127,7 +131,7 @@ fn latency_finding(
             format!("metrics of {}", member.label()),
             format!(
                 "{} {:.1} ms {}",
-                thresholds.what,
+                thresholds.description,
                 seconds * 1000.0,
                 window.label()
             ),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for the validity period of the certificates on the members' ports and in their files.
+
 use base::human::counted;
 use jiff::Timestamp;
 
@@ -8,10 +10,9 @@ use crate::model::{
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// The validity of the certificates on the members' ports and in their files.
 pub(crate) const FAMILY: Family = Family {
     name: "expiry",
-    rules: &[EXPIRED, EXPIRING, NOT_YET],
+    rules: &[EXPIRED, EXPIRING, NOT_YET_VALID],
     check,
 };
 
@@ -44,7 +45,7 @@ const EXPIRING: Rule = Rule {
              distribution.",
     reference: "docs/guides/certificates.md",
 };
-const NOT_YET: Rule = Rule {
+const NOT_YET_VALID: Rule = Rule {
     id: "cert-not-yet-valid",
     title: "the member's certificate is not valid yet",
     severity: Severity::Degraded,
@@ -57,44 +58,44 @@ const NOT_YET: Rule = Rule {
 };
 
 /// A certificate, and where it was seen.
-struct Sighting<'a> {
-    place: String,
+struct LocatedCertificate<'a> {
+    location: String,
     facts: &'a CertificateFacts,
     file: Option<&'a CertificateFile>,
 }
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
-        let mut on_ports = sightings(member).into_iter().filter(|it| it.file.is_none());
+        let mut on_ports = member_certificates(member).into_iter().filter(|located| located.file.is_none());
         findings.extend(
             on_ports
-                .find(|it| it.facts.not_before > view.now())
-                .map(|it| {
-                    let text = format!("{} valid from {}", it.facts.subject, it.facts.not_before);
-                    NOT_YET
+                .find(|located| located.facts.not_before > view.now())
+                .map(|located| {
+                    let text = format!("{} valid from {}", located.facts.subject, located.facts.not_before);
+                    NOT_YET_VALID
                         .finding(
                             member.subject(),
                             "the validity of its certificate starts in the future",
                         )
-                        .shown_by(it.place, text)
+                        .shown_by(located.location, text)
                 }),
         );
-        findings.extend(expiry(view, member));
+        findings.extend(expiry_finding(view, member));
     }
 }
 
 /// Lists a member's certificates. Files come before ports, because they show what to renew.
-fn sightings<'a>(member: &MemberView<'a>) -> Vec<Sighting<'a>> {
-    let mut found: Vec<Sighting<'_>> = Vec::new();
+fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a>> {
+    let mut found: Vec<LocatedCertificate<'_>> = Vec::new();
     for file in member
         .host()
         .into_iter()
         .flat_map(|host| &host.certificates)
     {
-        let is_new = found.iter().all(|known| known.place != file.path);
+        let is_new = found.iter().all(|known| known.location != file.path);
         if is_new && file.role != CertificateRole::ApiServer {
-            found.push(Sighting {
-                place: file.path.clone(),
+            found.push(LocatedCertificate {
+                location: file.path.clone(),
                 facts: &file.facts,
                 file: Some(file),
             });
@@ -103,8 +104,8 @@ fn sightings<'a>(member: &MemberView<'a>) -> Vec<Sighting<'a>> {
     let seen = member.seen;
     for (port, probe) in [("client", &seen.client_tls), ("peer", &seen.peer_tls)] {
         let chain = probe.value().into_iter().flat_map(|tls| &tls.chain);
-        found.extend(chain.map(|facts| Sighting {
-            place: format!("the {port} port"),
+        found.extend(chain.map(|facts| LocatedCertificate {
+            location: format!("the {port} port"),
             facts,
             file: None,
         }));
@@ -113,12 +114,12 @@ fn sightings<'a>(member: &MemberView<'a>) -> Vec<Sighting<'a>> {
 }
 
 /// The certificates that have expired or will soon. One that is on a port and in a file counts once.
-fn due<'a>(now: Timestamp, member: &MemberView<'a>) -> Vec<Sighting<'a>> {
-    let mut due: Vec<Sighting<'_>> = Vec::new();
-    for it in sightings(member) {
-        let is_known = it.file.is_none() && due.iter().any(|d| d.facts.sha256 == it.facts.sha256);
-        if !is_known && it.facts.is_due(now) {
-            due.push(it);
+fn due_for_renewal<'a>(now: Timestamp, member: &MemberView<'a>) -> Vec<LocatedCertificate<'a>> {
+    let mut due: Vec<LocatedCertificate<'_>> = Vec::new();
+    for located in member_certificates(member) {
+        let is_known = located.file.is_none() && due.iter().any(|d| d.facts.sha256 == located.facts.sha256);
+        if !is_known && located.facts.is_due(now) {
+            due.push(located);
         }
     }
     due
@@ -128,26 +129,26 @@ fn seconds_left(now: Timestamp, certificate: &CertificateFacts) -> i64 {
     certificate.not_after.as_second() - now.as_second()
 }
 
-fn expiry(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let mut due = due(view.now(), member);
-    let left = due
+fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let mut due = due_for_renewal(view.now(), member);
+    let remaining_seconds = due
         .iter()
-        .map(|it| seconds_left(view.now(), it.facts))
+        .map(|located| seconds_left(view.now(), located.facts))
         .min()?;
-    let days = match left.unsigned_abs() / DAY_SECONDS.unsigned_abs() {
+    let days = match remaining_seconds.unsigned_abs() / DAY_SECONDS.unsigned_abs() {
         0 => "less than a day".to_owned(),
         days => counted(days, "day"),
     };
-    due.retain(|it| left > 0 || seconds_left(view.now(), it.facts) <= 0);
-    let first = due.iter().map(|it| it.facts.not_after).min()?;
-    let places: Vec<_> = due
+    due.retain(|located| remaining_seconds > 0 || seconds_left(view.now(), located.facts) <= 0);
+    let earliest_expiry = due.iter().map(|located| located.facts.not_after).min()?;
+    let locations: Vec<_> = due
         .iter()
-        .map(|it| it.place.rsplit('/').next().unwrap_or_default())
+        .map(|located| located.location.rsplit('/').next().unwrap_or_default())
         .collect();
-    let (places, day) = (places.join(", "), first.strftime("%Y-%m-%d %H:%M UTC"));
+    let (locations, day) = (locations.join(", "), earliest_expiry.strftime("%Y-%m-%d %H:%M UTC"));
     let source = format!("certificates of {}", member.label());
-    if left > 0 {
-        let severity = match left < URGENT_DAYS * DAY_SECONDS {
+    if remaining_seconds > 0 {
+        let severity = match remaining_seconds < URGENT_DAYS * DAY_SECONDS {
             true => Severity::Degraded,
             false => Severity::Warning,
         };
@@ -156,13 +157,13 @@ fn expiry(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
         return Some(
             finding
                 .rated(severity)
-                .shown_by(source, format!("{places} ({day})")),
+                .shown_by(source, format!("{locations} ({day})")),
         );
     }
     let cause = format!("it expired {days} ago, so new connections fail");
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
-        .shown_by(source, format!("{places} ({day})"));
+        .shown_by(source, format!("{locations} ({day})"));
     // etcd starts with expired certificates, so they do not explain a member that is down.
     let is_running = matches!(
         member.process_state(),
@@ -170,7 +171,7 @@ fn expiry(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     );
     let only_clients = due
         .iter()
-        .all(|it| it.file.is_some_and(|f| f.role == CertificateRole::Client));
+        .all(|located| located.file.is_some_and(|f| f.role == CertificateRole::Client));
     if !is_running || member.has_lost_its_data() || (only_clients && member.seen.answered()) {
         finding.rank = rank::OWN;
     }
@@ -181,10 +182,10 @@ fn expiry(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
 pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let is_about_expiry = |finding: &Finding| finding.id == EXPIRED.id || finding.id == EXPIRING.id;
     let affected = view.members.iter().filter_map(|member| {
-        let due = due(view.now(), member);
+        let due = due_for_renewal(view.now(), member);
         let mut own = findings.iter().filter(|f| f.subject == member.subject());
         let is_affected = !due.is_empty() || own.any(is_about_expiry);
-        is_affected.then(|| (member, due.iter().filter_map(|it| it.file).collect()))
+        is_affected.then(|| (member, due.iter().filter_map(|located| located.file).collect()))
     });
     let renewal = view.renewal(&affected.collect::<Vec<_>>());
     for finding in findings.iter_mut().filter(|f| is_about_expiry(f)) {

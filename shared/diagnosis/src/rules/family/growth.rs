@@ -25,11 +25,12 @@ const COMPACTED_AT: &str = "etcd_debugging_mvcc_db_compaction_last";
 
 const HOUR: f64 = 3600.0;
 const FORECAST_SECONDS: f64 = 4.0 * HOUR;
-/// An API server removes a revision after five to ten minutes. The rest is a margin.
+/// The time for which old revisions normally remain. An API server removes a revision after five to
+/// ten minutes. The rest is a margin.
 const HISTORY_SECONDS: f64 = 900.0;
 const MIB: f64 = 1024.0 * 1024.0;
 const MIN_GROWTH_BYTES: f64 = MIB / 16.0;
-/// Roughly what etcd stores beside a value.
+/// The approximate overhead that etcd stores with each value.
 const RECORD_BYTES: f64 = 150.0;
 const TOP_COMMAND: &str = "kubectl etcd-health top";
 
@@ -94,7 +95,8 @@ fn uptime(member: &MemberView<'_>, sample: &MetricSample) -> Option<f64> {
     (sample.process_start_seconds > 0.0).then_some(now - sample.process_start_seconds)
 }
 
-/// The seconds until the quota is reached, if that deserves a finding.
+/// Returns the seconds until the quota is reached and the finding, if that is less than
+/// `FORECAST_SECONDS` away.
 fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Finding)> {
     let metrics = member.seen.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
@@ -106,46 +108,47 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     );
     let puts = change(PUTS)?;
     // Over a short time, the size in use also follows compactions and long reads, which keep old pages.
-    let grown = match (change(USED_BYTES)?, change(PUT_BYTES)) {
-        (grown, Some(written)) if seconds < HISTORY_SECONDS => {
-            grown.max(written).min(written * 1.5 + puts * RECORD_BYTES)
+    let growth_bytes = match (change(USED_BYTES)?, change(PUT_BYTES)) {
+        (growth_bytes, Some(written)) if seconds < HISTORY_SECONDS => {
+            growth_bytes.max(written).min(written * 1.5 + puts * RECORD_BYTES)
         }
-        (grown, _) => grown,
+        (growth_bytes, _) => growth_bytes,
     };
-    if seconds <= 0.0 || puts < 3.0 || grown < MIN_GROWTH_BYTES {
+    // Fewer than three writes are too few to estimate a rate.
+    if seconds <= 0.0 || puts < 3.0 || growth_bytes < MIN_GROWTH_BYTES {
         return None;
     }
-    let (room, rate) = ((quota - used).max(0.0), grown / seconds);
+    let (free_bytes, rate) = ((quota - used).max(0.0), growth_bytes / seconds);
     let was_never_compacted = value(now, COMPACTED).is_some_and(|it| it <= 0.0)
         && uptime(member, now) > Some(HISTORY_SECONDS);
-    let sustained_rate = if room <= rate * HISTORY_SECONDS
+    let sustained_rate = if free_bytes <= rate * HISTORY_SECONDS
         || was_never_compacted
         || not_compacted(view, member).is_some()
     {
         rate
     } else {
-        let keys = change(KEYS)?;
-        let created = rate * (keys / puts).min(1.0);
+        let new_keys = change(KEYS)?;
+        let new_key_rate = rate * (new_keys / puts).min(1.0);
         // A few new keys may be one deployment, so they count only if they are very large.
-        let is_steady = keys >= 10.0 || keys >= 3.0 && created * HOUR > room;
+        let is_steady = new_keys >= 10.0 || new_keys >= 3.0 && new_key_rate * HOUR > free_bytes;
         let trend = trend(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
-        trend.min(rate).max(if is_steady { created } else { 0.0 })
+        trend.min(rate).max(if is_steady { new_key_rate } else { 0.0 })
     };
-    let left = Some(room / sustained_rate).filter(|left| *left < FORECAST_SECONDS)?;
+    let seconds_left = Some(free_bytes / sustained_rate).filter(|seconds_left| *seconds_left < FORECAST_SECONDS)?;
     let bytes = |bytes: f64| human_bytes(bytes as i64);
     let cause = format!(
         "at {} a second, it reaches its quota in about {}",
         bytes(sustained_rate),
-        duration(left)
+        format_duration(seconds_left)
     );
     let evidence = format!(
         "{} added in {seconds:.0} s, {} of {} in use",
-        bytes(grown),
+        bytes(growth_bytes),
         bytes(used),
         bytes(quota)
     );
     Some((
-        left,
+        seconds_left,
         GROWING
             .finding(Subject::Cluster, cause)
             .shown_by(format!("metrics of {}", member.label()), evidence),
@@ -163,11 +166,11 @@ fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
 fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let now = &member.seen.metrics.value()?.now;
     let compacted = value(now, COMPACTED)?.max(0.0);
-    let stored = value(now, REVISION)? - compacted;
+    let stored_revisions = value(now, REVISION)? - compacted;
     let since_start = match value(now, COMPACTED_AT) {
-        Some(at) => (at - now.process_start_seconds).max(0.0),
+        Some(compacted_at) => (compacted_at - now.process_start_seconds).max(0.0),
         // etcd 3.4 does not report the time, so only a history that is older than the process shows it.
-        None if compacted == 0.0 || stored >= value(now, PUTS)? * 2.0 => 0.0,
+        None if compacted == 0.0 || stored_revisions >= value(now, PUTS)? * 2.0 => 0.0,
         None => return None,
     };
     let age = uptime(member, now)? - since_start;
@@ -183,18 +186,18 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
                 && value(now, USED_BYTES)? * 10.0 >= member.reported_quota_bytes()? as f64
         }
     };
-    (is_overdue && stored >= 10_000.0).then(|| {
-        let cause = format!("nothing was compacted for at least {}", duration(age));
-        let evidence = format!("{stored} revisions are stored after revision {compacted}");
+    (is_overdue && stored_revisions >= 10_000.0).then(|| {
+        let cause = format!("nothing was compacted for at least {}", format_duration(age));
+        let evidence = format!("{stored_revisions} revisions are stored after revision {compacted}");
         NOT_COMPACTED
             .finding(Subject::Cluster, cause)
             .shown_by(format!("metrics of {}", member.label()), evidence)
     })
 }
 
-/// Whether a first look suggests growth, so that the check should measure it.
+/// Whether the initial observation suggests growth, so that the check should measure it.
 pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
-    let suggests = |member: &MemberView<'_>| {
+    let suggests_growth = |member: &MemberView<'_>| {
         let metrics = member.seen.metrics.value()?;
         let now = &metrics.now;
         let written_before = metrics.before.as_ref().and_then(|it| value(it, PUT_BYTES));
@@ -208,19 +211,19 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
             value(now, USED_BYTES)?,
         );
         // A file grows only when it has no free pages, and regular compactions leave some.
-        let is_packed =
+        let has_few_free_pages =
             value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
         let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
         let is_busy = mean_rate * HISTORY_SECONDS > quota - used;
-        Some(used >= (quota / 8.0).min(16.0 * MIB) && (is_packed || is_busy || used > quota / 2.0))
+        Some(used >= (quota / 8.0).min(16.0 * MIB) && (has_few_free_pages || is_busy || used > quota / 2.0))
     };
     view.alarms().is_empty()
         && view
             .voters()
-            .any(|it| suggests(it) == Some(true) || forecast(view, it).is_some())
+            .any(|it| suggests_growth(it) == Some(true) || forecast(view, it).is_some())
 }
 
-fn duration(seconds: f64) -> String {
+fn format_duration(seconds: f64) -> String {
     match seconds.ceil() as u64 {
         seconds @ ..120 => counted(seconds, "second"),
         seconds @ ..7200 => counted(seconds / 60, "minute"),
@@ -235,7 +238,7 @@ mod tests {
     use crate::testing::{answered, cluster, findings, now};
 
     /// A cluster with these rates, whose last compaction was `age` seconds ago.
-    fn observed(bytes: f64, new_keys: f64, age: f64) -> Observation {
+    fn growing_cluster(bytes: f64, new_keys: f64, age: f64) -> Observation {
         let end = now().as_second() as f64;
         let sample = |second: f64| {
             let values = [
@@ -281,7 +284,7 @@ mod tests {
                 &["about 58 minutes", "at least 3 hours"],
             ),
         ] {
-            let mut found = findings(observed(bytes, new_keys, age));
+            let mut found = findings(growing_cluster(bytes, new_keys, age));
             found.retain(|it| {
                 it.remedy
                     .commands
@@ -301,7 +304,7 @@ mod tests {
     #[test]
     fn an_old_sample_shows_growth_without_new_keys() {
         for (grown, is_warned) in [(30.0, false), (290.0, true)] {
-            let mut observation = observed(MIB / 4.0, 0.0, 200.0);
+            let mut observation = growing_cluster(MIB / 4.0, 0.0, 200.0);
             let mut metrics = observation.members[0].metrics.value().unwrap().clone();
             metrics
                 .now
@@ -327,10 +330,10 @@ mod tests {
 
     #[test]
     fn a_steady_database_is_not_sampled() {
-        assert!(!may_be_growing(&ClusterView::new(&observed(
+        assert!(!may_be_growing(&ClusterView::new(&growing_cluster(
             0.0, 0.0, 200.0
         ))));
-        assert!(may_be_growing(&ClusterView::new(&observed(
+        assert!(may_be_growing(&ClusterView::new(&growing_cluster(
             3.0 * MIB,
             0.0,
             200.0

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for etcd's `/health` and `/readyz` HTTP endpoints.
+
 use crate::model::{Finding, HttpHealth, Probe, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
@@ -35,16 +37,16 @@ pub(crate) const READYZ: Rule = Rule {
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
-        // Both pages try a linearizable read, which a learner does not serve: they say
-        // nothing of it (check non_learner of /readyz from 3.5.19, /health before 3.4.29).
+        // Both pages try a linearizable read, which a learner does not serve, so they do not show a
+        // learner's health (check non_learner of /readyz from 3.5.19, /health before 3.4.29).
         if !listed.is_learner {
-            findings.extend(page(member, &HEALTH, &member.seen.http_health));
-            findings.extend(page(member, &READYZ, &member.seen.http_readyz));
+            findings.extend(check_page(member, &HEALTH, &member.seen.http_health));
+            findings.extend(check_page(member, &READYZ, &member.seen.http_readyz));
         }
     }
 }
 
-fn page(member: &MemberView<'_>, rule: &Rule, probe: &Probe<HttpHealth>) -> Option<Finding> {
+fn check_page(member: &MemberView<'_>, rule: &Rule, probe: &Probe<HttpHealth>) -> Option<Finding> {
     let page = probe.value()?;
     // Before 3.4.29 and 3.5.11 there is no /readyz.
     if page.healthy || page.status_code == 404 {

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for members that respond with unexpected ids, and for clusters that have split or were
+//! bootstrapped again.
+
 use base::human::counted;
 use etcd_logs::Finding as LogFinding;
 
@@ -153,20 +156,20 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         if header.cluster_id != cluster {
-            findings.push(other_cluster(view, member, cluster, header));
+            findings.push(other_cluster_finding(view, member, cluster, header));
         } else if header.member_id != listed.id {
             findings.push(wrong_member(member, listed, header));
         } else if is_split_off(view.observation, member.seen) {
-            findings.push(split(view, member));
+            findings.push(split_finding(view, member));
         }
     }
     findings.extend(possible_split(view));
 }
 
-fn split(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
+fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let (name, others) = (member.label(), labels(view.own()));
-    let (there, here) = (member.revision().unwrap_or(0), view.revision().unwrap_or(0));
-    let cause = if there > here {
+    let (member_revision, cluster_revision) = (member.revision().unwrap_or(0), view.revision().unwrap_or(0));
+    let cause = if member_revision > cluster_revision {
         format!("{name} runs as a separate cluster and has newer data than {others}")
     } else {
         format!("{name} runs as a separate cluster under the same id; the data is on {others}")
@@ -175,17 +178,17 @@ fn split(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
         .finding(member.subject(), cause)
         .shown_by(
             format!("status of {name}"),
-            format!("revision {there}, lists only itself"),
+            format!("revision {member_revision}, lists only itself"),
         )
-        .shown_by(format!("status of {others}"), format!("revision {here}"));
+        .shown_by(format!("status of {others}"), format!("revision {cluster_revision}"));
     if !view.quorum_holds() {
         return finding;
     }
     view.advise_replacement(finding.remedied(FOREIGN.remedy), member)
 }
 
-/// Reports former members of a lone founder. They do not answer or are not ahead, so they may also
-/// have been removed on purpose.
+/// Reports former members if only the member that bootstrapped the cluster is left. They do not
+/// answer or are not ahead, so they may also have been removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let founder = view.lone_founder()?.label();
     let others = view
@@ -255,7 +258,7 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
     }))
 }
 
-/// Whether it is not listed and answers as part of another cluster.
+/// Whether the member is not listed and answers as part of another cluster.
 pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let cluster = member.seen.header().map(|header| header.cluster_id);
     member.listed().is_none()
@@ -263,7 +266,7 @@ pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>
         && (cluster != view.observation.cluster_id || view.has_own_quorum(member))
 }
 
-fn other_cluster(
+fn other_cluster_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     expected: ClusterId,
@@ -373,15 +376,15 @@ pub(super) fn explain_from_log(
 ) -> Option<String> {
     let expected = view.observation.cluster_id?;
     let log = member.log()?;
-    let seen = &log.diagnosis.identity;
+    let logged_ids = &log.diagnosis.identity;
     let captured = ["local_cluster", "remote_cluster"]
         .iter()
         .filter_map(|name| found.captured.get(*name));
-    let got = seen
+    let got = logged_ids
         .cluster_id
         .iter()
         .chain(captured)
-        .chain(&seen.foreign_cluster_ids)
+        .chain(&logged_ids.foreign_cluster_ids)
         .filter_map(|text| text.parse::<ClusterId>().ok())
         .find(|id| *id != expected && id.0 != 0)?;
     explain_cluster_id(member, expected, got)

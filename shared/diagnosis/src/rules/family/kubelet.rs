@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules that explain why the kubelet keeps stopping an etcd that has not failed.
+
 use etcd_logs::MemberState;
 
 use super::process::source;
 use crate::model::{Finding, KubeletFacts, ProcessObservation, Severity, Termination};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// Why the kubelet keeps stopping an etcd that has not failed.
 pub(crate) const FAMILY: Family = Family {
     name: "kubelet",
     rules: &[CGROUPS, PROBE, STOPPED],
@@ -74,14 +75,14 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         .pod
         .as_ref()
         .and_then(|pod| pod.last_termination.as_ref());
-    let end = in_api.or(facts.and_then(|facts| facts.last_termination.as_ref()))?;
+    let termination = in_api.or(facts.and_then(|facts| facts.last_termination.as_ref()))?;
     let has_crashed = member
         .log()
         .is_some_and(|log| log.diagnosis.state == MemberState::Crashed);
     let restarts = process
         .restart_count
         .filter(|count| *count >= MIN_RESTARTS)?;
-    if has_crashed || member.has_lost_its_data() || !was_stopped_recently(view, end) {
+    if has_crashed || member.has_lost_its_data() || !was_stopped_recently(view, termination) {
         return None;
     }
     let journal = |words: &str| {
@@ -131,21 +132,22 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         }
     };
     let text = format!("{DATA_INTACT_NOTE} {}", finding.remedy.text);
-    let state = format!("{restarts} restarts, last exit code {}", end.exit_code);
+    let state = format!("{restarts} restarts, last exit code {}", termination.exit_code);
     Some(finding.remedied(text).shown_by(source(process), state))
 }
 
 /// Whether SIGTERM recently ended a short run. etcd then exits with 0 in a container, else 143.
-fn was_stopped_recently(view: &ClusterView<'_>, end: &Termination) -> bool {
-    end.started_at
-        .zip(end.finished_at)
+fn was_stopped_recently(view: &ClusterView<'_>, termination: &Termination) -> bool {
+    termination.started_at
+        .zip(termination.finished_at)
         .is_some_and(|(started, finished)| {
-            matches!(end.exit_code, 0 | 143)
+            matches!(termination.exit_code, 0 | 143)
                 && finished.duration_since(started).as_secs() < SHORT_RUN_SECONDS
                 && view.now().duration_since(finished).as_secs() < RECENT_SECONDS
         })
 }
 
+/// Returns a probe's port on which etcd is not configured to listen.
 fn unserved_port(process: &ProcessObservation, facts: &KubeletFacts) -> Option<u16> {
     let flags = [
         "listen-metrics-urls",

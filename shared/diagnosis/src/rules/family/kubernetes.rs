@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for the state of the Kubernetes nodes and of the API server.
+
 use crate::model::{Finding, NodeObservation, Severity, Subject};
 use crate::rules::advice::SSH_USER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "kubernetes",
-    rules: &[WITH_MEMBER, NOT_READY, PRESSURE, API_DOWN],
+    rules: &[NODE_DOWN_WITH_MEMBER, NOT_READY, PRESSURE, API_DOWN],
     check,
 };
 
-const WITH_MEMBER: Rule = Rule {
+const NODE_DOWN_WITH_MEMBER: Rule = Rule {
     id: "node-down-with-member",
     title: "the node is NotReady, probably because its etcd member is down",
     severity: Severity::Degraded,
@@ -98,7 +100,7 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
         "Find the cause over ssh. If the member must be replaced, that report prints the command. \
          {SSH_USER}"
     );
-    let finding = WITH_MEMBER
+    let finding = NODE_DOWN_WITH_MEMBER
         .finding(member.subject(), cause)
         .shown_by(
             format!("node {}", node.name),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for learners that have not been promoted or are not catching up.
+
 use crate::model::{Choice, Finding, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::learners::{Stall, has_caught_up, leader_index, stall};
@@ -40,13 +42,13 @@ pub(crate) const STALLED: Rule = Rule {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
         if listed.is_learner && listed.is_started() {
-            findings.push(advise(view, member, learner(view, member)));
+            findings.push(advise(view, member, learner_finding(view, member)));
         }
     }
 }
 
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
-    // It then takes the place of the warning about the number of voters.
+    // With an even number of voters, this finding replaces the warning about the number of voters.
     if view.quorum.voters.is_multiple_of(2) {
         finding.severity = finding.severity.max(Severity::Warning);
     }
@@ -83,7 +85,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
     }
 }
 
-fn learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
+fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let index = index_text(view, member);
     let stalled = |cause: &str| STALLED.finding(member.subject(), cause);
     match stall(view, member) {

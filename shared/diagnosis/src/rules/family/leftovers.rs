@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for flags that were meant for one start and do harm at the next.
+
 use crate::model::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, parse_initial_cluster, rank};
 
 use super::process;
 
-/// Flags that were meant for one start and do harm at the next.
 pub(crate) const FAMILY: Family = Family {
     name: "left-over flags",
     rules: &[FORCE_NEW, DISCOVERY],
@@ -48,11 +49,11 @@ const DISCOVERY_FLAGS: &[&str] = &[
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (_, member) in view.listed() {
-        let Some(seen) = &member.seen.process else {
+        let Some(etcd_process) = &member.seen.process else {
             continue;
         };
-        let source = format!("flags of {}", process::source(seen));
-        if seen.config.is_true("force-new-cluster") {
+        let source = format!("flags of {}", process::source(etcd_process));
+        if etcd_process.config.is_true("force-new-cluster") {
             let finding = FORCE_NEW
                 .finding(
                     member.subject(),
@@ -75,7 +76,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             }
         }
         for flag in DISCOVERY_FLAGS {
-            if seen.config.get(flag).is_some_and(|v| !v.is_empty()) {
+            if etcd_process.config.get(flag).is_some_and(|v| !v.is_empty()) {
                 findings.push(
                     DISCOVERY
                         .finding(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the tests of the peer links show. `slowness` reports these findings.
+//! Rules for the results of the network tests between members. The `slowness` module reports these
+//! findings.
 
 use super::load::{PEER_SLOW, SLOW_ROUND_TRIP_SECONDS};
 use crate::model::{Finding, LinkResult, PeerLink, Severity};
@@ -48,6 +49,7 @@ pub(super) const LOSS: Rule = Rule {
     ..REFUSED
 };
 
+/// A tested connection from one member's node to another member's peer port.
 struct Link<'v, 'a> {
     from: &'v MemberView<'a>,
     to: &'v MemberView<'a>,
@@ -55,7 +57,7 @@ struct Link<'v, 'a> {
 }
 
 impl Link<'_, '_> {
-    fn has_end(&self, member: &MemberView<'_>) -> bool {
+    fn involves(&self, member: &MemberView<'_>) -> bool {
         [self.from.id(), self.to.id()].contains(&member.id())
     }
 
@@ -64,7 +66,7 @@ impl Link<'_, '_> {
     }
 
     /// Returns the rule that the link breaks, if any, and what was measured.
-    fn judge(&self) -> (Option<&'static Rule>, String) {
+    fn evaluate(&self) -> (Option<&'static Rule>, String) {
         let address = &self.test.address;
         match self.test.result {
             // A member that is still starting has not opened its ports.
@@ -127,10 +129,10 @@ fn tested_links<'v, 'a>(view: &'v ClusterView<'a>) -> Vec<Link<'v, 'a>> {
 
 /// Whether every link of a member was tested completely, in both directions.
 pub(super) fn are_tested(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    let is_complete = |it: &&Link<'_, '_>| {
-        it.has_end(member)
+    let is_complete = |link: &&Link<'_, '_>| {
+        link.involves(member)
             && matches!(
-                it.test.result,
+                link.test.result,
                 LinkResult::Connected {
                     lost_packets: Some(_),
                     carries_large_packets: Some(_),
@@ -138,6 +140,7 @@ pub(super) fn are_tested(view: &ClusterView<'_>, member: &MemberView<'_>) -> boo
                 }
             )
     };
+    // Each of n members has 2 * (n - 1) links.
     tested_links(view).iter().filter(is_complete).count() + 2 == 2 * view.listed().count()
 }
 
@@ -147,7 +150,7 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
     let is_lossy = |a: &Link<'_, '_>| {
         links
             .iter()
-            .any(|b| b.has_end(a.from) && b.has_end(a.to) && b.judge().0 == Some(&LOSS))
+            .any(|b| b.involves(a.from) && b.involves(a.to) && b.evaluate().0 == Some(&LOSS))
     };
     let kinds = [
         (&REFUSED, "connections are refused"),
@@ -160,26 +163,26 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         // Loss in the other direction can take the acknowledgements of a large packet.
         let (faulty, others): (Vec<_>, Vec<_>) = links
             .iter()
-            .partition(|it| it.judge().0 == Some(rule) && !(*rule == MTU && is_lossy(it)));
+            .partition(|link| link.evaluate().0 == Some(rule) && !(*rule == MTU && is_lossy(link)));
         let member = faulty
             .iter()
-            .flat_map(|it| [it.from, it.to])
+            .flat_map(|link| [link.from, link.to])
             .max_by_key(|member| {
                 (
-                    faulty.iter().filter(|it| it.has_end(member)).count(),
+                    faulty.iter().filter(|link| link.involves(member)).count(),
                     !member.health.is_healthy(),
                 )
             })?;
-        let names = Vec::from_iter(faulty.iter().map(|it| it.name()));
+        let names = Vec::from_iter(faulty.iter().map(|link| link.name()));
         let finding = rule.finding(
             member.subject(),
             format!("{what} from {}", names.join(", ")),
         );
         let shown = faulty
             .iter()
-            .chain(others.iter().filter(|it| it.has_end(member)));
+            .chain(others.iter().filter(|link| link.involves(member)));
         Some(shown.fold(finding, |finding, link| {
-            finding.shown_by(link.name(), link.judge().1)
+            finding.shown_by(link.name(), link.evaluate().1)
         }))
     };
     kinds.into_iter().filter_map(finding).collect()

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for the metrics that show overload or network problems. Each rule's `condition` states its
+//! thresholds.
+
 use crate::model::{Finding, Metrics, Severity};
 use crate::rules::earlier::by_period;
 use crate::rules::histogram::{Window, growth, label_value, lifetime, smoothed_p99, window};
@@ -269,15 +272,15 @@ fn sampled_rates(
     seconds: f64,
     findings: &mut Vec<Finding>,
 ) {
-    let grown = |name| growth(metrics, name).filter(|g| *g > 0.0);
-    let over = format!("over the last {seconds:.0} s");
+    let increase = |name| growth(metrics, name).filter(|g| *g > 0.0);
+    let period = format!("over the last {seconds:.0} s");
     let source = format!("metrics of {}", member.label());
-    let failed = grown("etcd_server_proposals_failed_total");
+    let failed = increase("etcd_server_proposals_failed_total");
     if let Some(failed) = failed.filter(|f| f / seconds > 5.0) {
         findings.push(
             FAILED
                 .finding(member.subject(), "writes failed before they were committed")
-                .shown_by(&source, format!("{failed:.0} failed proposals {over}")),
+                .shown_by(&source, format!("{failed:.0} failed proposals {period}")),
         );
     }
     let pending = |sample: &crate::model::MetricSample| {
@@ -302,11 +305,11 @@ fn sampled_rates(
                 ),
         );
     }
-    if let Some(missed) = grown(LATE_HEARTBEATS) {
+    if let Some(missed) = increase(LATE_HEARTBEATS) {
         findings.push(
             HEARTBEATS
                 .finding(member.subject(), "it was delayed while it was the leader")
-                .shown_by(&source, format!("{missed:.0} late heartbeats {over}")),
+                .shown_by(&source, format!("{missed:.0} late heartbeats {period}")),
         );
     }
     for (name, what) in [
@@ -317,14 +320,14 @@ fn sampled_rates(
             "failed read indexes",
         ),
     ] {
-        if let Some(slow) = grown(name) {
+        if let Some(slow) = increase(name) {
             findings.push(
                 SLOW_APPLIES
                     .finding(
                         member.subject(),
                         "requests took over 100 ms to apply or confirm",
                     )
-                    .shown_by(&source, format!("{slow:.0} {what} {over}")),
+                    .shown_by(&source, format!("{slow:.0} {what} {period}")),
             );
         }
     }

@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Turns the signatures (known messages) at the end of a member's log into findings.
+//!
+//! A finding uses the signature's id (docs/reference/log-signatures.md), unless a rule detects the
+//! same problem.
+
 use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
@@ -7,8 +12,6 @@ use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity
 use crate::rules::{ClusterView, Family, MemberView, Rule, earlier, host_faults, rank};
 use crate::view::log_reading::{LogReading, is_complaint, signature};
 
-/// Findings from the end of a member's log. They use the signature's id
-/// (docs/reference/log-signatures.md), unless a rule detects the same problem.
 pub(crate) const FAMILY: Family = Family {
     name: "logs",
     rules: &[],
@@ -39,7 +42,7 @@ const ALARM_SIGNATURES: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"
 const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 
 /// Signatures from this rank on are harmless, such as a leftover v2 store.
-const HOUSEKEEPING_RANK: u8 = 80;
+const FIRST_HARMLESS_RANK: u8 = 80;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
@@ -54,14 +57,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             findings.extend(host_faults::about_to_fail(view, member));
         } else {
             let has_alarm_list = view.own().any(|m| m.seen.alarms.value().is_some());
-            let found = log
+            let logged = log
                 .everything()
                 .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
             let crashed = log.everything().any(|f| log.ended_in(f));
-            for found in found {
-                let mut finding = unhealthy_finding(view, member, log, found);
+            for logged in logged {
+                let mut finding = unhealthy_finding(view, member, log, logged);
                 // Earlier messages do not explain a crash, and would hide the line that does.
-                finding.evidence.retain(|_| !crashed || log.ended_in(found));
+                finding.evidence.retain(|_| !crashed || log.ended_in(logged));
                 findings.push(finding);
             }
         }
@@ -73,13 +76,13 @@ fn unhealthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
-    found: &LogFinding,
+    logged: &LogFinding,
 ) -> Finding {
     // If the member was stopped deliberately, earlier errors do not explain why it is down.
     let stopped = log.diagnosis.state == MemberState::Stopped;
-    let rank = if is_housekeeping(found) {
-        // It never kept a member from running, and it explains nothing.
-        let finding = quoting_finding(view, member, log, found);
+    let rank = if is_harmless(logged) {
+        // Such a message never kept a member from running, and it explains nothing.
+        let finding = quoting_finding(view, member, log, logged);
         return Finding {
             severity: Severity::Info,
             rank: rank::SYMPTOM,
@@ -87,67 +90,67 @@ fn unhealthy_finding(
         };
     } else if stopped
         // The member was working when it logged these, so they do not explain why it no longer does.
-        || ["slow-heartbeat", "expensive-read"].contains(&id(found)) && !log.ended_in(found)
-        || (view.waits_for_quorum(member) && id(found).starts_with("slow-"))
-        || (member.process_state() == ProcessState::Exited && id(found).starts_with("slow-"))
-        || is_slow_and_out_of_reach(member, found)
+        || ["slow-heartbeat", "expensive-read"].contains(&id(logged)) && !log.ended_in(logged)
+        || (view.waits_for_quorum(member) && id(logged).starts_with("slow-"))
+        || (member.process_state() == ProcessState::Exited && id(logged).starts_with("slow-"))
+        || is_slow_and_unreachable(member, logged)
     {
         rank::SYMPTOM
-    } else if waits_for_its_disk(member, log, found) {
+    } else if waits_for_its_disk(member, log, logged) {
         rank::CAUSE + 3
-    } else if is_complaint(found, false) {
+    } else if is_complaint(logged, false) {
         rank::SYMPTOM
-    } else if log.ended_in(found) {
+    } else if log.ended_in(logged) {
         rank::CAUSE + 24
-    } else if is_cause(log, found) {
+    } else if is_cause(log, logged) {
         rank::CAUSE + 10
     } else {
         rank::CAUSE + 2
     };
-    let mut finding = quoting_finding(view, member, log, found);
+    let mut finding = quoting_finding(view, member, log, logged);
     finding.severity = Severity::Degraded;
     finding.rank = rank;
-    if found.id == identity::MISMATCH.id
-        && let Some(why) = identity::explain_from_log(view, member, found)
+    if logged.id == identity::MISMATCH.id
+        && let Some(why) = identity::explain_from_log(view, member, logged)
     {
         finding.cause.push_str("; ");
         finding.cause.push_str(&why);
     }
-    with_remedy(view, member, found, finding)
+    add_catalogue_remedy(view, member, logged, finding)
 }
 
 /// Whether the finding is harmless by itself, such as unexpected files in the data directory.
-fn is_housekeeping(found: &LogFinding) -> bool {
-    let Some(signature) = signature(found) else {
+fn is_harmless(logged: &LogFinding) -> bool {
+    let Some(signature) = signature(logged) else {
         return false;
     };
-    signature.rank >= HOUSEKEEPING_RANK && found.severity < LogSeverity::Fatal
+    signature.rank >= FIRST_HARMLESS_RANK && logged.severity < LogSeverity::Fatal
 }
 
 /// Slowness does not explain a failed connection, and a network outage also slows reads that wait for
 /// peers.
-fn is_slow_and_out_of_reach(member: &MemberView<'_>, found: &LogFinding) -> bool {
+fn is_slow_and_unreachable(member: &MemberView<'_>, logged: &LogFinding) -> bool {
     let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-    id(found).starts_with("slow-") && member.silent_with(&out_of_reach).is_some()
+    id(logged).starts_with("slow-") && member.silent_with(&out_of_reach).is_some()
 }
 
 /// Whether a running process is unresponsive and logs that its disk is slow.
-fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, found: &LogFinding) -> bool {
+fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, logged: &LogFinding) -> bool {
     let runs = member
         .seen
         .process
         .as_ref()
         .is_some_and(|process| process.state == ProcessState::Running);
-    runs && log.diagnosis.state != MemberState::Crashed && id(found) == "slow-fsync"
+    runs && log.diagnosis.state != MemberState::Crashed && id(logged) == "slow-fsync"
 }
 
-fn id(found: &LogFinding) -> &str {
-    &found.id
+fn id(logged: &LogFinding) -> &str {
+    &logged.id
 }
 
-fn is_cause(log: &LogReading, found: &LogFinding) -> bool {
+fn is_cause(log: &LogReading, logged: &LogFinding) -> bool {
     let cause = log.diagnosis.cause.as_ref();
-    cause.is_some_and(|cause| cause.id == found.id)
+    cause.is_some_and(|cause| cause.id == logged.id)
 }
 
 /// Reports a healthy member's own current problems. Fatal errors in its log have evidently ended.
@@ -155,30 +158,30 @@ fn healthy_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
-    found: &LogFinding,
+    logged: &LogFinding,
 ) -> Option<Finding> {
     let is_resolved =
-        found.severity == LogSeverity::Fatal || STARTUP_SIGNATURES.contains(&id(found));
+        logged.severity == LogSeverity::Fatal || STARTUP_SIGNATURES.contains(&id(logged));
     // etcd 3.6 and later do not log that a mismatch was resolved, so live answers take precedence.
     let has_live_answer =
         member.seen.hash_kv.value().is_some() || member.seen.alarms.value().is_some();
-    let is_resolved = is_resolved || (id(found) == "hash-divergence" && has_live_answer);
-    if is_resolved || is_complaint(found, true) || ALARM_SIGNATURES.contains(&id(found)) {
+    let is_resolved = is_resolved || (id(logged) == "hash-divergence" && has_live_answer);
+    if is_resolved || is_complaint(logged, true) || ALARM_SIGNATURES.contains(&id(logged)) {
         return None;
     }
-    if let Some(earlier) = earlier::from_log(view, member, found) {
+    if let Some(earlier) = earlier::from_log(view, member, logged) {
         return Some(earlier);
     }
-    let severity = match found.severity {
-        _ if is_housekeeping(found) => Severity::Info,
+    let severity = match logged.severity {
+        _ if is_harmless(logged) => Severity::Info,
         _ => Severity::Warning,
     };
-    let finding = quoting_finding(view, member, log, found);
-    let severity = match equivalent_rule(member, found) {
+    let finding = quoting_finding(view, member, log, logged);
+    let severity = match equivalent_rule(member, logged) {
         Some(rule) => rule.severity,
         None => severity,
     };
-    if id(found) == "slow-fsync" && member.is_late() {
+    if id(logged) == "slow-fsync" && member.is_late() {
         return Some(Finding {
             severity: Severity::Degraded,
             rank: rank::CAUSE + 3,
@@ -208,7 +211,7 @@ fn unlisted_finding(
     let mut finding = quoting_finding(view, member, log, cause);
     finding.severity = Severity::Degraded;
     finding.rank = rank::CAUSE + 24;
-    Some(with_remedy(view, member, cause, finding))
+    Some(add_catalogue_remedy(view, member, cause, finding))
 }
 
 /// Builds a finding that quotes the log line.
@@ -216,40 +219,40 @@ fn quoting_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     log: &LogReading,
-    found: &LogFinding,
+    logged: &LogFinding,
 ) -> Finding {
-    let place = log.place(found);
-    if let Some(rule) = equivalent_rule(member, found) {
+    let place = log.place(logged);
+    if let Some(rule) = equivalent_rule(member, logged) {
         let mut finding = rule
-            .finding(member.subject(), found.cause.clone())
-            .shown_by(place, &found.last.text);
-        if rule.id != found.id {
-            finding.echoes.push(found.into());
+            .finding(member.subject(), logged.cause.clone())
+            .shown_by(place, &logged.last.text);
+        if rule.id != logged.id {
+            finding.echoes.push(logged.into());
         }
         return finding;
     }
     let title =
-        signature(found).map_or("etcd stopped with an unknown message", |s| s.title.as_str());
+        signature(logged).map_or("etcd stopped with an unknown message", |s| s.title.as_str());
     Finding {
-        id: found.into(),
+        id: logged.into(),
         severity: Severity::Degraded,
         subject: member.subject(),
         title: title.to_owned(),
         evidence: Vec::new(),
-        cause: found.cause.clone(),
-        remedy: crate::model::Remedy::new(applicable_remedy(view, found), []),
-        reference: found.references.join(", "),
+        cause: logged.cause.clone(),
+        remedy: crate::model::Remedy::new(applicable_remedy(view, logged), []),
+        reference: logged.references.join(", "),
         echoes: Vec::new(),
         rank: rank::OWN,
     }
-    .shown_by(place, &found.last.text)
+    .shown_by(place, &logged.last.text)
 }
 
 /// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if
 /// the member's own handshake does not contradict it.
-fn equivalent_rule(member: &MemberView<'_>, found: &LogFinding) -> Option<&'static Rule> {
-    let (_, rule) = EQUIVALENT_RULES.iter().find(|(id, _)| *id == found.id)?;
-    let about_certificates = found.id.starts_with("tls-");
+fn equivalent_rule(member: &MemberView<'_>, logged: &LogFinding) -> Option<&'static Rule> {
+    let (_, rule) = EQUIVALENT_RULES.iter().find(|(id, _)| *id == logged.id)?;
+    let about_certificates = logged.id.starts_with("tls-");
     if about_certificates && certificates::are_sound(member) {
         return None;
     }
@@ -257,19 +260,19 @@ fn equivalent_rule(member: &MemberView<'_>, found: &LogFinding) -> Option<&'stat
 }
 
 /// Adds the catalogue's remedy. A replacement is only advised if it cannot lose data.
-fn with_remedy(
+fn add_catalogue_remedy(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
-    found: &LogFinding,
+    logged: &LogFinding,
     mut finding: Finding,
 ) -> Finding {
-    finding.remedy.text = applicable_remedy(view, found);
+    finding.remedy.text = applicable_remedy(view, logged);
     let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
-    let is_cause = member.log().is_some_and(|log| log.ended_in(found));
+    let is_cause = member.log().is_some_and(|log| log.ended_in(logged));
     if is_unstarted && is_cause && member.has_failed_to_join() && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
-    let replaces = found
+    let replaces = logged
         .command
         .as_ref()
         .is_some_and(|command| command.contains("etcd-replace node"));
@@ -280,7 +283,7 @@ fn with_remedy(
 }
 
 /// Returns a signature's remedy without the sentences that do not apply to this cluster.
-fn applicable_remedy(view: &ClusterView<'_>, found: &LogFinding) -> String {
+fn applicable_remedy(view: &ClusterView<'_>, logged: &LogFinding) -> String {
     use Distribution::{K3s, Kubeadm, Rke1, Rke2};
     let distribution = view.observation.distribution();
     let is_ruled_out = |sentence: &str| {
@@ -290,10 +293,10 @@ fn applicable_remedy(view: &ClusterView<'_>, found: &LogFinding) -> String {
             && distribution.is_some_and(|own| named.all(|other| other != own));
         is_for_others || (view.quorum_holds() && sentence.starts_with("If there is no quorum"))
     };
-    let sentences = found.remedy.split_inclusive(". ");
+    let sentences = logged.remedy.split_inclusive(". ");
     let kept: String = sentences.filter(|it| !is_ruled_out(it)).collect();
     match kept.trim_end() {
-        "" => found.remedy.clone(),
+        "" => logged.remedy.clone(),
         kept => kept.to_owned(),
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for duplicate, invalid or unapplied etcd manifests in the static pod directory.
+
 use base::shell::quote;
 use etcd_logs::shown_setting;
 
@@ -10,11 +12,11 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "manifests",
-    rules: &[EXTRA, BROKEN, DIFFERS],
+    rules: &[EXTRA_MANIFEST, INVALID_MANIFEST, NOT_APPLIED],
     check,
 };
 
-const EXTRA: Rule = Rule {
+const EXTRA_MANIFEST: Rule = Rule {
     id: "manifest-extra",
     title: "the static pod directory has a second etcd manifest",
     severity: Severity::Warning,
@@ -25,7 +27,7 @@ const EXTRA: Rule = Rule {
     remedy: "Move the copy out of that directory. Renaming it is not enough.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
-const BROKEN: Rule = Rule {
+const INVALID_MANIFEST: Rule = Rule {
     id: "manifest-unreadable",
     title: "the etcd manifest is not a valid pod",
     severity: Severity::Degraded,
@@ -36,7 +38,7 @@ const BROKEN: Rule = Rule {
     remedy: "Fix a copy outside the static pod directory, then move it in.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
-const DIFFERS: Rule = Rule {
+const NOT_APPLIED: Rule = Rule {
     id: "manifest-not-applied",
     title: "the running pod differs from the etcd manifest",
     severity: Severity::Warning,
@@ -101,7 +103,7 @@ fn manifests_conflict(one: &ManifestFile, other: &ManifestFile) -> bool {
     let (Some(one), Some(other)) = (&one.config, &other.config) else {
         return false;
     };
-    let share = |flag: &str, default: &str| {
+    let share_port = |flag: &str, default: &str| {
         let ports = |config: &EtcdConfig| -> Vec<String> {
             let urls = config.get(flag).unwrap_or(default);
             let urls = urls.split(',').filter_map(|url| url.rsplit_once(':'));
@@ -110,11 +112,11 @@ fn manifests_conflict(one: &ManifestFile, other: &ManifestFile) -> bool {
         let others = ports(other);
         ports(one).iter().any(|port| others.contains(port))
     };
-    let have_one_folder =
+    let share_data_dir =
         one.get("data-dir").is_some() && one.get("data-dir") == other.get("data-dir");
-    have_one_folder
-        || share("listen-client-urls", "http://localhost:2379")
-        || share("listen-peer-urls", "http://localhost:2380")
+    share_data_dir
+        || share_port("listen-client-urls", "http://localhost:2379")
+        || share_port("listen-peer-urls", "http://localhost:2380")
 }
 
 fn extra_manifests(
@@ -122,10 +124,10 @@ fn extra_manifests(
     folder: &ManifestFolder,
     subject: Subject,
 ) -> Option<Finding> {
-    let etcds = || folder.files.iter().filter(|file| file.config.is_some());
-    let names: Vec<&str> = etcds()
+    let etcd_manifests = || folder.files.iter().filter(|file| file.config.is_some());
+    let names: Vec<&str> = etcd_manifests()
         .filter(|file| {
-            etcds().any(|other| other.name != file.name && manifests_conflict(file, other))
+            etcd_manifests().any(|other| other.name != file.name && manifests_conflict(file, other))
         })
         .map(|file| file.name.as_str())
         .collect();
@@ -133,12 +135,12 @@ fn extra_manifests(
         return None;
     }
     let path = folder.path.trim_end_matches('/');
-    let above = path.rsplit_once('/').map_or("", |(above, _)| above);
+    let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
     let main_manifest = "etcd.yaml";
     if !names.contains(&main_manifest) {
         let cause = "the kubelet runs all of them, and none is named etcd.yaml";
         return Some(
-            EXTRA
+            EXTRA_MANIFEST
                 .finding(subject, cause)
                 .shown_by(&folder.path, names.join(", "))
                 .remedied("Keep the correct one and move the others out of that directory."),
@@ -151,11 +153,11 @@ fn extra_manifests(
         .collect();
     let move_out = |name: &&str| {
         let file = quote(&format!("{path}/{name}"));
-        let command = format!("mv --no-clobber {file} {}", quote(&format!("{above}/")));
+        let command = format!("mv --no-clobber {file} {}", quote(&format!("{parent}/")));
         view.commands().on_node(folder.node.as_deref(), &command)
     };
     Some(
-        EXTRA
+        EXTRA_MANIFEST
             .finding(
                 subject,
                 format!("the kubelet also runs {}", copies.join(", ")),
@@ -170,7 +172,7 @@ fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding>
         let problem = file.problem.as_ref()?;
         let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
         Some(
-            BROKEN
+            INVALID_MANIFEST
                 .finding(subject.clone(), "the kubelet cannot parse it")
                 .shown_by(path, problem),
         )
@@ -178,8 +180,8 @@ fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding>
     folder.files.iter().filter_map(unreadable).collect()
 }
 
-/// Whether the kubelet made a variable for a Service called etcd (`ETCD_SERVICE_HOST`, `ETCD_PORT_…`),
-/// which is no setting.
+/// Whether the kubelet made a variable for a Service called etcd (`ETCD_SERVICE_HOST`,
+/// `ETCD_PORT_…`), which is not an etcd setting.
 fn is_service_variable(name: &str) -> bool {
     name == "port" || name.starts_with("port-") || name.starts_with("service-")
 }
@@ -211,7 +213,7 @@ fn unapplied_manifest(folder: &ManifestFolder, member: &MemberView<'_>) -> Optio
     }
     let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
     Some(
-        DIFFERS
+        NOT_APPLIED
             .finding(member.subject(), "the kubelet has not applied the file")
             .shown_by(path, changed.join("; ")),
     )

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for the member list: its size, its entries, and how they match the nodes and endpoints.
+
 use std::collections::BTreeMap;
 
 use base::human::counted;
@@ -21,7 +23,7 @@ pub(crate) const FAMILY: Family = Family {
         DUPLICATE_URL,
         LISTS_DIFFER,
         EVEN,
-        MANY,
+        TOO_MANY_VOTERS,
         SINGLE,
         NO_NODE,
         NO_MEMBER,
@@ -30,7 +32,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// More voters than the FAQ advises.
+/// The largest number of voters that etcd's FAQ advises.
 const MAX_VOTERS: usize = 7;
 
 pub(crate) const UNSTARTED: Rule = Rule {
@@ -92,7 +94,7 @@ pub(crate) const EVEN: Rule = Rule {
     remedy: "Use an odd number of voting members.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
-const MANY: Rule = Rule {
+const TOO_MANY_VOTERS: Rule = Rule {
     id: "too-many-voters",
     title: "there are more than 7 voting members",
     severity: Severity::Warning,
@@ -159,15 +161,15 @@ pub(crate) const NOT_LISTED: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    unstarted(view, findings);
-    duplicates(view, findings);
+    check_unstarted(view, findings);
+    check_duplicates(view, findings);
     findings.extend(lists_differ(view));
     findings.extend(number_of_voters(view));
-    nodes(view, findings);
-    not_listed(view, findings);
+    check_nodes(view, findings);
+    check_unlisted(view, findings);
 }
 
-fn not_listed(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if view.answering_cluster().is_none() {
         return;
     }
@@ -179,7 +181,7 @@ fn not_listed(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         // A restarted member behaves like this for as long as it has no quorum.
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         let hangs = member.silent_with(&hangs).is_some();
-        let known = match (member.seen.answered(), &member.seen.process) {
+        let cause = match (member.seen.answered(), &member.seen.process) {
             (true, _) => "it answers with this cluster's id, but as a member that is not listed",
             _ if hangs => {
                 "it accepts connections but does not respond, as a restarted member without a \
@@ -189,7 +191,7 @@ fn not_listed(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             _ => "no etcd answered there, so it is unknown whether it is a member that has data",
         };
         let aliases = possible_aliases(view, member);
-        let mut finding = NOT_LISTED.finding(member.subject(), known);
+        let mut finding = NOT_LISTED.finding(member.subject(), cause);
         if let Some(reason) = view
             .reason_to_join(member)
             .filter(|_| !may_be_majority || member.has_no_data())
@@ -216,16 +218,16 @@ fn not_listed(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         } else if let Probe::Skipped { reason } = &member.seen.status {
             finding = finding.shown_by("access", reason);
         }
-        if let Some(seen) = &member.seen.process {
-            finding = finding.shown_by(process::source(seen), &seen.state_text);
+        if let Some(etcd_process) = &member.seen.process {
+            finding = finding.shown_by(process::source(etcd_process), &etcd_process.state_text);
         }
         let mut list = labels(view.listed().map(|(_, listed)| listed));
-        list.extend(view.revision().map(|at| format!(" (revision {at})")));
+        list.extend(view.revision().map(|number| format!(" (revision {number})")));
         findings.push(finding.shown_by("member list", list));
     }
 }
 
-/// Whether it matches no entry in the list and no other rule reports that.
+/// Whether the endpoint or process matches no entry in the list and no other rule reports that.
 fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let ended_by_removal = || {
         let log = member.log().filter(|_| member.was_removed());
@@ -256,7 +258,7 @@ fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     }))
 }
 
-fn unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
         if listed.is_started() || member.health.is_healthy() {
             continue;
@@ -295,7 +297,7 @@ fn unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut names: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
     let mut urls: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
     for (listed, _) in view.listed() {
@@ -313,16 +315,16 @@ fn duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             urls.entry(url).or_default().push(listed.id);
         }
     }
-    // Charts let each member also advertise the Service, which leads to any of them: no clash where
-    // each has a client URL of its own.
-    let is_own = |url: &String| urls.get(url.as_str()).is_some_and(|ids| ids.len() == 1);
+    // Helm charts let each member also advertise the Service, which leads to any of them. That is
+    // not a conflict if each member also has a client URL of its own.
+    let is_unique = |url: &String| urls.get(url.as_str()).is_some_and(|ids| ids.len() == 1);
     let services: Vec<&str> = urls
         .iter()
         .filter(|(url, ids)| {
             let mut holders = view.listed().filter(|(listed, _)| ids.contains(&listed.id));
             holders.all(|(listed, _)| {
                 listed.client_urls.iter().any(|own| own == *url)
-                    && listed.client_urls.iter().any(is_own)
+                    && listed.client_urls.iter().any(is_unique)
             })
         })
         .map(|(url, _)| *url)
@@ -360,7 +362,7 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     let rule = match voters {
         0 => return None,
         1 => &SINGLE,
-        n if n > MAX_VOTERS => &MANY,
+        n if n > MAX_VOTERS => &TOO_MANY_VOTERS,
         n if n % 2 == 0 => &EVEN,
         _ => return None,
     };
@@ -379,7 +381,7 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
 
 /// Reports members without a node and nodes without a member, matched by address. If no member
 /// matches, etcd runs elsewhere and nothing is reported.
-fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(kubernetes) = &view.observation.kubernetes else {
         return;
     };
@@ -423,14 +425,14 @@ fn nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                         format!("node {}", node.name),
                         format!("roles {}", node.roles.join(", ")),
                     )
-                    .with_commands(check_with_nodes(view)),
+                    .with_commands(ssh_check_command(view)),
             );
         }
     }
 }
 
 /// Returns a check over ssh, because only the node shows whether its member can be added again.
-fn check_with_nodes(view: &ClusterView<'_>) -> Option<String> {
+fn ssh_check_command(view: &ClusterView<'_>) -> Option<String> {
     let reaches_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Docker);
     (!reaches_nodes).then(|| view.commands().over_ssh("kubectl etcd-health"))
 }

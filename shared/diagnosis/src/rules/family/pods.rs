@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for etcd pods that are missing, cannot start or fail their probes.
+
 use crate::model::{Distribution, Finding, PodEvent, PodFacts, ProcessObservation, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
@@ -7,14 +9,14 @@ use super::process::source;
 
 pub(crate) const FAMILY: Family = Family {
     name: "pods",
-    rules: &[REJECTED, IMAGE, CANNOT_START, PROBES, TERMINATION, NO_POD],
+    rules: &[REJECTED, IMAGE_PULL_FAILED, CANNOT_START, PROBES_FAIL, TERMINATION, NO_POD],
     check,
 };
 
 /// Older events are not treated as current problems.
 const RECENT_SECONDS: i64 = 900;
 /// A single failed probe is harmless, because the kubelet only acts after several.
-const FAILED_PROBES: i64 = 3;
+const MIN_FAILED_PROBES: i64 = 3;
 
 const REJECTED: Rule = Rule {
     id: "pod-rejected",
@@ -27,7 +29,7 @@ const REJECTED: Rule = Rule {
     remedy: "Fix the reported cause, then restart the kubelet.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
-const IMAGE: Rule = Rule {
+const IMAGE_PULL_FAILED: Rule = Rule {
     id: "pod-image",
     title: "the etcd image cannot be pulled",
     severity: Severity::Degraded,
@@ -50,7 +52,7 @@ const CANNOT_START: Rule = Rule {
     remedy: "Fix the cause in the event. The kubelet retries automatically.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-application/debug-pods/",
 };
-const PROBES: Rule = Rule {
+const PROBES_FAIL: Rule = Rule {
     id: "pod-probes-fail",
     title: "the kubelet's probes of etcd fail",
     severity: Severity::Warning,
@@ -89,14 +91,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         match &member.seen.process {
             Some(process) => {
                 if let Some(facts) = &process.pod {
-                    findings.extend(rejected(view, member, process, facts));
-                    findings.extend(image(member, process));
+                    findings.extend(check_rejection(view, member, process, facts));
+                    findings.extend(check_image_pull(member, process));
                     findings.extend(cannot_start(view, member, process, facts));
-                    findings.extend(probes(view, member, process, facts));
-                    findings.extend(termination(member, process, facts));
+                    findings.extend(check_probes(view, member, process, facts));
+                    findings.extend(check_termination(member, process, facts));
                 }
             }
-            None => findings.extend(no_pod(view, member)),
+            None => findings.extend(check_missing_pod(view, member)),
         }
     }
 }
@@ -106,13 +108,13 @@ impl ClusterView<'_> {
     pub(crate) fn pod_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
         let process = member.seen.process.as_ref()?;
         let facts = process.pod.as_ref()?;
-        rejected(self, member, process, facts)
-            .or_else(|| image(member, process))
+        check_rejection(self, member, process, facts)
+            .or_else(|| check_image_pull(member, process))
             .or_else(|| cannot_start(self, member, process, facts))
     }
 }
 
-fn rejected(
+fn check_rejection(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
@@ -144,7 +146,7 @@ fn rejected(
     )
 }
 
-fn image(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Finding> {
+fn check_image_pull(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Finding> {
     let reason = process.state_text.as_str();
     let image_errors = [
         "ErrImagePull",
@@ -156,7 +158,7 @@ fn image(member: &MemberView<'_>, process: &ProcessObservation) -> Option<Findin
         return None;
     }
     let image = process.image.as_deref().unwrap_or("its image");
-    let finding = IMAGE.finding(
+    let finding = IMAGE_PULL_FAILED.finding(
         member.subject(),
         format!("the image {image} is not on the node and cannot be pulled"),
     );
@@ -212,7 +214,7 @@ fn cannot_start(
     )
 }
 
-fn probes(
+fn check_probes(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
@@ -221,10 +223,10 @@ fn probes(
     let failed: Vec<&PodEvent> = recent_events(view, process, facts, &["Unhealthy"]).collect();
     let count: i64 = failed.iter().map(|event| event.count).sum();
     let last = failed.last()?;
-    if count < FAILED_PROBES {
+    if count < MIN_FAILED_PROBES {
         return None;
     }
-    let finding = PROBES
+    let finding = PROBES_FAIL
         .finding(
             member.subject(),
             format!("{count} probes failed; repeated failures restart etcd"),
@@ -242,7 +244,7 @@ fn probes(
     })
 }
 
-fn termination(
+fn check_termination(
     member: &MemberView<'_>,
     process: &ProcessObservation,
     facts: &PodFacts,
@@ -267,8 +269,8 @@ fn termination(
     )
 }
 
-fn no_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let place = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
+fn check_missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let deployment = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
     let node = member.seen.node.as_ref()?;
     // Other access methods do not read the pods.
     let mut processes = view
@@ -277,7 +279,7 @@ fn no_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
         .iter()
         .filter_map(|m| m.process.as_ref());
     let has_seen_pods = processes.any(|process| process.pod.is_some());
-    if !place.static_pods
+    if !deployment.static_pods
         || !has_seen_pods
         || member.listed().is_none()
         || member.health.is_healthy()

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for the state of the container, pod or service that runs a member.
+
 use base::human::counted;
 
 use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
@@ -13,7 +15,8 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// Restarts that make a running process suspect; cozystack's etcd-operator replaces from 5 on.
+/// Restarts that make a running process suspect; cozystack's etcd-operator replaces a member after
+/// 5.
 const MANY_RESTARTS: u64 = 5;
 /// Restarts are ignored once the process has run for this long.
 const SETTLED_SECONDS: i64 = 3600;
@@ -134,9 +137,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             findings.extend(unclear.or_else(|| unlisted_process(view, member, process)));
             continue;
         }
-        findings.extend(state(view, member, process));
+        findings.extend(state_finding(view, member, process));
         findings.extend(out_of_memory(view, member, process));
-        findings.extend(restarts(view, member, process));
+        findings.extend(frequent_restarts(view, member, process));
     }
 }
 
@@ -148,7 +151,7 @@ impl ClusterView<'_> {
             && process.error.as_deref().is_some_and(|e| !e.is_empty());
         match process.state {
             ProcessState::Exited | ProcessState::Created if has_error => {
-                let finding = state(self, member, process)?;
+                let finding = state_finding(self, member, process)?;
                 Some(finding.remedied("Fix the cause of that error."))
             }
             // Damaged data can also exhaust the memory.
@@ -160,7 +163,7 @@ impl ClusterView<'_> {
     }
 }
 
-fn state(
+fn state_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
@@ -324,7 +327,7 @@ fn out_of_memory(
 /// A run of this length was probably ended by a reboot, and is not part of a crash loop.
 const LONG_RUN_SECONDS: i64 = 24 * 3600;
 
-fn restarts(
+fn frequent_restarts(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     process: &ProcessObservation,
@@ -348,7 +351,7 @@ fn restarts(
         )
         .shown_by(source(process), state_text(process))
         .with_command(view.commands().log_command(process));
-    // Where it does not answer either, the restarts explain that.
+    // If the member is also unhealthy, the restarts explain that.
     Some(if member.health.is_healthy() {
         finding
     } else {

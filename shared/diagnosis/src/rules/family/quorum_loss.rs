@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for a cluster that serves no linearizable read, because it has no quorum or is too slow.
+
 use crate::model::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
 
@@ -40,7 +42,7 @@ pub(crate) const SLOW: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    findings.extend(slow(view));
+    findings.extend(slow_cluster_finding(view));
     if !view.quorum_is_lost() {
         return;
     }
@@ -64,7 +66,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.push(finding);
 }
 
-fn slow(view: &ClusterView<'_>) -> Option<Finding> {
+fn slow_cluster_finding(view: &ClusterView<'_>) -> Option<Finding> {
     if !view.is_slow() {
         return None;
     }

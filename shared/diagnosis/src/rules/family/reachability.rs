@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules that describe how the requests to an unhealthy member failed.
+
 use base::shell::quote;
 
 use crate::model::{Finding, MemberHealth, ProbeErrorKind, ProcessState, Severity, Via};
@@ -12,17 +14,17 @@ use super::{certificates, expiry};
 pub(crate) const FAMILY: Family = Family {
     name: "reachability",
     rules: &[
-        BROKEN,
+        CONNECTION_DROPPED,
         TLS,
         PLAIN_HTTP,
         NOT_ETCD,
         UNREACHABLE,
         REFUSED,
         NO_ANSWER,
-        NAME,
+        NAME_UNRESOLVED,
         NO_QUORUM_READ,
         SERVER_ERROR,
-        NOT_ASKED,
+        NOT_CHECKED,
     ],
     check,
 };
@@ -61,7 +63,7 @@ const NO_ANSWER: Rule = Rule {
     remedy: "Check the process, the lock on member/snap/db, and the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
-const NAME: Rule = Rule {
+const NAME_UNRESOLVED: Rule = Rule {
     id: "member-name-unresolved",
     title: "the name in the member's client URL does not resolve here",
     severity: Severity::Degraded,
@@ -94,7 +96,7 @@ const SERVER_ERROR: Rule = Rule {
     remedy: "Fix the cause that the error reports.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
-const BROKEN: Rule = Rule {
+const CONNECTION_DROPPED: Rule = Rule {
     id: "member-connection-breaks",
     title: "the connection to the member is dropped",
     severity: Severity::Degraded,
@@ -139,7 +141,7 @@ const NOT_ETCD: Rule = Rule {
     remedy: "Find the process that is listening by running `ss -ltnp` on the node.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
-const NOT_ASKED: Rule = Rule {
+const NOT_CHECKED: Rule = Rule {
     id: "member-not-asked",
     title: "the member could not be checked",
     severity: Severity::Degraded,
@@ -168,7 +170,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         return None;
     }
     let Some(error) = member.api_error() else {
-        return not_asked(view, member);
+        return not_checked(view, member);
     };
     if view.waits_for_quorum(member) {
         let cause = "a restarted member accepts connections but serves no requests until a leader \
@@ -187,7 +189,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             "its address does not respond, so it is unknown whether etcd is running",
         ),
         ProbeErrorKind::Refused if listens_to_itself(member.seen) => {
-            (&NOT_ASKED, "it listens only on loopback")
+            (&NOT_CHECKED, "it listens only on loopback")
         }
         ProbeErrorKind::Refused if member.health.is_unknown() => (
             &REFUSED,
@@ -199,13 +201,13 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             "etcd is frozen, or it is waiting for its database or disk",
         ),
         ProbeErrorKind::Dns => (
-            &NAME,
+            &NAME_UNRESOLVED,
             "this machine cannot resolve the host in its client URL",
         ),
         ProbeErrorKind::Server | ProbeErrorKind::NoLeader => {
             (&SERVER_ERROR, "etcd is running but rejects the request")
         }
-        ProbeErrorKind::Other => (&BROKEN, "the connection closed without a response"),
+        ProbeErrorKind::Other => (&CONNECTION_DROPPED, "the connection closed without a response"),
         // If no member responds, the cause is probably local, and the access rules report it.
         _ if member.health.is_unknown() => return None,
         ProbeErrorKind::UnknownCa => (
@@ -238,13 +240,13 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     Some(advise(view, member, finding))
 }
 
-fn not_asked(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+fn not_checked(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let unstarted = member.listed().is_some_and(|l| !l.is_started());
     if unstarted || member.seen.process.is_some() {
         return None;
     }
     let reason = member.health.reason().unwrap_or_default();
-    let finding = NOT_ASKED
+    let finding = NOT_CHECKED
         .finding(member.subject(), "the access method in use cannot reach it")
         .shown_by("access", reason);
     Some(advise(view, member, finding))
@@ -277,7 +279,7 @@ fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     Some(advise(view, member, finding))
 }
 
-/// Advises a replacement only if the member is known to be dead.
+/// Adds the commands that investigate the failure, and a removal if the machine may be gone.
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
     let inspection = member.seen.process.as_ref().map(|process| {
         if process.state == ProcessState::Running {
@@ -287,7 +289,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
         }
     });
     let mut finding = finding.with_commands(inspection);
-    if [UNREACHABLE.id, NAME.id].contains(&finding.id.as_str()) {
+    if [UNREACHABLE.id, NAME_UNRESOLVED.id].contains(&finding.id.as_str()) {
         if let Some(sign) = view.sign_of_life(member) {
             finding = finding.remedied(format!(
                 "The member is running, because {sign}. Check the network and any firewall \
@@ -297,12 +299,12 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
         let probe = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
         return view.advise_removal_if_gone(finding.with_commands(probe), member);
     }
-    // Alone, the command that was just run would be no advice.
-    let again = view.commands().next_health_command();
-    if !finding.remedy.commands.is_empty() || again != view.commands().health_command() {
-        finding = finding.with_command(again);
+    // Repeating the check that was just run is useful only after another command.
+    let next_check = view.commands().next_health_command();
+    if !finding.remedy.commands.is_empty() || next_check != view.commands().health_command() {
+        finding = finding.with_command(next_check);
     }
-    let log_tells_why = [REFUSED.id, NO_ANSWER.id, BROKEN.id].contains(&finding.id.as_str());
+    let log_tells_why = [REFUSED.id, NO_ANSWER.id, CONNECTION_DROPPED.id].contains(&finding.id.as_str());
     if log_tells_why
         && member.seen.process.is_none()
         && view.observation.access.via == Via::Endpoints

@@ -9,7 +9,7 @@ use crate::rules::histogram::{lifetime, timing};
 use crate::rules::latency::{ELECTIONS, Latency, ROUND_TRIP, duration};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-/// It replaces findings of other families, so it runs last.
+/// This family replaces findings of other families, so it runs last.
 pub(crate) const FAMILY: Family = Family {
     name: "slowness",
     rules: &[
@@ -41,9 +41,9 @@ const UNDETERMINED: Rule = Rule {
     reference: "docs/reference/slowness.md",
 };
 
-/// What a measured cause explains on its own member.
+/// The findings that a measured cause explains on its own member.
 const OWN_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
-/// What it explains on every member.
+/// The findings that a measured cause explains on every member.
 const SYMPTOMS: &[&str] = &[
     EARLIER.id,
     load::SLOW_APPLIES.id,
@@ -53,7 +53,7 @@ const SYMPTOMS: &[&str] = &[
     load::FAILED.id,
     load::PEER_SLOW.id,
 ];
-/// What a faulty link explains in addition.
+/// The additional findings that a faulty link explains.
 const LINK_SYMPTOMS: &[&str] = &[
     load::PEER_CUT.id,
     consistency::LEADERS.id,
@@ -61,49 +61,49 @@ const LINK_SYMPTOMS: &[&str] = &[
 ];
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let all = Vec::from_iter(view.listed().filter_map(|(_, member)| Latency::of(member)));
+    let latencies = Vec::from_iter(view.listed().filter_map(|(_, member)| Latency::of(member)));
     let mut causes = links::findings(view);
     let has_link_fault = !causes.is_empty();
     if !view.quorum_is_lost() {
-        causes.extend(member_causes(view, &all, has_link_fault));
+        causes.extend(member_causes(view, &latencies, has_link_fault));
     }
-    let times_out = |it: &Finding| {
+    let times_out = |finding: &Finding| {
         [
             quorum_loss::SLOW.id,
             health_pages::HEALTH.id,
             health_pages::READYZ.id,
         ]
-        .contains(&it.id.as_str())
+        .contains(&finding.id.as_str())
     };
     let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
-    let subjects = Vec::from_iter(causes.iter().map(|it| it.subject.clone()));
+    let subjects = Vec::from_iter(causes.iter().map(|cause| cause.subject.clone()));
     for (index, cause) in causes
         .iter_mut()
         .enumerate()
-        .filter(|(_, it)| it.id != UNDETERMINED.id)
+        .filter(|(_, cause)| cause.id != UNDETERMINED.id)
     {
-        let Some(own) = all.iter().find(|it| it.member.subject() == cause.subject) else {
+        let Some(own) = latencies.iter().find(|latency| latency.member.subject() == cause.subject) else {
             continue;
         };
-        place(cause, own.member, clients_time_out);
+        set_rank(cause, own.member, clients_time_out);
         // A second cause on one member must not be merged into the first.
         if subjects[..index].contains(&cause.subject) {
             cause.rank = rank::OWN + 9;
         }
-        let symptoms = findings.extract_if(.., |it| {
-            let id = it.id.as_str();
+        let symptoms = findings.extract_if(.., |finding| {
+            let id = finding.id.as_str();
             SYMPTOMS.contains(&id)
                 || (has_link_fault && LINK_SYMPTOMS.contains(&id))
-                || ((it.subject == cause.subject || it.severity == Severity::Info)
+                || ((finding.subject == cause.subject || finding.severity == Severity::Info)
                     && OWN_SYMPTOMS.contains(&id))
         });
         cause
             .echoes
-            .extend(symptoms.map(|it| it.id).filter(|id| *id != EARLIER.id));
+            .extend(symptoms.map(|finding| finding.id).filter(|id| *id != EARLIER.id));
         // The followers of a slow leader wait too, so only a cause of their own counts against them.
         let is_fast = |member: &MemberView<'_>| {
             !subjects.contains(&member.subject())
-                && Latency::of(member).is_some_and(|it| it.metrics.is_some())
+                && Latency::of(member).is_some_and(|latency| latency.metrics.is_some())
         };
         if is_leader(view, own.member)
             && cause.id != bottlenecks::EXPENSIVE.id
@@ -122,35 +122,35 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    view.leader().is_some_and(|it| it.id() == member.id())
+    view.leader().is_some_and(|leader| leader.id() == member.id())
 }
 
 fn member_causes(
     view: &ClusterView<'_>,
-    all: &[Latency<'_, '_>],
+    latencies: &[Latency<'_, '_>],
     has_link_fault: bool,
 ) -> Vec<Finding> {
     let find = |cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
         Vec::from_iter(
-            all.iter()
-                .filter_map(|it| Some(side_by_side(view, all, cause(it)?))),
+            latencies.iter()
+                .filter_map(|latency| Some(with_member_comparison(view, latencies, cause(latency)?))),
         )
     };
-    let causes = find(&|it| bottlenecks::own_cause(view, it));
+    let causes = find(&|latency| bottlenecks::own_cause(view, latency));
     // Otherwise, a member that only waits for another would be blamed for its busy node.
     if has_link_fault || !causes.is_empty() {
         return causes;
     }
-    let causes = find(&|it| distant(view, it).or_else(|| bottlenecks::starved(it)));
+    let causes = find(&|latency| slow_round_trip(view, latency).or_else(|| bottlenecks::starved(latency)));
     if causes.is_empty() {
-        find(&|it| undetermined(view, it))
+        find(&|latency| undetermined(view, latency))
     } else {
         causes
     }
 }
 
 /// Ranks a cause above the symptoms of its member, and below a crash.
-fn place(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
+fn set_rank(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
     if member.is_voter() && (clients_time_out || !member.health.is_healthy() || member.is_late()) {
         (cause.severity, cause.rank) = (Severity::Degraded, rank::CAUSE + 12);
     } else {
@@ -158,27 +158,28 @@ fn place(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
     }
 }
 
-fn side_by_side(view: &ClusterView<'_>, all: &[Latency<'_, '_>], finding: Finding) -> Finding {
-    let mut rows = Vec::from_iter(all);
-    rows.sort_by_key(|it| {
+/// Adds each member's figures as evidence, starting with the finding's subject and the leader.
+fn with_member_comparison(view: &ClusterView<'_>, latencies: &[Latency<'_, '_>], finding: Finding) -> Finding {
+    let mut rows = Vec::from_iter(latencies);
+    rows.sort_by_key(|latency| {
         (
-            it.member.subject() != finding.subject,
-            !is_leader(view, it.member),
+            latency.member.subject() != finding.subject,
+            !is_leader(view, latency.member),
         )
     });
-    rows.iter().fold(finding, |finding, it| {
-        let role = if is_leader(view, it.member) {
+    rows.iter().fold(finding, |finding, latency| {
+        let role = if is_leader(view, latency.member) {
             " (leader)"
         } else {
             ""
         };
-        finding.shown_by(format!("{}{role}", it.member.label()), it.figures())
+        finding.shown_by(format!("{}{role}", latency.member.label()), latency.figures())
     })
 }
 
 /// Uses etcd's own round trips if the links were not tested. It records them only every 30 seconds.
-fn distant(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
-    let (leader, metrics) = (view.leader()?, it.metrics?);
+fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
+    let (leader, metrics) = (view.leader()?, latency.metrics?);
     let to = format!("To=\"{}\"", leader.id());
     let seconds = timing(metrics, ROUND_TRIP, &to)
         .or_else(|| timing(&lifetime(metrics), ROUND_TRIP, &to))?
@@ -189,32 +190,32 @@ fn distant(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
         leader.label()
     );
     (seconds > load::SLOW_ROUND_TRIP_SECONDS
-        && it.waits_for_raft()
-        && !links::are_tested(view, it.member))
-    .then(|| load::PEER_SLOW.finding(it.member.subject(), cause))
+        && latency.waits_for_raft()
+        && !links::are_tested(view, latency.member))
+    .then(|| load::PEER_SLOW.finding(latency.member.subject(), cause))
 }
 
-fn undetermined(view: &ClusterView<'_>, it: &Latency<'_, '_>) -> Option<Finding> {
+fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     // Reads wait during any election.
-    if !it.is_slow() || it.member.leader().is_none() || it.grown(ELECTIONS) == Some(1.0) {
+    if !latency.is_slow() || latency.member.leader().is_none() || latency.grown(ELECTIONS) == Some(1.0) {
         return None;
     }
     let mut checks = vec![
-        ("the disk", it.fsync.is_some() && !it.is_still_waiting()),
-        ("large responses", it.sent_bytes_per_second().is_some()),
-        ("the network", links::are_tested(view, it.member)),
+        ("the disk", latency.fsync.is_some() && !latency.is_still_waiting()),
+        ("large responses", latency.sent_bytes_per_second().is_some()),
+        ("the network", links::are_tested(view, latency.member)),
     ];
-    checks.extend(bottlenecks::node_checks(it));
-    let what = if it.waits_for_raft() {
+    checks.extend(bottlenecks::node_checks(latency));
+    let what = if latency.waits_for_raft() {
         "its reads wait"
     } else {
         "it sends heartbeats late"
     };
     let finding = UNDETERMINED.finding(
-        it.member.subject(),
+        latency.member.subject(),
         format!("{what}{}", bottlenecks::exclusions(&checks)),
     );
-    Some(match it.node {
+    Some(match latency.node {
         Some(_) => finding,
         None => finding.remedied("Add `--ssh USER@HOST`, so that the check can read the nodes and test the links between them."),
     })

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for a database that is close to its quota or fragmented.
+
 use base::human::human_bytes;
 
 use crate::model::{Finding, Severity, Status};
@@ -11,7 +13,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-const NEAR_QUOTA: f64 = 0.80;
+const NEAR_QUOTA_SHARE: f64 = 0.80;
 const DEFAULT_SOURCE: &str = "etcd's default";
 const MIB: f64 = 1024.0 * 1024.0;
 
@@ -45,13 +47,13 @@ pub(crate) const FRAGMENTED: Rule = Rule {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in view.own() {
         if let Some(status) = member.seen.status.value() {
-            findings.extend(quota(view, member, status));
+            findings.extend(near_quota_finding(view, member, status));
             findings.extend(fragmentation(view, member, status));
         }
     }
 }
 
-fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
+fn near_quota_finding(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
     let (quota, quota_source) = quota_bytes(member, status)?;
     let share = share(status.db_size_bytes, quota)?;
     let is_guessed = is_quota_guessed(member);
@@ -59,7 +61,7 @@ fn quota(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Op
         // A larger database shows that the guess is wrong. At a real quota, etcd raises an alarm.
         s if s > 1.0 && is_guessed => return None,
         s if s >= 0.95 && !is_guessed => Severity::Critical,
-        s if s >= NEAR_QUOTA => Severity::Warning,
+        s if s >= NEAR_QUOTA_SHARE => Severity::Warning,
         _ => return None,
     };
     let limit = match is_guessed {
@@ -90,7 +92,7 @@ fn advise_defrag(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     finding: Finding,
-    is_worth_it: bool,
+    would_free_space: bool,
 ) -> Finding {
     if view.quorum.healthy_voters < view.quorum.voters {
         return finding
@@ -103,10 +105,10 @@ fn advise_defrag(
         );
         return finding.remedied(remedy).with_commands(blocker.commands);
     }
-    if member.seen.is_learner() && is_worth_it {
+    if member.seen.is_learner() && would_free_space {
         return finding.remedied("etcd cannot defragment a learner. Promote or remove it first.");
     }
-    finding.with_commands(is_worth_it.then(|| view.commands().defrag_command()))
+    finding.with_commands(would_free_space.then(|| view.commands().defrag_command()))
 }
 
 /// Whether a defragmentation could free space. Releases before 3.4 do not report that.
@@ -146,9 +148,10 @@ pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i
 
 pub(crate) fn is_near_quota(member: &MemberView<'_>, status: &Status) -> bool {
     let quota = quota_bytes(member, status);
-    quota.and_then(|(quota, _)| share(status.db_size_bytes, quota)) >= Some(NEAR_QUOTA)
+    quota.and_then(|(quota, _)| share(status.db_size_bytes, quota)) >= Some(NEAR_QUOTA_SHARE)
 }
 
+/// Applies the thresholds of OpenShift's etcd operator and of etcd's monitoring mixin.
 pub(crate) fn is_fragmented(status: &Status) -> bool {
     // etcd before 3.4 does not report the size in use.
     let in_use =

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Rules for mixed etcd versions, and for releases with known defects.
+
 use crate::model::{Finding, MemberObservation, Severity, Subject};
 use crate::releases::{self, Releases};
 use crate::rules::{ClusterView, Family, Rule, rank};
@@ -10,7 +12,7 @@ pub(crate) const FAMILY: Family = Family {
     rules: &[
         SKEW,
         WIDE_SKEW,
-        STORAGE,
+        STORAGE_SKEW,
         INCONSISTENCY,
         REMOVAL_PANIC,
         END_OF_LIFE,
@@ -41,7 +43,7 @@ const WIDE_SKEW: Rule = Rule {
     remedy: "Bring the members to one version, one minor version at a time.",
     reference: "https://etcd.io/docs/latest/upgrades/",
 };
-const STORAGE: Rule = Rule {
+const STORAGE_SKEW: Rule = Rule {
     id: "storage-version-skew",
     title: "the members' storage versions differ",
     severity: Severity::Warning,
@@ -150,7 +152,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     });
     storage.remove("");
     if storage.len() > 1 {
-        findings.push(unfinished(&STORAGE).shown_by_groups("status", storage));
+        findings.push(unfinished(&STORAGE_SKEW).shown_by_groups("status", storage));
     }
     let versions = group_by(view.own(), MemberObservation::version);
     if let Some((low, high)) = versions.keys().min().zip(versions.keys().max())

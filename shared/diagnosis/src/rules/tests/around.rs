@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Certificates, versions, clocks, figures, access, pages.
+//! Tests the rules for certificates, versions, clocks, metrics, access and health endpoints.
 
 use crate::model::{
     CertificateFacts, ListSource, MetricSample, Observation, Probe, ProbeErrorKind, ProcessState,
@@ -21,7 +21,7 @@ fn with_certificate(index: usize, change: impl Fn(&mut CertificateFacts)) -> Obs
 }
 
 #[test]
-fn dates_of_certificates() {
+fn certificate_dates_decide_the_finding_and_severity() {
     for (not_after, expected) in [
         (
             "2026-11-22T07:59:59Z",
@@ -85,13 +85,13 @@ fn a_certificate_of_another_ca() {
 }
 
 #[test]
-fn an_intermediate_of_the_same_ca_is_no_stranger() {
+fn an_intermediate_of_the_same_ca_is_accepted() {
     let observation = with_certificate(2, |c| c.issuer = "CN=intermediate-2".to_owned());
     assert_eq!(findings(observation), []);
 }
 
 #[test]
-fn the_same_name_on_another_key_is_foreign_too() {
+fn another_ca_with_the_same_name_is_reported() {
     let mut observation = cluster(3);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).peer_tls {
         value.verified = Err("the certificate was not signed by the CA given".to_owned());
@@ -100,7 +100,7 @@ fn the_same_name_on_another_key_is_foreign_too() {
 }
 
 #[test]
-fn addresses_and_usages() {
+fn missing_certificate_addresses_and_usages_are_reported() {
     let missing = with_certificate(2, |c| c.ip_addresses = vec!["10.0.0.9".to_owned()]);
     let finding = &findings(missing)[0];
     assert_eq!(finding.id, "cert-address");
@@ -138,7 +138,7 @@ fn with_versions(versions: [&str; 3]) -> Observation {
 }
 
 #[test]
-fn versions() {
+fn version_skew_and_defective_releases_are_reported() {
     for (versions, expected) in [
         (["3.5.30", "3.5.30", "3.5.23"], vec![]),
         (["3.5.30", "3.5.30", "3.6.14"], vec!["version-skew"]),
@@ -180,7 +180,7 @@ fn on_3_5_0_no_removal_is_advised() {
 fn clocks_are_compared_with_each_other() {
     for (offsets, expected) in [
         ([0.0, 0.5, 1.9], None),
-        // Ours is off, theirs agree.
+        // The local clock is wrong, and the members' clocks agree.
         ([30.0, 30.5, 31.0], None),
         ([0.0, 0.5, 3.0], Some("clock-differs")),
     ] {
@@ -197,12 +197,12 @@ fn clocks_are_compared_with_each_other() {
     }
 }
 
-/// Observations of a histogram: all of them within one bucket.
-fn all_in(sample: &mut MetricSample, name: &str, count: f64, bound: &str) {
+/// Sets a histogram to `count` observations, all in the bucket that ends at `bound`.
+fn fill_histogram(sample: &mut MetricSample, name: &str, count: f64, bound: &str) {
     let limit: f64 = bound.parse().unwrap();
     for le in ["0.001", "0.008", "0.064", "0.128", "0.512", "2.048", "+Inf"] {
-        let at: f64 = le.parse().unwrap_or(f64::INFINITY);
-        let value = if at >= limit { count } else { 0.0 };
+        let upper_bound: f64 = le.parse().unwrap_or(f64::INFINITY);
+        let value = if upper_bound >= limit { count } else { 0.0 };
         sample
             .values
             .insert(format!("{name}_bucket{{le=\"{le}\"}}"), value);
@@ -214,9 +214,9 @@ const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 fn with_fsync(bound: &str, sampled: bool) -> Observation {
     let mut observation = cluster(3);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).metrics {
-        all_in(&mut value.now, FSYNC, 2000.0, bound);
+        fill_histogram(&mut value.now, FSYNC, 2000.0, bound);
         match (&mut value.before, sampled) {
-            (Some(before), true) => all_in(before, FSYNC, 1000.0, bound),
+            (Some(before), true) => fill_histogram(before, FSYNC, 1000.0, bound),
             (before, _) => *before = None,
         }
     }
@@ -224,7 +224,7 @@ fn with_fsync(bound: &str, sampled: bool) -> Observation {
 }
 
 #[test]
-fn a_slow_disk_in_steps() {
+fn severity_rises_with_fsync_latency() {
     for (bound, sampled, expected) in [
         ("0.008", true, None),
         ("0.064", true, Some(Severity::Info)),
@@ -249,7 +249,7 @@ fn a_slow_disk_in_steps() {
 }
 
 #[test]
-fn a_disk_that_is_only_worth_a_word_explains_nothing_worse() {
+fn a_slightly_slow_disk_does_not_hide_leader_changes() {
     for (bound, expected) in [
         ("0.064", vec!["leader-changes", "disk-slow"]),
         ("0.128", vec!["disk-slow"]),
@@ -280,7 +280,7 @@ fn rates_are_not_taken_across_a_restart() {
 }
 
 #[test]
-fn figures_and_their_near_misses() {
+fn metrics_are_reported_only_beyond_their_thresholds() {
     for (series, before, now, expected) in [
         ("etcd_server_leader_changes_seen_total", 1.0, 4.0, None),
         (
@@ -336,7 +336,7 @@ fn figures_and_their_near_misses() {
 }
 
 #[test]
-fn a_slow_way_names_the_peer() {
+fn a_slow_round_trip_names_the_peer() {
     let mut observation = cluster(3);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).metrics {
         for (le, count) in [("0.1024", 0.0), ("0.2048", 2.0), ("+Inf", 2.0)] {
@@ -354,7 +354,7 @@ fn a_slow_way_names_the_peer() {
 }
 
 #[test]
-fn the_way_to_etcd() {
+fn an_error_on_every_endpoint_is_an_access_finding() {
     for (kind, expected) in [
         (
             ProbeErrorKind::ClientCertificate,
@@ -383,7 +383,7 @@ fn the_way_to_etcd() {
 }
 
 #[test]
-fn one_member_that_speaks_differently_is_its_own_fault() {
+fn a_protocol_error_on_one_member_is_a_member_finding() {
     for (kind, expected) in [
         (ProbeErrorKind::ClientCertificate, "member-tls"),
         (ProbeErrorKind::Tls, "member-tls"),
@@ -427,7 +427,7 @@ fn etcdctl_commands_carry_the_flags_that_etcdctl_knows() {
 }
 
 #[test]
-fn pages_that_say_no() {
+fn a_failing_readyz_is_reported_but_a_missing_one_is_not() {
     let mut observation = cluster(3);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).http_readyz {
         value.healthy = false;
@@ -470,7 +470,7 @@ fn processes_that_ran_out_of_memory_or_restart_often() {
 }
 
 #[test]
-fn a_process_that_no_list_names() {
+fn an_unlisted_process_is_reported() {
     let mut observation = cluster(3);
     let mut stray = member(4, &[]);
     stray.listed = None;
@@ -488,7 +488,7 @@ fn two_healthy_members_without_a_connection() {
     for (remote, active, expected) in [
         (2, 0.0, Some("peer-disconnected")),
         (2, 1.0, None),
-        // Somebody who is no member any more.
+        // This peer is no longer a member.
         (9, 0.0, None),
     ] {
         let mut observation = cluster(3);
@@ -516,7 +516,7 @@ fn a_disk_that_keeps_a_member_from_answering_is_the_cause() {
 }
 
 #[test]
-fn a_connection_that_breaks_is_told() {
+fn a_dropped_connection_is_reported() {
     let mut observation = cluster(3);
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::Other);
@@ -558,7 +558,7 @@ fn storage_versions() {
     }
     assert_eq!(top(observation.clone()), "storage-version-skew");
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).status {
-        // 3.5 does not tell one.
+        // etcd 3.5 reports no storage version.
         value.storage_version = String::new();
     }
     assert_eq!(findings(observation), []);

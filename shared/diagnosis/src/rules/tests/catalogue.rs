@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests that every rule has a unique id and a complete description.
+
 use std::collections::BTreeSet;
 
 use crate::rules::catalogue;

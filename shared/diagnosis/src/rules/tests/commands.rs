@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Remedies as they are pasted: with the access in use, and right for whatever runs the member.
+//! Tests that the commands in remedies carry the access flags and suit the member's runtime.
 
 use crate::model::{
     Distribution, EtcdPlace, Finding, KubernetesObservation, Observation, ProbeErrorKind,
@@ -15,7 +15,7 @@ fn with_flags(flags: &[&str]) -> Observation {
     observation
 }
 
-/// Etcd in the pods of this maker.
+/// Makes every member run in a pod of this distribution.
 fn in_pods(observation: &mut Observation, source: Distribution) {
     for member in &mut observation.members {
         let process = member.process.as_mut().unwrap();
@@ -39,7 +39,7 @@ fn commands(observation: Observation) -> Vec<String> {
     found.remove(0).remedy.commands
 }
 
-const KUBE: &[&str] = &[
+const KUBE_FLAGS: &[&str] = &[
     "--kubeconfig /me/prod",
     "--context prod",
     "--namespace etcd",
@@ -47,12 +47,12 @@ const KUBE: &[&str] = &[
     "--kube-insecure-skip-tls-verify",
     "--cacert /pki/ca.pem",
 ];
-const OF_KUBE: &str =
+const KUBECTL_PREFIX: &str =
     "kubectl --kubeconfig /me/prod --context prod --user admin --insecure-skip-tls-verify";
 
 #[test]
-fn kubectl_speaks_to_the_cluster_in_use() {
-    let mut observation = with_flags(KUBE);
+fn kubectl_commands_carry_the_kubeconfig_flags() {
+    let mut observation = with_flags(KUBE_FLAGS);
     in_pods(&mut observation, Distribution::Kubeadm);
     let flags = &mut at(&mut observation, 2)
         .process
@@ -70,22 +70,22 @@ fn kubectl_speaks_to_the_cluster_in_use() {
     assert_eq!(
         Commands(&observation).etcdctl(Some(id(2)), "alarm list"),
         format!(
-            "{OF_KUBE} exec --namespace kube-system etcd-n2 -- etcdctl --cacert=/pki/ca.crt \
+            "{KUBECTL_PREFIX} exec --namespace kube-system etcd-n2 -- etcdctl --cacert=/pki/ca.crt \
              --cert=/pki/server.crt --key=/pki/server.key alarm list"
         )
     );
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = ProcessState::Restarting;
-    // Of a dead container kubectl shows the last life; there may be none before it.
+    // For a stopped container, kubectl shows the last run. There may be no run before that.
     assert_eq!(
         commands(observation)[0],
-        format!("{OF_KUBE} logs --namespace kube-system etcd-n2 --tail 100")
+        format!("{KUBECTL_PREFIX} logs --namespace kube-system etcd-n2 --tail 100")
     );
 }
 
 #[test]
-fn a_docker_context_is_named_for_it_has_the_certificates() {
+fn docker_commands_use_the_context_for_its_certificates() {
     let observation = with_flags(&["--docker-context prod"]);
     assert_eq!(
         Commands(&observation).etcdctl(Some(id(2)), "alarm list"),
@@ -95,7 +95,7 @@ fn a_docker_context_is_named_for_it_has_the_certificates() {
 
 /// On a node only its own member has a process.
 #[test]
-fn each_member_is_asked_itself_also_where_no_process_of_it_is_seen() {
+fn a_backup_uses_the_members_endpoint_even_without_a_visible_process() {
     let mut observation = with_flags(&[]);
     observation.access.via = Via::Local;
     for index in 1..=3 {
@@ -148,7 +148,7 @@ fn on_a_node_the_certificate_of_its_stopped_container_serves_for_the_others() {
 }
 
 #[test]
-fn a_name_from_the_cluster_is_one_word_of_the_command() {
+fn member_names_are_shell_quoted() {
     let mut observation = cluster(3);
     let member = at(&mut observation, 2);
     crash_loop(
@@ -165,7 +165,7 @@ fn a_name_from_the_cluster_is_one_word_of_the_command() {
     assert!(command.starts_with(wanted), "{command}");
 }
 
-fn broken(source: Distribution) -> Finding {
+fn corrupt_member_finding(source: Distribution) -> Finding {
     let mut observation = cluster(3);
     in_pods(&mut observation, source);
     observation.access.via = crate::model::Via::Endpoints;
@@ -177,19 +177,19 @@ fn broken(source: Distribution) -> Finding {
 }
 
 #[test]
-fn the_distribution_s_own_procedure_stands_for_a_replacement_that_is_not_ours() {
-    let ours = |finding: &Finding| {
+fn a_managed_member_gets_the_procedure_of_its_distribution() {
+    let advises_plugin = |finding: &Finding| {
         let mut commands = finding.remedy.commands.iter();
         commands.any(|command| command.contains("etcd-replace"))
     };
-    assert!(ours(&broken(Distribution::Kubeadm)));
-    assert!(broken(Distribution::Rke2).remedy.commands[0].ends_with("--ssh '{address}'"));
+    assert!(advises_plugin(&corrupt_member_finding(Distribution::Kubeadm)));
+    assert!(corrupt_member_finding(Distribution::Rke2).remedy.commands[0].ends_with("--ssh '{address}'"));
     for (source, words) in [
         (Distribution::OpenShift, "etcd operator"),
         (Distribution::Operator, "volume claim"),
     ] {
-        let finding = broken(source);
-        assert!(!ours(&finding), "{source:?}");
+        let finding = corrupt_member_finding(source);
+        assert!(!advises_plugin(&finding), "{source:?}");
         assert!(
             finding.remedy.text.contains(words),
             "{source:?}: {finding:?}"
@@ -224,7 +224,7 @@ fn a_node_that_fails_with_its_member_is_reached_over_ssh() {
 }
 
 #[test]
-fn nobody_is_told_to_start_what_would_make_a_cluster_of_one() {
+fn no_start_is_advised_with_force_new_cluster() {
     for down in [1, 2] {
         let mut observation = cluster(3);
         for index in 3 - down..3 {
@@ -257,8 +257,8 @@ fn a_kubelet_s_container_gets_no_restart_policy_of_its_own() {
 }
 
 #[test]
-fn a_snapshot_comes_here_and_nothing_of_it_stays_with_the_member() {
-    let of = |observation: &Observation| {
+fn a_snapshot_is_downloaded_and_its_remote_copy_is_cleared() {
+    let snapshot_commands = |observation: &Observation| {
         let id = observation.members[1].id();
         Commands(observation).snapshot(id, "/s/a.db".as_ref())
     };
@@ -272,7 +272,7 @@ fn a_snapshot_comes_here_and_nothing_of_it_stays_with_the_member() {
         "empty=$(mktemp) && docker -H unix:///a cp \"$empty\" etcd:/a.db && rm \"$empty\"",
         "kubectl etcd-health db /s/a.db",
     ];
-    assert_eq!(of(&observation), in_container);
+    assert_eq!(snapshot_commands(&observation), in_container);
 
     let flags = &mut at(&mut observation, 2)
         .process
@@ -289,7 +289,7 @@ fn a_snapshot_comes_here_and_nothing_of_it_stays_with_the_member() {
         "sudo rm /var/lib/etcd/a.db",
         "kubectl etcd-health db /s/a.db",
     ];
-    assert_eq!(of(&observation), in_pod);
+    assert_eq!(snapshot_commands(&observation), in_pod);
 
     observation.access.flags = vec!["--cert /c".to_owned(), "--user root".to_owned()];
     let from_here = [
@@ -298,5 +298,5 @@ fn a_snapshot_comes_here_and_nothing_of_it_stays_with_the_member() {
          etcdctl snapshot save /s/a.db",
         "kubectl etcd-health db /s/a.db",
     ];
-    assert_eq!(of(&observation), from_here);
+    assert_eq!(snapshot_commands(&observation), from_here);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Alarms, divergence, space.
+//! Tests the rules for alarms, diverged data and database size.
 
 use crate::model::{
     Alarm, AlarmKind, Finding, MemberId, Observation, Probe, ProbeErrorKind, Severity, Status,
@@ -36,7 +36,7 @@ fn the_minority_of_differing_hashes_is_named() {
             .cause
             .contains("the data of etcd-n3 differs from the majority (etcd-n1, etcd-n2)")
     );
-    // In the container alone it would be gone with it.
+    // The snapshot is copied out, because it would be lost with the container.
     let steps = Vec::from_iter(finding.remedy.commands[0].split(" &&\n"));
     assert!(steps[0].ends_with("snapshot save /etcd-n3.snapshot"));
     assert_eq!(
@@ -78,7 +78,7 @@ fn without_a_majority_nobody_is_blamed() {
             .iter()
             .any(|c| c.contains("etcd-replace node"))
     );
-    // Two of five against one of five: two do not answer, so three of five are not known.
+    // Two members agree, one differs and two do not answer, so no three are known to agree.
     let mut observation = with_hashes(5, &[(3, 7)]);
     for index in [4, 5] {
         silence(
@@ -115,7 +115,7 @@ fn hashes_of_other_compactions_or_revisions_are_not_compared() {
 }
 
 #[test]
-fn a_hash_that_failed_is_no_agreement() {
+fn a_failed_hash_request_blocks_the_replacement() {
     let mut observation = cluster(3);
     crash_loop(
         at(&mut observation, 2),
@@ -150,7 +150,7 @@ fn nospace_advises_defrag() {
 }
 
 #[test]
-fn the_quota_and_the_health_page_are_echoes_of_the_alarm() {
+fn quota_and_health_page_findings_merge_into_the_alarm() {
     let mut observation = with_alarm(id(2), AlarmKind::NoSpace);
     set_size(&mut observation, 2, 2040, 2030, 0);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).http_health {
@@ -175,13 +175,13 @@ fn an_alarm_of_a_removed_member_may_be_disarmed_only_where_hashes_agree() {
     let mut unknown = observation.clone();
     at(&mut unknown, 2).hash_kv = Probe::NotTried;
     assert!(findings(unknown)[0].remedy.commands.is_empty());
-    // One that does not answer may hold anything.
+    // A member that does not answer may hold different data.
     let mut silent = observation;
     silence(at(&mut silent, 2), ProbeErrorKind::DialTimeout);
     assert!(!disarms(&findings(silent)));
 }
 
-/// What a person pastes to ask this member.
+/// Returns the expected etcdctl command for this member.
 fn etcdctl(index: usize, arguments: &str) -> String {
     format!("docker -H ssh://root@10.0.0.{index} exec --env ETCDCTL_API=3 etcd etcdctl {arguments}")
 }
@@ -230,7 +230,7 @@ fn an_alarm_is_not_hidden_by_what_else_is_wrong_with_its_member() {
 }
 
 #[test]
-fn corrupt_is_an_echo_of_the_hashes_that_show_it() {
+fn a_corrupt_alarm_merges_into_the_hash_mismatch() {
     assert_eq!(
         top(with_alarm(MemberId(0), AlarmKind::Corrupt)),
         "alarm-corrupt"
@@ -259,13 +259,13 @@ fn set_status(observation: &mut Observation, index: usize, change: impl Fn(&mut 
 }
 
 #[test]
-fn the_quota_in_steps() {
+fn severity_rises_with_quota_usage() {
     for (mib, quota, expected) in [
         (1600, 0, None),
         (1640, 0, Some(Severity::Warning)),
         (1940, 0, Some(Severity::Warning)),
         (1950, 0, Some(Severity::Critical)),
-        // 3.6 tells its quota.
+        // etcd 3.6 reports its quota.
         (1950, 8192, None),
         (1950, -1, None),
         (6600, 8192, Some(Severity::Warning)),
@@ -308,7 +308,7 @@ fn a_guessed_quota_is_never_critical() {
 }
 
 #[test]
-fn the_quota_of_the_flags_counts_where_nothing_else_tells() {
+fn the_quota_flag_is_used_if_etcd_reports_no_quota() {
     let mut observation = cluster(3);
     set_size(&mut observation, 2, 1950, 1950, 0);
     let flags = &mut at(&mut observation, 2)
@@ -353,7 +353,7 @@ fn lag_leader_and_term() {
         ),
         (|s| s.raft_applied_index = 45_000, None),
         (|s| s.raft_applied_index = 44_999, Some("applied-lag")),
-        // 3.3 does not tell it.
+        // etcd 3.3 reports no applied index.
         (|s| s.raft_applied_index = 0, None),
         (|s| s.leader = MemberId(0), Some("no-leader")),
         (|s| s.leader = id(2), Some("leaders-differ")),
@@ -371,7 +371,7 @@ fn lag_leader_and_term() {
     }
 }
 
-/// The last good copy is not rewritten, and nobody stands still while another one is missing.
+/// The last good copy is not rewritten, and no member is paused while another is down.
 #[test]
 fn nothing_is_defragmented_while_a_member_is_missing() {
     let mut observation = cluster(3);
@@ -384,7 +384,7 @@ fn nothing_is_defragmented_while_a_member_is_missing() {
 }
 
 #[test]
-fn beside_others_on_its_machine_a_member_is_asked_at_its_own_port() {
+fn etcdctl_gets_the_endpoint_for_a_non_default_port() {
     let mut observation = cluster(3);
     at(&mut observation, 2).endpoint = Some("https://10.0.0.2:22379".to_owned());
     let command = Commands(&observation).etcdctl(Some(id(2)), "alarm list");

@@ -10,7 +10,7 @@ use crate::quota::{Room, parse_size};
 use crate::testing::*;
 use crate::view::ClusterView;
 
-fn change(observation: &mut Observation, index: usize, edit: impl Fn(&mut Status)) {
+fn edit_status(observation: &mut Observation, index: usize, edit: impl Fn(&mut Status)) {
     if let Probe::Answered { value, .. } = &mut at(observation, index).status {
         edit(value);
     }
@@ -21,7 +21,7 @@ fn blockers(observation: &Observation) -> Vec<RefusalId> {
     blockers.iter().map(|blocker| blocker.id).collect()
 }
 
-fn raise(observation: &mut Observation, kind: AlarmKind) {
+fn raise_alarm(observation: &mut Observation, kind: AlarmKind) {
     for member in &mut observation.members {
         member.alarms = answered(vec![Alarm {
             member_id: id(2),
@@ -33,7 +33,7 @@ fn raise(observation: &mut Observation, kind: AlarmKind) {
 #[test]
 fn every_voter_must_be_healthy_apart_from_nospace() {
     let mut observation = cluster(3);
-    raise(&mut observation, AlarmKind::NoSpace);
+    raise_alarm(&mut observation, AlarmKind::NoSpace);
     assert_eq!(blockers(&observation), []);
     silence(at(&mut observation, 3), ProbeErrorKind::Refused);
     assert_eq!(blockers(&observation), [RefusalId::MemberUnhealthy]);
@@ -54,7 +54,7 @@ fn every_voter_must_be_healthy_apart_from_nospace() {
 #[test]
 fn a_corrupt_alarm_blocks() {
     let mut observation = cluster(3);
-    raise(&mut observation, AlarmKind::Corrupt);
+    raise_alarm(&mut observation, AlarmKind::Corrupt);
     assert!(blockers(&observation).contains(&RefusalId::CorruptSurvivor));
 }
 
@@ -74,7 +74,7 @@ fn a_defect_blocks_only_where_it_applies() {
     ] {
         let mut observation = cluster(3);
         at(&mut observation, 2).process.as_mut().unwrap().kind = ProcessKind::Pod;
-        change(&mut observation, 2, |status| {
+        edit_status(&mut observation, 2, |status| {
             status.version = version.to_owned();
             status.raft_applied_index -= lag;
             status.db_size_in_use_bytes += gib << 30;
@@ -93,11 +93,11 @@ fn the_only_copy_is_not_rewritten_without_a_snapshot() {
 }
 
 /// A cluster with the alarm, whose databases fill a quota of so many GiB.
-fn full(gib: i64) -> Observation {
+fn full_cluster(gib: i64) -> Observation {
     let mut observation = cluster(3);
-    raise(&mut observation, AlarmKind::NoSpace);
+    raise_alarm(&mut observation, AlarmKind::NoSpace);
     for index in 1..=3 {
-        change(&mut observation, index, |it| {
+        edit_status(&mut observation, index, |it| {
             it.db_size_quota_bytes = gib << 30;
             (it.db_size_bytes, it.db_size_in_use_bytes) = ((gib << 30) + 4096, gib << 30);
         });
@@ -123,7 +123,7 @@ fn advice(observation: &Observation) -> Vec<String> {
 fn the_alarm_stays_while_any_member_is_nearly_full() {
     let mut observation = cluster(3);
     assert_eq!(ClusterView::new(&observation).over_quota(None, None), None);
-    change(&mut observation, 3, |it| it.db_size_bytes = 1900 << 20);
+    edit_status(&mut observation, 3, |it| it.db_size_bytes = 1900 << 20);
     let view = ClusterView::new(&observation);
     assert!(view.over_quota(None, None).unwrap().commands[0].contains("--quota 4GiB"));
     assert_eq!(
@@ -138,7 +138,7 @@ fn a_larger_quota_is_advised_only_for_live_data() {
         "kubectl etcd-replace defrag",
         "kubectl delete reports --all",
     );
-    let (mut observation, raise) = (full(2), "kubectl etcd-replace defrag --quota 4GiB");
+    let (mut observation, raise) = (full_cluster(2), "kubectl etcd-replace defrag --quota 4GiB");
     assert_eq!(advice(&observation), [defrag]);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).hash_kv {
         value.compact_revision = header(1).revision - 1;
@@ -160,7 +160,7 @@ fn a_larger_quota_is_advised_only_for_live_data() {
 #[test]
 fn the_advised_quota_is_accepted() {
     for (gib, advised) in [(2, "4GiB"), (6, "8GiB"), (8, "11GiB")] {
-        let observation = full(gib);
+        let observation = full_cluster(gib);
         let view = ClusterView::new(&observation);
         assert!(view.over_quota(None, None).unwrap().commands[0].contains(advised));
         assert_eq!(view.quota_blocker(parse_size(advised).unwrap()), None);
@@ -175,11 +175,11 @@ fn a_quota_that_cannot_work_is_refused() {
             .unwrap()
             .id
     };
-    let mut observation = full(2);
+    let mut observation = full_cluster(2);
     for size in ["4", "2GB", "2.1Gi"] {
         assert_eq!(blocker(&observation, size), RefusalId::QuotaTooSmall);
     }
-    change(&mut observation, 3, |it| it.db_size_quota_bytes = -1);
+    edit_status(&mut observation, 3, |it| it.db_size_quota_bytes = -1);
     assert_eq!(blocker(&observation, "4G"), RefusalId::CannotRaiseQuota);
     at(&mut observation, 2).process = None;
     assert_eq!(blocker(&observation, "4G"), RefusalId::NodeUnreachable);
@@ -199,7 +199,7 @@ fn a_quota_that_cannot_work_is_refused() {
 
 #[test]
 fn the_growth_must_fit_the_disk_and_the_memory() {
-    let observation = full(2);
+    let observation = full_cluster(2);
     for (disk, available, limit, expected) in [
         (3, Some(2), Some(4), None),
         (3, None, None, None),
@@ -247,7 +247,7 @@ fn only_k3s_may_exit_during_a_pause_of_ten_seconds() {
     {
         let mut observation = cluster(1);
         observation.access.distribution = Some(distribution);
-        change(&mut observation, 1, |it| {
+        edit_status(&mut observation, 1, |it| {
             it.db_size_in_use_bytes = megabytes * 1_000_000
         });
         let view = ClusterView::new(&observation);
@@ -262,6 +262,6 @@ fn different_data_blocks_unless_the_alarm_blocks_its_repair() {
         value.hash ^= 1;
     }
     assert_eq!(blockers(&observation), [RefusalId::HashUnequal]);
-    raise(&mut observation, AlarmKind::NoSpace);
+    raise_alarm(&mut observation, AlarmKind::NoSpace);
     assert_eq!(blockers(&observation), []);
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The faults of the lab, with the logs that the lab recorded of them: each must have its own
-//! cause on top (docs/development/lab.md has the table), on 3.4.23 and on 3.5.16.
+//! Replays the logs that the test lab recorded for each injected fault, on 3.4.23 and 3.5.16. The
+//! first finding must name the fault's cause. docs/development/lab.md lists the faults.
 
 use crate::model::{
     Alarm, AlarmKind, ClusterId, MemberId, MemberObservation, Observation, Probe, ProbeErrorKind,
@@ -30,7 +30,7 @@ fn with_log(member: &mut MemberObservation, lines: &[String]) {
 }
 
 /// The lab's cluster with a fault at etcd-n3: its log and a healthy member's are the recorded ones.
-fn lab(version: &str, fault: &str, shape: Shape) -> Observation {
+fn cluster_with_fault(version: &str, fault: &str, apply_symptoms: ApplySymptoms) -> Observation {
     let mut observation = cluster(3);
     for member in &mut observation.members {
         if let Probe::Answered { value, .. } = &mut member.status {
@@ -48,11 +48,11 @@ fn lab(version: &str, fault: &str, shape: Shape) -> Observation {
     }
     let peer = recorded(version, &format!("{fault}.peer"));
     with_log(at(&mut observation, 1), &peer);
-    shape(&mut observation);
+    apply_symptoms(&mut observation);
     observation
 }
 
-type Shape = fn(&mut Observation);
+type ApplySymptoms = fn(&mut Observation);
 
 /// The container is started over and over, or has just been started.
 fn crash_loops(observation: &mut Observation) {
@@ -97,8 +97,8 @@ fn hangs(observation: &mut Observation) {
     silence(at(observation, 3), ProbeErrorKind::NoAnswer);
 }
 
-/// What etcd-n3 answers comes from another cluster.
-fn elsewhere(observation: &mut Observation) {
+/// etcd-n3 responds as a member of another cluster.
+fn in_other_cluster(observation: &mut Observation) {
     let member = at(observation, 3);
     let own = MemberId(0xbad3);
     if let Probe::Answered { value, .. } = &mut member.status {
@@ -116,12 +116,12 @@ fn elsewhere(observation: &mut Observation) {
 }
 
 fn mismatched(observation: &mut Observation) {
-    elsewhere(observation);
+    in_other_cluster(observation);
     isolate(at(observation, 3));
     unstarted(observation);
 }
 
-fn forced(observation: &mut Observation) {
+fn set_force_new_cluster(observation: &mut Observation) {
     let process = at(observation, 3).process.as_mut().unwrap();
     process
         .config
@@ -129,9 +129,9 @@ fn forced(observation: &mut Observation) {
         .insert("force-new-cluster".to_owned(), "true".to_owned());
 }
 
-/// etcd-n3 is a cluster of one, the recorded peer was thrown out.
-fn fired(observation: &mut Observation) {
-    forced(observation);
+/// etcd-n3 has become a single-member cluster, which removed the other two members.
+fn restarted_with_force_new_cluster(observation: &mut Observation) {
+    set_force_new_cluster(observation);
     at(observation, 3).member_list = answered(vec![listed(3)]);
     for index in [1, 2] {
         let member = at(observation, index);
@@ -190,7 +190,7 @@ fn diverged(observation: &mut Observation) {
     }
 }
 
-fn certificate_of(observation: &mut Observation, kind: ProbeErrorKind) {
+fn break_certificate(observation: &mut Observation, kind: ProbeErrorKind) {
     let member = at(observation, 3);
     let (client, peer) = (member.client_tls.clone(), member.peer_tls.clone());
     silence(member, kind);
@@ -234,8 +234,8 @@ fn stop(observation: &mut Observation, count: usize) {
     }
 }
 
-/// Fault, its shape, and the top finding on 3.4.23 and on 3.5.16.
-const FAULTS: &[(&str, Shape, [&str; 2])] = &[
+/// Each fault's name, its symptoms, and the top finding on 3.4.23 and on 3.5.16.
+const FAULTS: &[(&str, ApplySymptoms, [&str; 2])] = &[
     ("multiref", crash_loops, ["db-multiref"; 2]),
     ("page-oob", crash_loops, ["db-oob", "db-pageid"]),
     ("page-beyond-end", crash_loops, ["db-sigbus"; 2]),
@@ -262,15 +262,15 @@ const FAULTS: &[(&str, Shape, [&str; 2])] = &[
         crash_loops_unstarted,
         ["name-not-in-list"; 2],
     ),
-    ("foreign-single-member", elsewhere, ["foreign-cluster"; 2]),
+    ("foreign-single-member", in_other_cluster, ["foreign-cluster"; 2]),
     (
         "leftover-force-new-cluster",
-        forced,
+        set_force_new_cluster,
         ["force-new-cluster-left"; 2],
     ),
     (
         "force-new-cluster-fired",
-        fired,
+        restarted_with_force_new_cluster,
         ["force-new-cluster-left"; 2],
     ),
     (
@@ -288,12 +288,12 @@ const FAULTS: &[(&str, Shape, [&str; 2])] = &[
     ("diverged-data", diverged, ["hash-mismatch"; 2]),
     (
         "cert-expired",
-        |o| certificate_of(o, ProbeErrorKind::CertificateExpired),
+        |o| break_certificate(o, ProbeErrorKind::CertificateExpired),
         ["cert-expired"; 2],
     ),
     (
         "cert-foreign",
-        |o| certificate_of(o, ProbeErrorKind::UnknownCa),
+        |o| break_certificate(o, ProbeErrorKind::UnknownCa),
         ["cert-foreign"; 2],
     ),
     ("node-link-down", unreachable, ["member-unreachable"; 2]),
@@ -307,9 +307,9 @@ const FAULTS: &[(&str, Shape, [&str; 2])] = &[
 #[test]
 fn every_fault_of_the_lab_has_its_cause_on_top() {
     let mut wrong = Vec::new();
-    for (fault, shape, tops) in FAULTS {
-        for (version, expected) in VERSIONS.iter().zip(tops) {
-            let assessment = assess(lab(version, fault, *shape));
+    for (fault, apply_symptoms, expected_ids) in FAULTS {
+        for (version, expected) in VERSIONS.iter().zip(expected_ids) {
+            let assessment = assess(cluster_with_fault(version, fault, *apply_symptoms));
             let got = ids(&assessment).first().copied().unwrap_or("nothing");
             if got != *expected {
                 wrong.push(format!("{fault} on {version}: {got}, not {expected}"));
@@ -319,13 +319,13 @@ fn every_fault_of_the_lab_has_its_cause_on_top() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// One cause is one finding: beside it only what is information about the whole cluster.
+/// One cause gives one finding. Any other findings are only informational.
 #[test]
-fn the_echoes_of_a_fault_are_beneath_it() {
-    let mut loud = Vec::new();
-    for (fault, shape, _) in FAULTS {
+fn the_consequences_of_a_fault_merge_into_one_finding() {
+    let mut unmerged = Vec::new();
+    for (fault, apply_symptoms, _) in FAULTS {
         for version in VERSIONS {
-            let assessment = assess(lab(version, fault, *shape));
+            let assessment = assess(cluster_with_fault(version, fault, *apply_symptoms));
             let also: Vec<_> = ids(&assessment)
                 .into_iter()
                 .skip(1)
@@ -336,18 +336,18 @@ fn the_echoes_of_a_fault_are_beneath_it() {
             // Each stopped member is a finding of its own beneath the lost quorum.
             let stopped = also.iter().all(|id| *id == "process-exited");
             if !also.is_empty() && !stopped {
-                loud.push(format!("{fault} on {version}: {also:?}"));
+                unmerged.push(format!("{fault} on {version}: {also:?}"));
             }
         }
     }
-    assert!(loud.is_empty(), "{loud:#?}");
+    assert!(unmerged.is_empty(), "{unmerged:#?}");
 }
 
 #[test]
 fn verdicts_of_the_faults() {
-    for (fault, shape, _) in FAULTS {
+    for (fault, apply_symptoms, _) in FAULTS {
         for version in VERSIONS {
-            let verdict = assess(lab(version, fault, *shape)).verdict;
+            let verdict = assess(cluster_with_fault(version, fault, *apply_symptoms)).verdict;
             let expected = match *fault {
                 "two-down" | "three-down" => Verdict::QuorumLost,
                 "slow-disk" => Verdict::Warning,

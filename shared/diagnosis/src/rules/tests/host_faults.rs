@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the advice for a data directory with the wrong owner, and for a full disk.
+
 use crate::blockers::would_fail;
 use crate::model::{
     DiskEntry, EtcdConfig, FileAccess, FileSystem, Finding, HostFacts, Ownership, ProcessState,
@@ -69,7 +71,7 @@ fn a_system_directory_keeps_its_owner() {
 }
 
 #[test]
-fn what_fills_the_disk_is_named_but_no_command_touches_it() {
+fn the_largest_files_are_listed_but_not_deleted() {
     let system = FileSystem {
         mount_point: "/d".to_owned(),
         total_bytes: 2 << 30,
@@ -93,7 +95,7 @@ fn what_fills_the_disk_is_named_but_no_command_touches_it() {
 }
 
 #[test]
-fn a_recovery_begins_with_an_owner_that_no_log_has_reported() {
+fn a_wrong_owner_is_corrected_first_even_without_a_logged_error() {
     let mut observation = cluster(3);
     for index in 1..=3 {
         crash_loop(at(&mut observation, index), &[]);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the rules for unexpected ids, split clusters and leftover flags.
+
 use crate::model::{
     AccessReport, ClusterId, EtcdConfig, MemberId, MemberObservation, Probe, Severity, Verdict,
 };
@@ -18,7 +20,7 @@ fn config(flags: &[(&str, &str)]) -> EtcdConfig {
 
 /// Ids that etcd 3.4.23 itself printed for these flags ("starting member … in cluster …").
 #[test]
-fn ids_are_those_that_etcd_makes() {
+fn bootstrap_ids_match_those_of_real_etcd() {
     let alone = config(&[
         ("name", "m1"),
         ("initial-cluster", "m1=http://127.0.0.1:12380"),
@@ -57,8 +59,8 @@ fn names_and_order_are_no_part_of_the_ids() {
     assert_eq!(two_urls["a"], ["http://x:1", "http://x:2"]);
 }
 
-/// Everything the member says carries this cluster id.
-fn in_cluster(member: &mut MemberObservation, cluster: ClusterId, own: MemberId) {
+/// Makes the member's status and reads report these ids.
+fn set_response_ids(member: &mut MemberObservation, cluster: ClusterId, own: MemberId) {
     if let Probe::Answered { value, .. } = &mut member.status {
         value.header.cluster_id = cluster;
         value.header.member_id = own;
@@ -76,7 +78,7 @@ fn in_cluster(member: &mut MemberObservation, cluster: ClusterId, own: MemberId)
 fn a_cluster_of_one_at_the_members_address_is_not_healthy() {
     let mut observation = cluster(3);
     let member = at(&mut observation, 2);
-    in_cluster(member, ClusterId(0xbad), MemberId(0xbad2));
+    set_response_ids(member, ClusterId(0xbad), MemberId(0xbad2));
     member.member_list = answered(vec![listed(2)]);
     let assessment = assess(observation);
     assert_eq!(ids(&assessment), ["foreign-cluster"]);
@@ -95,15 +97,15 @@ fn a_cluster_of_one_at_the_members_address_is_not_healthy() {
 
 #[test]
 fn a_member_with_more_data_needs_a_choice_and_a_namesake_is_not_replaced() {
-    let mut stranger = cluster(3);
-    let member = at(&mut stranger, 2);
-    in_cluster(member, ClusterId(0xbad), MemberId(0xbad2));
-    let mut namesakes = stranger.clone();
+    let mut foreign = cluster(3);
+    let member = at(&mut foreign, 2);
+    set_response_ids(member, ClusterId(0xbad), MemberId(0xbad2));
+    let mut namesakes = foreign.clone();
     at(&mut namesakes, 3).listed.as_mut().unwrap().name = "etcd-n2".to_owned();
-    if let Probe::Answered { value, .. } = &mut at(&mut stranger, 2).linearizable_read {
+    if let Probe::Answered { value, .. } = &mut at(&mut foreign, 2).linearizable_read {
         value.header.revision = 5000;
     }
-    let choices = findings(stranger).remove(0).remedy.choices;
+    let choices = findings(foreign).remove(0).remedy.choices;
     assert!(
         choices[0]
             .text()
@@ -130,9 +132,9 @@ fn a_mismatch_is_explained_by_the_processs_own_flags() {
             "etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380",
         ),
     ];
-    let made = bootstrap_ids(&config(&flags)).unwrap();
+    let derived = bootstrap_ids(&config(&flags)).unwrap();
     let member = at(&mut observation, 2);
-    in_cluster(member, made.cluster, made.member.unwrap());
+    set_response_ids(member, derived.cluster, derived.member.unwrap());
     isolate(member);
     member.process.as_mut().unwrap().config = config(&flags);
     let assessment = assess(observation);
@@ -140,7 +142,7 @@ fn a_mismatch_is_explained_by_the_processs_own_flags() {
     assert_eq!(finding.id, "cluster-id-mismatch");
     assert!(finding.cause.contains(&format!(
         "{} is the id that its flags produce",
-        made.cluster
+        derived.cluster
     )));
     assert!(finding.evidence.iter().any(|e| {
         e.text
@@ -149,9 +151,9 @@ fn a_mismatch_is_explained_by_the_processs_own_flags() {
 }
 
 #[test]
-fn another_member_at_the_address_is_told_apart() {
+fn another_member_at_the_address_is_reported() {
     let mut observation = cluster(3);
-    in_cluster(at(&mut observation, 3), CLUSTER, id(2));
+    set_response_ids(at(&mut observation, 3), CLUSTER, id(2));
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).status {
         value.leader = LEADER;
     }
@@ -178,7 +180,7 @@ fn a_left_over_force_new_cluster_is_critical_on_a_survivor() {
 }
 
 #[test]
-fn on_a_broken_target_it_is_degraded() {
+fn force_new_cluster_on_a_broken_member_is_degraded() {
     let mut observation = with_flag(2, "force-new-cluster", "true");
     crash_loop(at(&mut observation, 2), &[]);
     let findings = findings(observation);
@@ -190,7 +192,7 @@ fn on_a_broken_target_it_is_degraded() {
 }
 
 #[test]
-fn force_new_cluster_that_has_done_its_work_is_seen() {
+fn force_new_cluster_that_removed_the_others_is_reported() {
     let mut observation = with_flag(1, "force-new-cluster", "true");
     for index in [2, 3] {
         let member = at(&mut observation, index);
@@ -209,7 +211,7 @@ fn force_new_cluster_that_has_done_its_work_is_seen() {
 }
 
 #[test]
-fn a_discovery_flag_is_told_without_its_token() {
+fn a_discovery_flag_is_reported_without_its_token() {
     let finding = &findings(with_flag(
         1,
         "discovery",
@@ -220,13 +222,13 @@ fn a_discovery_flag_is_told_without_its_token() {
 }
 
 #[test]
-fn a_stranger_that_answers_beside_the_cluster_is_never_healthy() {
+fn an_endpoint_of_another_cluster_is_reported() {
     let mut observation = cluster(3);
-    let mut stranger = member(4, &[listed(4), listed(5), listed(6)]);
-    stranger.listed = None;
-    stranger.process = None;
-    in_cluster(&mut stranger, ClusterId(0xbad), MemberId(0xbad4));
-    observation.members.push(stranger);
+    let mut foreign = member(4, &[listed(4), listed(5), listed(6)]);
+    foreign.listed = None;
+    foreign.process = None;
+    set_response_ids(&mut foreign, ClusterId(0xbad), MemberId(0xbad4));
+    observation.members.push(foreign);
     let assessment = assess(observation);
     assert_eq!(ids(&assessment), ["several-clusters"]);
     assert!(
@@ -265,7 +267,7 @@ fn a_lone_first_member_beside_a_silent_former_member_may_have_started_over() {
     let mut observation = cluster(2);
     let founded = crate::view::cluster_id([id(1)]);
     observation.cluster_id = Some(founded);
-    in_cluster(at(&mut observation, 1), founded, id(1));
+    set_response_ids(at(&mut observation, 1), founded, id(1));
     at(&mut observation, 2).listed = None;
     silence(
         at(&mut observation, 2),

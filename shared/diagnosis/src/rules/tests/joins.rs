@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the advice for a join or a replacement that was left unfinished.
+
 use crate::model::{
     HostFacts, Observation, Probe, ProbeErrorKind, ProcessState, StorageFacts, Verdict, Via,
 };
@@ -13,7 +15,7 @@ fn over_ssh(size: usize) -> Observation {
     observation
 }
 
-fn set(observation: &mut Observation, index: usize, flag: &str, value: &str) {
+fn set_flag(observation: &mut Observation, index: usize, flag: &str, value: &str) {
     let process = at(observation, index).process.as_mut().unwrap();
     process
         .config
@@ -22,15 +24,15 @@ fn set(observation: &mut Observation, index: usize, flag: &str, value: &str) {
 }
 
 /// The third member is stopped.
-fn stopped(is_empty: bool) -> Observation {
+fn with_stopped_member(is_empty: bool) -> Observation {
     let mut observation = over_ssh(3);
-    set(
+    set_flag(
         &mut observation,
         3,
         "advertise-client-urls",
         "https://10.0.0.3:2379",
     );
-    set(
+    set_flag(
         &mut observation,
         3,
         "initial-advertise-peer-urls",
@@ -54,7 +56,7 @@ fn advice(observation: Observation) -> Vec<String> {
     findings(observation).remove(0).remedy.commands
 }
 
-const NODE: &str = "kubectl etcd-replace node etcd-n3 --ssh first";
+const REPLACE_COMMAND: &str = "kubectl etcd-replace node etcd-n3 --ssh first";
 
 #[test]
 fn a_missing_voter_is_reached_like_the_member_that_names_it() {
@@ -76,7 +78,7 @@ fn a_missing_voter_is_reached_like_the_member_that_names_it() {
 fn an_unusable_address_in_old_settings_is_not_put_in_a_command() {
     for host in ["-v", "a b", "{address}", "localhost"] {
         let mut observation = over_ssh(2);
-        set(
+        set_flag(
             &mut observation,
             1,
             "initial-cluster",
@@ -90,7 +92,7 @@ fn an_unusable_address_in_old_settings_is_not_put_in_a_command() {
 fn a_cluster_that_was_made_smaller_gets_no_new_warning() {
     for size in [1, 3] {
         let mut observation = over_ssh(size);
-        set(
+        set_flag(
             &mut observation,
             1,
             "initial-cluster",
@@ -103,7 +105,7 @@ fn a_cluster_that_was_made_smaller_gets_no_new_warning() {
 
 #[test]
 fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() {
-    for (index, expected) in [(50_000, &[NODE][..]), (100, &[])] {
+    for (index, expected) in [(50_000, &[REPLACE_COMMAND][..]), (100, &[])] {
         let mut observation = over_ssh(3);
         let member = at(&mut observation, 3);
         member.listed.as_mut().unwrap().is_learner = true;
@@ -120,21 +122,21 @@ fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() 
 
 #[test]
 fn a_wiped_member_is_replaced_and_not_started() {
-    assert_eq!(advice(stopped(true)), [NODE]);
-    assert!(advice(stopped(false)).concat().ends_with("start etcd"));
+    assert_eq!(advice(with_stopped_member(true)), [REPLACE_COMMAND]);
+    assert!(advice(with_stopped_member(false)).concat().ends_with("start etcd"));
 }
 
 #[test]
 fn an_unstarted_entry_is_finished_or_cancelled() {
-    let mut observation = stopped(true);
+    let mut observation = with_stopped_member(true);
     let entry = at(&mut observation, 3).listed.as_mut().unwrap();
     (entry.name, entry.client_urls) = Default::default();
     let choices = findings(observation.clone()).remove(0).remedy.choices;
-    assert_eq!(choices[0].commands, [NODE]);
+    assert_eq!(choices[0].commands, [REPLACE_COMMAND]);
     assert!(choices[1].commands[0].contains("etcd-replace remove"));
 
     // The settings were copied from another node, so `node` would select that member.
-    set(&mut observation, 3, "name", "etcd-n1");
+    set_flag(&mut observation, 3, "name", "etcd-n1");
     let remedy = findings(observation).remove(0).remedy;
     assert!(
         remedy.text.starts_with("Set `--name=etcd-n3`"),
@@ -144,8 +146,8 @@ fn an_unstarted_entry_is_finished_or_cancelled() {
 
 #[test]
 fn an_unlisted_node_with_unknown_data_is_not_joined() {
-    for (is_empty, expected) in [(true, &[NODE][..]), (false, &[])] {
-        let mut observation = stopped(is_empty);
+    for (is_empty, expected) in [(true, &[REPLACE_COMMAND][..]), (false, &[])] {
+        let mut observation = with_stopped_member(is_empty);
         at(&mut observation, 3).listed = None;
         assert_eq!(advice(observation), expected);
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The log's cause on top of what is seen from outside. The lines are from live runs.
+//! Tests that a cause in a member's log outranks the external symptoms. The log lines come from
+//! real runs.
 
 use crate::model::{Finding, Observation, Probe, ProbeErrorKind, ProcessState, Severity};
 use crate::rules::assess;
@@ -18,14 +19,14 @@ const MULTIREF: &[&str] = &[
     "\t/go/pkg/mod/go.etcd.io/bbolt@v1.3.6/db.go:1056 +0xe5",
 ];
 
-/// What a survivor writes meanwhile.
+/// The lines that a healthy member logs while etcd-n2 is down.
 const SURVIVOR: &[&str] = &[
     "2026-11-22 07:41:44.012345 W | rafthttp: health check for peer a100000000000002 could not connect: dial tcp 10.0.0.2:2380: connect: connection refused",
     "2026-11-22 07:41:45.012345 W | rafthttp: health check for peer a100000000000002 could not connect: dial tcp 10.0.0.2:2380: connect: connection refused",
     "2026-11-22 07:41:46.012345 W | rafthttp: health check for peer a100000000000002 could not connect: dial tcp 10.0.0.2:2380: connect: connection refused",
 ];
 
-fn incident() -> Observation {
+fn with_corrupt_member() -> Observation {
     let mut observation = cluster(3);
     crash_loop(at(&mut observation, 2), MULTIREF);
     for index in [1, 3] {
@@ -39,8 +40,8 @@ fn incident() -> Observation {
 }
 
 #[test]
-fn the_incident_is_one_finding_with_all_that_shows_it() {
-    let assessment = assess(incident());
+fn a_corrupt_database_is_one_finding_with_all_its_evidence() {
+    let assessment = assess(with_corrupt_member());
     assert_eq!(ids(&assessment), ["db-multiref", "version-end-of-life"]);
     let finding = &assessment.findings[0];
     assert_eq!(finding.severity, Severity::Degraded);
@@ -76,14 +77,14 @@ fn the_incident_is_one_finding_with_all_that_shows_it() {
 
 #[test]
 fn a_second_broken_member_forbids_the_replacement() {
-    let mut observation = incident();
+    let mut observation = with_corrupt_member();
     isolate(at(&mut observation, 1));
     let member = at(&mut observation, 3);
     silence(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = ProcessState::Exited;
     let found = findings(observation);
     assert_eq!(found[0].id, "quorum-lost");
-    // The stopped one first; starting the damaged one is in vain.
+    // The advice names the stopped member, because the damaged one cannot start.
     assert!(
         found[0]
             .remedy
@@ -101,7 +102,7 @@ fn a_second_broken_member_forbids_the_replacement() {
     );
 }
 
-fn broken(log: &[&str]) -> Vec<Finding> {
+fn crash_loop_findings(log: &[&str]) -> Vec<Finding> {
     let mut observation = cluster(3);
     crash_loop(at(&mut observation, 2), log);
     findings(observation)
@@ -131,21 +132,21 @@ fn the_log_names_the_cause_in_either_format() {
             "perm",
         ),
     ] {
-        assert_eq!(broken(&[line])[0].id, expected, "{line}");
+        assert_eq!(crash_loop_findings(&[line])[0].id, expected, "{line}");
     }
 }
 
 #[test]
-fn an_end_that_nobody_knows_is_shown_as_it_is() {
+fn an_unknown_fatal_message_is_quoted() {
     let line = "2026-11-22 07:41:43.251403 C | etcdmain: the frobnicator is out of tune";
-    let finding = &broken(&[line])[0];
+    let finding = &crash_loop_findings(&[line])[0];
     assert_eq!(finding.id, "unlisted-fatal");
     assert_eq!(finding.evidence[0].text, "the frobnicator is out of tune");
     assert!(finding.remedy.commands.is_empty());
 }
 
 #[test]
-fn a_held_database_is_told_by_the_log() {
+fn a_locked_database_is_detected_from_the_log() {
     let mut observation = cluster(3);
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::NoAnswer);
@@ -163,7 +164,7 @@ fn a_held_database_is_told_by_the_log() {
 }
 
 #[test]
-fn what_kept_a_member_from_running_is_over_once_it_answers() {
+fn an_old_panic_is_ignored_once_the_member_responds() {
     let mut observation = cluster(3);
     set_log(at(&mut observation, 2), MULTIREF);
     assert_eq!(findings(observation), []);
@@ -182,7 +183,7 @@ fn an_old_hash_mismatch_in_the_log_yields_to_live_answers() {
 }
 
 #[test]
-fn complaints_about_nobody_sick_are_no_finding() {
+fn logged_errors_about_a_healthy_peer_are_ignored() {
     let mut observation = cluster(3);
     set_log(at(&mut observation, 1), SURVIVOR);
     assert_eq!(findings(observation), []);
@@ -205,7 +206,7 @@ fn a_silent_member_is_not_blamed_for_its_complaints() {
 }
 
 #[test]
-fn two_sick_members_each_get_their_own_complaints() {
+fn a_peer_error_is_attached_only_to_the_member_that_it_names() {
     let mut observation = cluster(5);
     crash_loop(at(&mut observation, 2), MULTIREF);
     let other = at(&mut observation, 3);
@@ -255,14 +256,14 @@ fn slow_fsyncs_in_the_log_of_a_healthy_member_are_a_warning() {
 #[test]
 fn a_mismatch_in_the_log_is_explained_by_the_flags() {
     let mut observation = cluster(3);
-    let made = {
+    let derived_id = {
         let process = at(&mut observation, 2).process.as_ref().unwrap();
         crate::rules::bootstrap_ids(&process.config)
             .unwrap()
             .cluster
     };
     let line = format!(
-        "2026-11-22 07:41:44.012345 E | rafthttp: request cluster ID mismatch (got {CLUSTER} want {made})"
+        "2026-11-22 07:41:44.012345 E | rafthttp: request cluster ID mismatch (got {CLUSTER} want {derived_id})"
     );
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::NoAnswer);
@@ -272,7 +273,7 @@ fn a_mismatch_in_the_log_is_explained_by_the_flags() {
     assert!(
         found[0]
             .cause
-            .contains(&format!("{made} is the id that its flags produce")),
+            .contains(&format!("{derived_id} is the id that its flags produce")),
         "{}",
         found[0].cause
     );
@@ -345,7 +346,7 @@ fn a_process_of_another_cluster_is_not_to_be_replaced() {
 }
 
 #[test]
-fn a_start_that_does_not_fit_its_entry_explains_why_that_never_started() {
+fn a_peer_url_mismatch_explains_an_unstarted_member() {
     let mut observation = cluster(3);
     let member = at(&mut observation, 3);
     crash_loop(
@@ -364,7 +365,7 @@ fn a_start_that_does_not_fit_its_entry_explains_why_that_never_started() {
 }
 
 #[test]
-fn what_a_stopped_process_complained_of_is_not_why_it_is_down() {
+fn warnings_before_a_clean_stop_are_not_its_cause() {
     let mut observation = cluster(3);
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::Refused);
@@ -401,7 +402,7 @@ fn a_member_that_waits_for_its_disk_is_not_explained_by_foreign_files() {
     );
 }
 
-/// It goes on reading for itself, and each read waits for the others.
+/// An isolated member keeps issuing reads, and each one waits for its peers.
 #[test]
 fn slow_reads_do_not_explain_a_network_that_is_down() {
     let mut observation = cluster(3);
@@ -420,7 +421,7 @@ fn slow_reads_do_not_explain_a_network_that_is_down() {
 #[test]
 fn requests_that_time_out_without_a_quorum_do_not_blame_the_survivor() {
     let slow = r#"{"level":"warn","ts":"2026-11-22T07:41:46.012345Z","caller":"etcdserver/util.go:170","msg":"apply request took too long","took":"15.7s","error":"etcdserver: request timed out"}"#;
-    let mut observation = incident();
+    let mut observation = with_corrupt_member();
     crash_loop(at(&mut observation, 3), MULTIREF);
     isolate(at(&mut observation, 1));
     set_log(at(&mut observation, 1), &[slow; 50]);
@@ -437,7 +438,7 @@ fn requests_that_time_out_without_a_quorum_do_not_blame_the_survivor() {
 #[test]
 fn a_fatal_line_of_k3s_is_the_cause_of_a_live_member() {
     let line = r#"2026-11-22T07:59:01+0000 n2 k3s[7]: time="2026-11-22T07:59:01Z" level=fatal msg="starting kubernetes: bootstrap data already found and encrypted with different token""#;
-    assert_eq!(broken(&[line])[0].id, "bootstrap-token");
+    assert_eq!(crash_loop_findings(&[line])[0].id, "bootstrap-token");
 }
 
 #[test]

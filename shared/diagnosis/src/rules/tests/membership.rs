@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the rules for the member list, learners, nodes and unlisted addresses.
+
 use crate::model::{
     KubernetesObservation, ListSource, ListedMember, MemberObservation, NodeCondition,
     NodeObservation, Observation, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
@@ -109,7 +111,7 @@ fn duplicates_are_found_and_loopback_urls_are_not() {
 }
 
 #[test]
-fn a_process_that_may_be_either_of_two_namesakes_is_told() {
+fn a_process_with_an_ambiguous_name_is_reported() {
     let mut observation = cluster(3);
     let mut stray = at(&mut observation, 3).clone();
     for index in [2, 3] {
@@ -143,23 +145,23 @@ fn lists_that_differ_are_found_and_their_order_is_not() {
     assert_eq!(finding.evidence.len(), 2);
 }
 
-fn learner(observation: &mut Observation, index: u64, minutes: i64) {
+fn make_third_a_learner(observation: &mut Observation, raft_index: u64, uptime_minutes: i64) {
     let member = at(observation, 3);
     member.listed.as_mut().unwrap().is_learner = true;
     member.linearizable_read = Probe::Skipped {
         reason: "a learner".to_owned(),
     };
     member.process.as_mut().unwrap().started_at =
-        jiff::Timestamp::from_second(now().as_second() - minutes * 60).ok();
+        jiff::Timestamp::from_second(now().as_second() - uptime_minutes * 60).ok();
     if let Probe::Answered { value, .. } = &mut member.status {
         value.is_learner = true;
-        value.raft_index = index;
-        value.raft_applied_index = index;
+        value.raft_index = raft_index;
+        value.raft_applied_index = raft_index;
     }
 }
 
 #[test]
-fn learners() {
+fn a_learner_is_judged_by_its_progress_and_uptime() {
     for (index, minutes, expected, severity) in [
         (50_000, 1, "learner-present", Severity::Warning),
         (10_000, 1, "learner-present", Severity::Warning),
@@ -167,7 +169,7 @@ fn learners() {
         (45_000, 10, "learner-stalled", Severity::Warning),
     ] {
         let mut observation = cluster(3);
-        learner(&mut observation, index, minutes);
+        make_third_a_learner(&mut observation, index, minutes);
         let findings = findings(observation);
         let finding = findings
             .iter()
@@ -184,7 +186,7 @@ fn learners() {
 #[test]
 fn a_learner_without_a_leader_is_stalled_at_once() {
     let mut observation = cluster(3);
-    learner(&mut observation, 49_000, 1);
+    make_third_a_learner(&mut observation, 49_000, 1);
     if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).status {
         value.leader = crate::model::MemberId(0);
     }
@@ -194,9 +196,9 @@ fn a_learner_without_a_leader_is_stalled_at_once() {
 }
 
 #[test]
-fn a_learner_that_does_not_answer_is_stalled_and_the_network_its_echo() {
+fn an_unreachable_learner_is_reported_as_stalled() {
     let mut observation = cluster(3);
-    learner(&mut observation, 1, 1);
+    make_third_a_learner(&mut observation, 1, 1);
     silence(at(&mut observation, 3), ProbeErrorKind::DialTimeout);
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "learner-stalled");
@@ -232,12 +234,12 @@ fn members_and_nodes_are_matched() {
     assert_eq!(findings(with_nodes(&[1, 2, 3])), []);
     assert_eq!(top(with_nodes(&[1, 2])), "member-without-node");
     assert_eq!(top(with_nodes(&[1, 2, 3, 4])), "node-without-member");
-    // Not one match: etcd lives elsewhere, and that is no fault.
+    // If no member matches a node, etcd is external, which is not a fault.
     assert_eq!(findings(with_nodes(&[])), []);
 }
 
 #[test]
-fn a_node_in_trouble_explains_its_broken_member_and_else_stands_alone() {
+fn a_node_finding_is_merged_only_if_its_member_is_unhealthy() {
     let mut observation = with_nodes(&[1, 2, 3]);
     if let Some(kubernetes) = &mut observation.kubernetes {
         kubernetes.nodes[1].ready = None;
@@ -267,7 +269,7 @@ fn a_node_in_trouble_explains_its_broken_member_and_else_stands_alone() {
 }
 
 #[test]
-fn an_api_server_that_is_down_is_an_echo_of_a_lost_quorum() {
+fn an_api_server_outage_merges_into_the_lost_quorum() {
     let mut observation = with_nodes(&[1, 2, 3]);
     if let Some(kubernetes) = &mut observation.kubernetes {
         kubernetes.reachable = Some(Err("connection refused".to_owned()));

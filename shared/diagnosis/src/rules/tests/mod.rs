@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The rules, over observations built by hand: every rule with a case and a near miss.
+//! Tests the rules on constructed observations, with cases that trigger each rule and cases that
+//! almost do.
 
 mod around;
 mod catalogue;

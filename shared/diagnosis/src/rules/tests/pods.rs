@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What only pods and their manifests can suffer from.
+//! Tests the rules for etcd pods and their manifests.
 
 use crate::model::{
     Distribution, EtcdPlace, KubernetesObservation, ManifestFile, ManifestFolder,
@@ -72,7 +72,7 @@ fn healthy_pods_show_nothing() {
 }
 
 #[test]
-fn a_pod_that_the_kubelet_turned_down_is_the_cause() {
+fn a_rejected_pod_is_the_cause() {
     let mut observation = in_pods();
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::Refused);
@@ -87,14 +87,14 @@ fn a_pod_that_the_kubelet_turned_down_is_the_cause() {
     let command = &found[0].remedy.commands[0];
     assert!(command.contains("restart kubelet"), "{command}");
 
-    // A reason alone, on a pod that runs, is none.
+    // A reason on a running pod is not a rejection.
     let mut observation = in_pods();
     facts(at(&mut observation, 2)).reason = Some("NodeAffinity".to_owned());
     assert_eq!(findings(observation), []);
 }
 
 #[test]
-fn an_image_that_cannot_be_had_is_named() {
+fn a_failed_image_pull_is_reported() {
     let mut observation = in_pods();
     let member = at(&mut observation, 3);
     silence(member, ProbeErrorKind::Refused);
@@ -108,7 +108,7 @@ fn an_image_that_cannot_be_had_is_named() {
 }
 
 #[test]
-fn what_the_node_lacks_is_named_by_its_event() {
+fn a_recent_failed_mount_is_reported() {
     let mut observation = in_pods();
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::Refused);
@@ -127,7 +127,7 @@ fn what_the_node_lacks_is_named_by_its_event() {
             .text
             .contains("/etc/kubernetes/pki/etcd")
     );
-    // Long over.
+    // An old event is ignored.
     let events = &mut facts(at(&mut observation, 2)).events;
     events[0].last_at = Some("2026-11-22T07:30:00Z".parse().unwrap());
     assert_eq!(top(observation), "process-created");
@@ -135,12 +135,12 @@ fn what_the_node_lacks_is_named_by_its_event() {
 
 /// kubeadm labels no node for etcd.
 #[test]
-fn a_control_plane_node_without_a_member_is_told_where_etcd_is_a_static_pod() {
+fn a_control_plane_node_needs_a_member_only_with_static_pods() {
     let mut observation = in_pods();
     let kubernetes = observation.kubernetes.as_mut().unwrap();
     kubernetes.nodes.push(node(4));
     assert_eq!(top(observation.clone()), "node-without-member");
-    // Elsewhere control planes have no etcd of their own.
+    // Without static pods, a control-plane node need not run etcd.
     let kubernetes = observation.kubernetes.as_mut().unwrap();
     kubernetes.etcd.as_mut().unwrap().static_pods = false;
     assert_eq!(findings(observation), []);
@@ -148,7 +148,7 @@ fn a_control_plane_node_without_a_member_is_told_where_etcd_is_a_static_pod() {
 
 #[test]
 fn failing_probes_count_when_they_are_many_and_fresh() {
-    // The cluster is looked at at 08:00.
+    // The observation is taken at 08:00.
     for (count, last_at, fires) in [
         (3, "2026-11-22T07:58:00Z", true),
         (2, "2026-11-22T07:58:00Z", false),
@@ -161,7 +161,7 @@ fn failing_probes_count_when_they_are_many_and_fresh() {
         assert_eq!(fired, fires, "{count} at {last_at}");
         assert!(found.iter().all(|f| f.severity == Severity::Warning));
     }
-    // Those of the life before say nothing of this one.
+    // Failed probes of the previous run are ignored.
     let mut observation = in_pods();
     let member = at(&mut observation, 1);
     facts(member).events = vec![event("Unhealthy", 9, "2026-11-22T07:50:00Z")];
@@ -170,7 +170,7 @@ fn failing_probes_count_when_they_are_many_and_fresh() {
 }
 
 #[test]
-fn the_words_of_the_last_end_explain_a_dead_container() {
+fn the_termination_message_explains_a_crashed_container() {
     let mut observation = in_pods();
     let member = at(&mut observation, 2);
     silence(member, ProbeErrorKind::Refused);
@@ -188,7 +188,7 @@ fn the_words_of_the_last_end_explain_a_dead_container() {
 
 /// A kubelet reports some seconds late.
 #[test]
-fn a_pod_that_answers_is_not_called_one_that_ends_at_every_start() {
+fn a_stale_crash_loop_status_is_only_informational() {
     let mut observation = in_pods();
     let process = at(&mut observation, 2).process.as_mut().unwrap();
     process.state = ProcessState::Restarting;
@@ -198,9 +198,9 @@ fn a_pod_that_answers_is_not_called_one_that_ends_at_every_start() {
     assert_eq!(found[0].severity, Severity::Info);
 }
 
-/// A static pod's count is that of its whole life.
+/// A static pod's restart count is never reset.
 #[test]
-fn a_rebooted_node_is_not_taken_for_one_whose_etcd_keeps_ending() {
+fn a_reboot_is_not_reported_as_repeated_restarts() {
     for (since, fires) in [
         ("2026-11-20T07:00:00Z", false),
         ("2026-11-22T06:30:00Z", true),
@@ -223,13 +223,13 @@ fn a_rebooted_node_is_not_taken_for_one_whose_etcd_keeps_ending() {
 }
 
 #[test]
-fn a_node_without_its_mirror_pod_is_told() {
+fn a_missing_mirror_pod_is_reported() {
     let mut observation = in_pods();
     let member = at(&mut observation, 3);
     silence(member, ProbeErrorKind::Refused);
     member.process = None;
     assert_eq!(top(observation.clone()), "static-pod-missing");
-    // By another way than the API's nobody has looked at the pods.
+    // Only access through the Kubernetes API reads the pods.
     let mut unseen = observation.clone();
     for member in &mut unseen.members {
         if let Some(process) = &mut member.process {
@@ -296,21 +296,21 @@ fn a_copy_in_the_manifest_folder_is_found_and_named() {
         findings(with_folder(vec![manifest("etcd.yaml"), events])),
         []
     );
-    // Which of these is the true one nobody can tell by its name.
+    // The names do not show which manifest is the right one.
     let found = findings(with_folder(vec![manifest("a.yaml"), manifest("b.yaml")]));
     assert_eq!(found[0].id, "manifest-extra");
     assert!(found[0].remedy.commands.is_empty());
 }
 
 #[test]
-fn a_manifest_that_is_no_pod_or_not_what_runs_is_found() {
+fn an_invalid_or_unapplied_manifest_is_reported() {
     let broken = ManifestFile {
         name: "etcd.yaml".to_owned(),
         config: None,
         problem: Some("did not find expected key".to_owned()),
     };
     assert_eq!(top(with_folder(vec![broken])), "manifest-unreadable");
-    // What the kubelet adds for a Service called etcd is no setting.
+    // The variables that the kubelet adds for a Service called etcd are not settings.
     let mut with_service = with_folder(vec![manifest("etcd.yaml")]);
     let runs = &mut at(&mut with_service, 2)
         .process

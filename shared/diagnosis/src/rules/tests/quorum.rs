@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the quorum arithmetic, and the verdict for combinations of failed members.
+
 use proptest::prelude::*;
 
 use crate::blockers::quorum::needed_for_add;
@@ -105,7 +107,7 @@ fn nothing_answering_and_no_process_seen_is_unknown_not_lost() {
 }
 
 #[test]
-fn a_read_with_a_quorum_proves_one_that_cannot_all_be_seen() {
+fn a_linearizable_read_proves_a_quorum_despite_unreachable_voters() {
     let mut observation = cluster(5);
     for index in [3, 4, 5] {
         let member = at(&mut observation, index);
@@ -153,12 +155,12 @@ fn a_cluster_that_answers_late_has_not_lost_its_quorum() {
     assert_eq!(ids(&assessment), ["cluster-slow"]);
     assert_eq!(assessment.quorum.tolerance, 0);
     assert!(assessment.summary.contains("too slow"));
-    // etcd's own patience ends before ours.
-    let told = "etcdserver: request timed out";
-    at(&mut slow, 1).linearizable_read = Probe::failed(ProbeErrorKind::NoLeader, told);
+    // etcd's request timeout expires before the client's.
+    let message = "etcdserver: request timed out";
+    at(&mut slow, 1).linearizable_read = Probe::failed(ProbeErrorKind::NoLeader, message);
     assert_eq!(assess(slow.clone()).verdict, Verdict::Degraded);
 
-    // The leader of a minority, and one that is elected again and again, are none.
+    // A leader does not count if only a minority follows it, or if the term keeps changing.
     let mut leaderless = slow.clone();
     for index in [2, 3] {
         isolate(at(&mut leaderless, index));
@@ -175,7 +177,7 @@ fn a_cluster_that_answers_late_has_not_lost_its_quorum() {
 }
 
 #[test]
-fn healthy_needs_the_lists_ids() {
+fn a_healthy_member_must_respond_with_its_listed_id() {
     let mut observation = cluster(3);
     let assessment = assess(observation.clone());
     assert!(
@@ -209,7 +211,7 @@ fn connected_voters_needed_for_an_add() {
 
 #[test]
 fn two_corrupt_members_and_a_restarted_survivor_need_a_restore() {
-    let mut observation = shaped(&[Shape::Hangs, Shape::CrashLoop, Shape::CrashLoop]);
+    let mut observation = cluster_with(&[MemberCondition::Hangs, MemberCondition::CrashLoop, MemberCondition::CrashLoop]);
     let slow = "2026-11-22 07:59:43.251403 W | wal: sync duration of 2.1s, expected less than 1s";
     set_log(at(&mut observation, 1), &[slow; 3]);
     let found = findings(observation);
@@ -228,10 +230,9 @@ fn two_corrupt_members_and_a_restarted_survivor_need_a_restore() {
     }
 }
 
-/// What a member may be found like.
 #[derive(Clone, Copy, Debug)]
-enum Shape {
-    Well,
+enum MemberCondition {
+    Healthy,
     CrashLoop,
     Stopped,
     Paused,
@@ -240,51 +241,51 @@ enum Shape {
     Hangs,
 }
 
-fn shape() -> impl Strategy<Value = Shape> {
+fn condition() -> impl Strategy<Value = MemberCondition> {
     prop_oneof![
-        4 => Just(Shape::Well),
-        1 => Just(Shape::CrashLoop),
-        1 => Just(Shape::Stopped),
-        1 => Just(Shape::Paused),
-        1 => Just(Shape::Refused),
-        1 => Just(Shape::Unreachable),
-        1 => Just(Shape::Hangs),
+        4 => Just(MemberCondition::Healthy),
+        1 => Just(MemberCondition::CrashLoop),
+        1 => Just(MemberCondition::Stopped),
+        1 => Just(MemberCondition::Paused),
+        1 => Just(MemberCondition::Refused),
+        1 => Just(MemberCondition::Unreachable),
+        1 => Just(MemberCondition::Hangs),
     ]
 }
 
-/// A cluster of these; without a quorum nobody can confirm a read.
-fn shaped(shapes: &[Shape]) -> crate::model::Observation {
-    let mut observation = cluster(shapes.len());
-    let well = shapes.iter().filter(|s| matches!(s, Shape::Well)).count();
-    let quorum = well >= quorum_size(shapes.len());
-    for (index, shape) in shapes.iter().enumerate() {
+/// Builds a cluster with one member in each condition. Without a quorum, none confirms a read.
+fn cluster_with(conditions: &[MemberCondition]) -> crate::model::Observation {
+    let mut observation = cluster(conditions.len());
+    let healthy_count = conditions.iter().filter(|s| matches!(s, MemberCondition::Healthy)).count();
+    let quorum = healthy_count >= quorum_size(conditions.len());
+    for (index, condition) in conditions.iter().enumerate() {
         let member = at(&mut observation, index + 1);
-        match shape {
-            Shape::Well if quorum => {}
-            Shape::Well => isolate(member),
-            Shape::CrashLoop => crash_loop(
+        match condition {
+            MemberCondition::Healthy if quorum => {}
+            MemberCondition::Healthy => isolate(member),
+            MemberCondition::CrashLoop => crash_loop(
                 member,
                 &[
                     "panic: freepages: failed to get all reachable pages (page 5: multiple references)",
                 ],
             ),
-            Shape::Stopped => {
+            MemberCondition::Stopped => {
                 silence(member, ProbeErrorKind::Refused);
                 member.process.as_mut().unwrap().state = ProcessState::Exited;
             }
-            Shape::Paused => {
+            MemberCondition::Paused => {
                 silence(member, ProbeErrorKind::NoAnswer);
                 member.process.as_mut().unwrap().state = ProcessState::Paused;
             }
-            Shape::Refused => {
+            MemberCondition::Refused => {
                 silence(member, ProbeErrorKind::Refused);
                 member.process = None;
             }
-            Shape::Unreachable => {
+            MemberCondition::Unreachable => {
                 silence(member, ProbeErrorKind::DialTimeout);
                 member.process = None;
             }
-            Shape::Hangs => silence(member, ProbeErrorKind::NoAnswer),
+            MemberCondition::Hangs => silence(member, ProbeErrorKind::NoAnswer),
         }
     }
     observation
@@ -307,11 +308,11 @@ proptest! {
 
     #[test]
     fn a_majority_is_never_called_lost_and_a_minority_never_healthy(
-        shapes in prop::collection::vec(shape(), 1..8),
+        conditions in prop::collection::vec(condition(), 1..8),
     ) {
-        let well = shapes.iter().filter(|s| matches!(s, Shape::Well)).count();
-        let verdict = assess(shaped(&shapes)).verdict;
-        if well >= quorum_size(shapes.len()) {
+        let healthy_count = conditions.iter().filter(|s| matches!(s, MemberCondition::Healthy)).count();
+        let verdict = assess(cluster_with(&conditions)).verdict;
+        if healthy_count >= quorum_size(conditions.len()) {
             prop_assert!(verdict != Verdict::QuorumLost && verdict != Verdict::Unknown);
         } else {
             prop_assert!(verdict == Verdict::QuorumLost || verdict == Verdict::Unknown);
@@ -320,14 +321,14 @@ proptest! {
 
     #[test]
     fn the_order_of_the_members_changes_nothing(
-        shapes in prop::collection::vec(shape(), 2..7),
+        conditions in prop::collection::vec(condition(), 2..7),
         turn in 0usize..7,
     ) {
-        let observation = shaped(&shapes);
-        let mut turned = observation.clone();
-        let by = turn % turned.members.len();
-        turned.members.rotate_left(by);
-        let (one, other) = (assess(observation), assess(turned));
+        let observation = cluster_with(&conditions);
+        let mut rotated = observation.clone();
+        let by = turn % rotated.members.len();
+        rotated.members.rotate_left(by);
+        let (one, other) = (assess(observation), assess(rotated));
         prop_assert_eq!(one.findings, other.findings);
         prop_assert_eq!(one.summary, other.summary);
     }

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the findings about members that do not respond.
+
 use crate::model::{Probe, ProbeErrorKind, ProcessState, Severity, Verdict, Via};
 use crate::rules::assess;
 use crate::testing::*;
 
 #[test]
-fn each_kind_of_silence_has_its_finding() {
+fn each_connection_error_has_its_finding() {
     for (kind, expected) in [
         (ProbeErrorKind::DialTimeout, "member-unreachable"),
         (ProbeErrorKind::NoRoute, "member-unreachable"),
@@ -27,7 +29,7 @@ fn each_kind_of_silence_has_its_finding() {
 }
 
 #[test]
-fn with_endpoints_alone_it_says_how_the_log_is_read() {
+fn with_only_endpoints_the_remedy_says_how_to_include_the_log() {
     for (via, told) in [(Via::Endpoints, true), (Via::Docker, false)] {
         let mut observation = cluster(3);
         observation.access.via = via;
@@ -54,7 +56,7 @@ fn unreachable_is_not_dead_so_no_replacement_is_advised() {
 }
 
 #[test]
-fn a_living_member_without_a_quorum_read_is_told_apart() {
+fn a_running_member_that_fails_linearizable_reads_is_reported() {
     let mut observation = cluster(3);
     let member = at(&mut observation, 3);
     member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
@@ -111,22 +113,22 @@ fn a_paused_member_is_to_be_unpaused() {
     );
 }
 
-/// A firewall refuses as a host without etcd does.
+/// A firewall that rejects connections looks like a host without etcd.
 #[test]
-fn refused_by_all_of_them_is_unknown_and_not_dead() {
+fn the_verdict_is_unknown_if_every_member_refuses_connections() {
     let mut observation = cluster(3);
     for member in &mut observation.members {
         silence(member, ProbeErrorKind::Refused);
     }
     assert_eq!(assess(observation.clone()).verdict, Verdict::Unknown);
-    // One that takes the connection and waits for a quorum shows that nothing stands between.
+    // A member that accepts connections and waits for a quorum rules out such a firewall.
     let waiting = at(&mut observation, 1);
     silence(waiting, ProbeErrorKind::NoAnswer);
     assert_eq!(assess(observation).verdict, Verdict::QuorumLost);
 }
 
 #[test]
-fn a_member_that_takes_clients_on_its_own_machine_only_is_unknown() {
+fn a_member_that_listens_only_on_loopback_is_unknown() {
     let mut observation = cluster(3);
     for index in [2, 3] {
         let member = at(&mut observation, index);

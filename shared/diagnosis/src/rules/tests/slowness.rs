@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decisions on what `cargo xtask soak slow-members` recorded from real members. Causes that the lab
-//! cannot produce are edited into those recordings.
+//! Tests the slowness rules on the observations that `cargo xtask soak slow-members` recorded from
+//! real members. Causes that the lab cannot produce are edited into those recordings.
 
 use crate::model::{
     Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, Probe, ProbeErrorKind,
@@ -46,7 +46,7 @@ fn metrics(observation: &mut Observation) -> &mut Metrics {
     }
 }
 
-fn needs_window(observation: &Observation) -> bool {
+fn needs_measurement(observation: &Observation) -> bool {
     signs::needs_window(&ClusterView::new(observation))
 }
 
@@ -106,7 +106,7 @@ fn the_leader_stays_if_every_disk_is_slow() {
 }
 
 #[test]
-fn a_figure_of_the_node_only_explains_what_etcd_shows() {
+fn node_load_is_reported_only_if_etcd_is_slow() {
     let check = |id: &str, change: fn(&mut NodeLoad)| {
         assert_eq!(top(with_node("slow-sync", change)), id);
         assert_eq!(warnings(with_node("busy", change)), []);
@@ -133,7 +133,7 @@ fn a_writer_is_not_blamed_for_a_disk_that_it_may_not_use() {
 }
 
 #[test]
-fn what_was_not_read_is_not_ruled_out() {
+fn unmeasured_causes_are_listed_as_not_checked() {
     for (name, id, unread) in [
         ("slow-sync", "disk-slow", "a CPU limit"),
         ("loss", "member-slow", "the network"),
@@ -183,20 +183,20 @@ fn a_link_is_judged_by_its_round_trip_and_loss() {
 #[test]
 fn only_unexplained_trouble_is_measured() {
     let mut observation = cluster(3);
-    assert!(!needs_window(&observation));
+    assert!(!needs_measurement(&observation));
     metrics(&mut observation)
         .now
         .values
         .insert("etcd_server_proposals_pending".to_owned(), 4.0);
-    assert!(needs_window(&observation));
+    assert!(needs_measurement(&observation));
     assert!(!signs::needs_link_test(&ClusterView::new(&observation)));
     isolate(at(&mut observation, 3));
-    assert!(!needs_window(&observation), "only the nodes can show why");
+    assert!(!needs_measurement(&observation), "only the nodes can show why");
     observation.access.via = Via::Ssh;
     assert!(signs::needs_link_test(&ClusterView::new(&observation)));
     for kind in [ProbeErrorKind::Refused, ProbeErrorKind::DialTimeout] {
         silence(at(&mut observation, 2), kind);
-        assert!(!needs_window(&observation));
+        assert!(!needs_measurement(&observation));
     }
 }
 
@@ -209,7 +209,7 @@ fn slowness_in_the_log_a_minute_ago_is_in_the_past() {
         );
         let mut observation = cluster(3);
         set_log(at(&mut observation, 2), &[line.as_str(); 5]);
-        assert!(!needs_window(&observation));
+        assert!(!needs_measurement(&observation));
         let found = &findings(observation)[0];
         assert_eq!(
             (found.id.as_str(), found.severity),
@@ -226,7 +226,7 @@ fn slowness_since_the_cached_sample_is_in_the_past_if_the_measurement_has_none()
         .now
         .values
         .insert("etcd_server_heartbeat_send_failures_total".to_owned(), 90.0);
-    assert!(needs_window(&observation));
+    assert!(needs_measurement(&observation));
     let metrics = metrics(&mut observation);
     metrics.earlier = metrics.before.replace(metrics.now.clone());
     metrics.now.taken_at = sample(63).taken_at;
@@ -268,7 +268,7 @@ fn two_causes_on_one_member_are_both_reported() {
 }
 
 #[test]
-fn a_change_during_the_measurement_leads_to_a_second_look() {
+fn a_change_during_the_measurement_causes_a_recheck() {
     assert!(!recheck::is_needed(&cluster(3)));
     let measured = recorded("slow-sync");
     assert!(!recheck::is_needed(&measured));
