@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Maps the verdict of a check to the process's exit code.
+
 use etcd_files::Verdict;
 
 pub fn exit_code(verdict: Verdict) -> u8 {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Renders the check of etcd's files as JSON.
+
 use etcd_files::FilesReport;
 use serde::Serialize;
 

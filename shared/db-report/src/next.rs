@@ -32,7 +32,7 @@ pub fn next_steps(report: &FilesReport) -> Vec<String> {
     if let Some(database) = damaged {
         add_damage_steps(report, database, &mut steps);
     }
-    let log = LogState::of(report);
+    let log = LogState::from_report(report);
     if report
         .faults
         .iter()
@@ -62,7 +62,7 @@ enum LogState<'a> {
 }
 
 impl<'a> LogState<'a> {
-    fn of(report: &'a FilesReport) -> Self {
+    fn from_report(report: &'a FilesReport) -> Self {
         let is_damage = |severity| severity == Severity::Damage;
         let wal = report.wal.as_ref();
         let files_disagree = report.faults.iter().any(|fault| is_damage(fault.severity));
@@ -190,7 +190,7 @@ fn restore_steps(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
         );
     }
     let content = database.state.as_ref().and_then(|s| s.content.as_ref());
-    let mut prefixes = content.iter().flat_map(|held| &held.largest_by_bytes);
+    let mut prefixes = content.iter().flat_map(|content| &content.largest_by_bytes);
     if prefixes.any(|prefix| prefix.resource.is_some()) {
         steps.push(
             "a restore lowers the revision, which breaks Kubernetes watches; pass \
@@ -213,7 +213,7 @@ fn restore_without_checksum(database: &DbReport, file: &str) -> String {
 fn restore_instructions(database: &DbReport, file: &str) -> String {
     let state = database.state.as_ref();
     let version = state.and_then(|state| state.identity.cluster_version.as_deref());
-    let (tool, or) = match version {
+    let (tool, fallback_note) = match version {
         Some(version)
             if ["3.2.", "3.3.", "3.4."]
                 .iter()
@@ -225,7 +225,7 @@ fn restore_instructions(database: &DbReport, file: &str) -> String {
         None => ("etcdutl", " (`etcdctl` up to 3.4)"),
     };
     format!(
-        "with {tool}{or}, adding the member's --name, --initial-cluster and \
+        "with {tool}{fallback_note}, adding the member's --name, --initial-cluster and \
          --initial-advertise-peer-urls: `{tool} snapshot restore {file} --data-dir NEW`"
     )
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Shows the progress of a check in a progress bar.
+
 use etcd_files::{Part, Progress};
 use indicatif::ProgressBar;
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Renders the check of etcd's files as indented text, with one section for each kind of file.
+
 use std::fmt::Write as _;
 
 use base::human::{counted, human_bytes};
@@ -20,12 +22,12 @@ const SHOWN_EXAMPLES: usize = 5;
 pub fn render(report: &FilesReport) -> String {
     let mut out = String::new();
     let path = format!("{}: ", report.path);
-    spans(&mut out, 0, &[(None, &path), verdict(report.verdict)]);
+    write_spans(&mut out, 0, &[(None, &path), verdict_span(report.verdict)]);
     if !report.changed.is_empty() {
         let names = report.changed.join(", ");
         let text =
             format!("these files changed during the check, so the results are unreliable: {names}");
-        line(&mut out, 1, &text);
+        write_line(&mut out, 1, &text);
     }
     if let Some(database) = &report.database {
         render_database(&mut out, database);
@@ -37,7 +39,7 @@ pub fn render(report: &FilesReport) -> String {
         render_raft_snapshots(&mut out, &report.raft_snapshots);
     }
     if !report.faults.is_empty() {
-        heading(&mut out, "consistency between files");
+        write_heading(&mut out, "consistency between files");
         report
             .faults
             .iter()
@@ -45,12 +47,12 @@ pub fn render(report: &FilesReport) -> String {
     }
     let steps = next_steps(report);
     if !steps.is_empty() {
-        heading(&mut out, "next steps");
+        write_heading(&mut out, "next steps");
         for step in &steps {
             let (text, command) = split_command(step);
-            line(&mut out, 1, &format!("- {text}"));
+            write_line(&mut out, 1, &format!("- {text}"));
             if let Some(command) = command {
-                line(&mut out, 3, command);
+                write_line(&mut out, 3, command);
             }
         }
     }
@@ -69,9 +71,9 @@ fn split_command(step: &str) -> (&str, Option<&str>) {
 }
 
 fn render_database(out: &mut String, database: &DbReport) {
-    heading(out, "database");
+    write_heading(out, "database");
     if database.changed_while_read {
-        line(
+        write_line(
             out,
             1,
             "the file changed during the check, so the results are unreliable",
@@ -83,14 +85,14 @@ fn render_database(out: &mut String, database: &DbReport) {
         } else {
             "does NOT match"
         };
-        line(
+        write_line(
             out,
             1,
             &format!("the sha256 checksum {result} ({})", trailer.stored_sha256),
         );
     }
     for meta in &database.meta_pages {
-        line(out, 1, &describe_meta_page(meta));
+        write_line(out, 1, &describe_meta_page(meta));
     }
     if let Some(state) = &database.state {
         render_state(out, state);
@@ -100,21 +102,21 @@ fn render_database(out: &mut String, database: &DbReport) {
         _ if database.can_be_restored_from => "this file can be restored",
         _ => "this file cannot be restored",
     };
-    line(out, 1, restore);
+    write_line(out, 1, restore);
     if !database.faults.is_empty() {
-        heading(out, "faults");
+        write_heading(out, "faults");
         let counts: Vec<String> = database
             .fault_counts
             .iter()
             .map(|(name, count)| format!("{count} {name}"))
             .collect();
-        line(out, 1, &format!("total: {}", counts.join(", ")));
+        write_line(out, 1, &format!("total: {}", counts.join(", ")));
         for fault in database.faults.iter().take(SHOWN_FAULTS) {
             render_fault(out, fault);
         }
         let listed_faults = database.faults.len();
         if listed_faults > SHOWN_FAULTS {
-            line(
+            write_line(
                 out,
                 1,
                 &format!("{} more with `-o json`", listed_faults - SHOWN_FAULTS),
@@ -136,7 +138,7 @@ fn describe_meta_page(meta: &MetaPage) -> String {
 
 fn render_state(out: &mut String, state: &DbState) {
     let sizes = &state.sizes;
-    line(
+    write_line(
         out,
         1,
         &format!(
@@ -151,7 +153,7 @@ fn render_state(out: &mut String, state: &DbState) {
         render_content(out, content);
     }
     match &state.hash_kv {
-        HashOutcome::Computed(hash) => line(
+        HashOutcome::Computed(hash) => write_line(
             out,
             1,
             &format!(
@@ -163,7 +165,7 @@ fn render_state(out: &mut String, state: &DbState) {
             revision,
             compact_revision,
             current_revision,
-        } if compact_revision > current_revision => line(
+        } if compact_revision > current_revision => write_line(
             out,
             1,
             &format!(
@@ -175,7 +177,7 @@ fn render_state(out: &mut String, state: &DbState) {
             revision,
             compact_revision,
             current_revision,
-        } => line(
+        } => write_line(
             out,
             1,
             &format!(
@@ -183,35 +185,35 @@ fn render_state(out: &mut String, state: &DbState) {
                  {compact_revision} to {current_revision}"
             ),
         ),
-        HashOutcome::NotComputed => line(out, 1, "hashkv: not computed, the file is damaged"),
+        HashOutcome::NotComputed => write_line(out, 1, "hashkv: not computed, the file is damaged"),
     }
     if let Some(hash) = state.snapshot_status_hash {
-        line(out, 1, &format!("hash of `snapshot status`: {hash:x}"));
+        write_line(out, 1, &format!("hash of `snapshot status`: {hash:x}"));
     }
     let identity = &state.identity;
     if let Some(index) = identity.consistent_index {
         let term = identity
             .term
             .map_or_else(String::new, |term| format!(", term {term}"));
-        line(out, 1, &format!("applied up to raft entry {index}{term}"));
+        write_line(out, 1, &format!("applied up to raft entry {index}{term}"));
     }
     if let Some(version) = &identity.cluster_version {
-        line(out, 1, &format!("cluster version {version}"));
+        write_line(out, 1, &format!("cluster version {version}"));
     }
     for member in &identity.members {
         let learner = if member.is_learner { " (learner)" } else { "" };
         let urls = member.peer_urls.join(", ");
-        line(
+        write_line(
             out,
             1,
             &format!("member {} {:?}{learner}: {urls}", member.id, member.name),
         );
     }
     for id in &identity.removed_members {
-        line(out, 1, &format!("removed member {id}"));
+        write_line(out, 1, &format!("removed member {id}"));
     }
     for alarm in &identity.alarms {
-        line(
+        write_line(
             out,
             1,
             &format!("alarm {:?} of member {:x}", alarm.alarm, alarm.member_id),
@@ -222,7 +224,7 @@ fn render_state(out: &mut String, state: &DbState) {
         .iter()
         .map(|b| format!("{} {}", b.name, b.records))
         .collect();
-    line(
+    write_line(
         out,
         1,
         &format!("records by bucket: {}", buckets.join(", ")),
@@ -230,7 +232,7 @@ fn render_state(out: &mut String, state: &DbState) {
 }
 
 fn render_content(out: &mut String, content: &KeyContent) {
-    let at = if content.keys_revision == content.current_revision {
+    let at_revision = if content.keys_revision == content.current_revision {
         String::new()
     } else {
         format!(" at revision {}", content.keys_revision)
@@ -240,7 +242,7 @@ fn render_content(out: &mut String, content: &KeyContent) {
     } else {
         ""
     };
-    line(
+    write_line(
         out,
         1,
         &format!(
@@ -248,15 +250,15 @@ fn render_content(out: &mut String, content: &KeyContent) {
             content.current_revision, content.compact_revision
         ),
     );
-    line(
+    write_line(
         out,
         1,
         &format!(
-            "{} keys{at}, {} revisions kept ({} deletions)",
+            "{} keys{at_revision}, {} revisions kept ({} deletions)",
             content.live_keys, content.revisions, content.deletions
         ),
     );
-    let show = |prefix: &PrefixUse| {
+    let describe_prefix = |prefix: &PrefixUse| {
         let name = prefix.resource.as_deref().unwrap_or(&prefix.prefix);
         let name = if name.is_empty() { "(no prefix)" } else { name };
         format!(
@@ -268,17 +270,17 @@ fn render_content(out: &mut String, content: &KeyContent) {
     let list = |uses: &[PrefixUse]| {
         uses.iter()
             .take(SHOWN_PREFIXES)
-            .map(show)
+            .map(describe_prefix)
             .collect::<Vec<_>>()
             .join("; ")
     };
     if !content.largest_by_bytes.is_empty() {
-        line(
+        write_line(
             out,
             1,
             &format!("largest prefixes: {}", list(&content.largest_by_bytes)),
         );
-        line(
+        write_line(
             out,
             1,
             &format!("most revisions: {}", list(&content.largest_by_revisions)),
@@ -294,10 +296,10 @@ fn render_fault(out: &mut String, fault: &Fault) {
         true => format!(": {page}offset {}", fault.offset),
         false => ":".to_owned(),
     };
-    spans(out, 1, &[severity(fault.severity), (None, &place)]);
-    line(out, 2, &fault.words);
+    write_spans(out, 1, &[severity_span(fault.severity), (None, &place)]);
+    write_line(out, 2, &fault.words);
     if let Some(place) = describe_place(fault) {
-        line(out, 2, &place);
+        write_line(out, 2, &place);
     }
     for EtcdMessage {
         age,
@@ -310,7 +312,7 @@ fn render_fault(out: &mut String, fault: &Fault) {
         } else {
             "reports"
         };
-        line(out, 2, &format!("{} {says}: {text}", age.etcd_versions()));
+        write_line(out, 2, &format!("{} {says}: {text}", age.etcd_versions()));
     }
 }
 
@@ -338,13 +340,13 @@ fn describe_place(fault: &Fault) -> Option<String> {
 }
 
 fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
-    heading(out, "unreachable data");
+    write_heading(out, "unreachable data");
     if let Some(content) = database
         .state
         .as_ref()
         .and_then(|state| state.content.as_ref())
     {
-        line(
+        write_line(
             out,
             1,
             &format!(
@@ -354,7 +356,7 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
         );
     }
     if lost.lost_ranges > 0 {
-        line(
+        write_line(
             out,
             1,
             &format!(
@@ -365,7 +367,7 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
         );
     }
     if lost.history_only_keys > 0 {
-        line(
+        write_line(
             out,
             1,
             &format!(
@@ -376,7 +378,7 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
         );
     }
     if !lost.resources.is_empty() || !lost.other_keys.is_empty() {
-        line(
+        write_line(
             out,
             1,
             "found only in those pages, where a salvage reads them:",
@@ -387,9 +389,9 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
             .examples
             .iter()
             .take(SHOWN_EXAMPLES)
-            .map(|one| match &one.namespace {
-                Some(namespace) => format!("{namespace}/{}", one.name),
-                None => one.name.clone(),
+            .map(|object| match &object.namespace {
+                Some(namespace) => format!("{namespace}/{}", object.name),
+                None => object.name.clone(),
             })
             .collect();
         let more = if resource.objects > names.len() as u64 {
@@ -397,7 +399,7 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
         } else {
             ""
         };
-        line(
+        write_line(
             out,
             2,
             &format!(
@@ -415,17 +417,17 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
             .take(SHOWN_EXAMPLES)
             .map(String::as_str)
             .collect();
-        line(out, 2, &format!("other keys: {}", keys.join(", ")));
+        write_line(out, 2, &format!("other keys: {}", keys.join(", ")));
     }
     if !lost.other_buckets.is_empty() {
-        line(
+        write_line(
             out,
             1,
             &format!("other damaged buckets: {}", lost.other_buckets.join(", ")),
         );
     }
     match &database.older_state {
-        Some(older) if older.is_sound => line(
+        Some(older) if older.is_sound => write_line(
             out,
             1,
             &format!(
@@ -433,7 +435,7 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
                 older.txid, older.current_revision
             ),
         ),
-        Some(_) => line(out, 1, "the state before the last commit is damaged too"),
+        Some(_) => write_line(out, 1, "the state before the last commit is damaged too"),
         None => {}
     }
 }
@@ -441,13 +443,13 @@ fn render_lost(out: &mut String, lost: &LostData, database: &DbReport) {
 fn render_wal(out: &mut String, wal: &WalReport) {
     out.push('\n');
     let title = (Some(Style::Heading), "write-ahead log: ");
-    spans(out, 0, &[title, verdict(wal.verdict)]);
+    write_spans(out, 0, &[title, verdict_span(wal.verdict)]);
     if let Some(identity) = wal.identity {
         let (member, cluster) = (identity.member_id, identity.cluster_id);
-        line(out, 1, &format!("member {member:x} in cluster {cluster:x}"));
+        write_line(out, 1, &format!("member {member:x} in cluster {cluster:x}"));
     }
     let used: u64 = wal.segments.iter().map(|segment| segment.used_bytes).sum();
-    line(
+    write_line(
         out,
         1,
         &format!(
@@ -458,11 +460,11 @@ fn render_wal(out: &mut String, wal: &WalReport) {
     );
     if let (Some(first), Some(last)) = (wal.first_entry, wal.last_entry) {
         let (first, last, term) = (first.index, last.index, last.term);
-        line(out, 1, &format!("entries {first} to {last} (term {term})"));
+        write_line(out, 1, &format!("entries {first} to {last} (term {term})"));
     }
     if let Some(state) = wal.hard_state {
         let (commit, term) = (state.commit, state.term);
-        line(
+        write_line(
             out,
             1,
             &format!("committed up to entry {commit}, term {term}"),
@@ -474,12 +476,12 @@ fn render_wal(out: &mut String, wal: &WalReport) {
 }
 
 fn render_raft_snapshots(out: &mut String, snapshots: &[RaftSnapshot]) {
-    heading(out, "raft snapshots");
+    write_heading(out, "raft snapshots");
     for snapshot in snapshots {
         match (&snapshot.fault, snapshot.index) {
             (Some(fault), _) => render_file_fault(out, fault),
             (None, Some(index)) => {
-                line(out, 1, &format!("{}: sound, entry {index}", snapshot.name));
+                write_line(out, 1, &format!("{}: sound, entry {index}", snapshot.name));
             }
             (None, None) => {}
         }
@@ -496,10 +498,10 @@ fn render_file_fault(out: &mut String, fault: &FileFault) {
     } else {
         format!(": {place}")
     };
-    spans(out, 1, &[severity(fault.severity), (None, &place)]);
-    line(out, 2, &fault.words);
+    write_spans(out, 1, &[severity_span(fault.severity), (None, &place)]);
+    write_line(out, 2, &fault.words);
     if !fault.etcd_says.is_empty() {
-        line(
+        write_line(
             out,
             2,
             &format!("etcd reports: {}", fault.etcd_says.join(" / ")),
@@ -510,7 +512,7 @@ fn render_file_fault(out: &mut String, fault: &FileFault) {
 /// A piece of a line, with its style.
 type Span<'a> = (Option<Style>, &'a str);
 
-fn verdict(verdict: Verdict) -> Span<'static> {
+fn verdict_span(verdict: Verdict) -> Span<'static> {
     let style = match verdict {
         Verdict::Sound => Style::Good,
         Verdict::Warning | Verdict::Unknown => Style::Warning,
@@ -519,7 +521,7 @@ fn verdict(verdict: Verdict) -> Span<'static> {
     (Some(style), verdict.word())
 }
 
-fn severity(severity: Severity) -> Span<'static> {
+fn severity_span(severity: Severity) -> Span<'static> {
     match severity {
         Severity::Note => (Some(Style::Dim), "note"),
         Severity::Warning => (Some(Style::Warning), "warning"),
@@ -527,17 +529,17 @@ fn severity(severity: Severity) -> Span<'static> {
     }
 }
 
-fn heading(out: &mut String, text: &str) {
+fn write_heading(out: &mut String, text: &str) {
     out.push('\n');
-    spans(out, 0, &[(Some(Style::Heading), text)]);
+    write_spans(out, 0, &[(Some(Style::Heading), text)]);
 }
 
-fn line(out: &mut String, depth: usize, text: &str) {
-    spans(out, depth, &[(None, text)]);
+fn write_line(out: &mut String, depth: usize, text: &str) {
+    write_spans(out, depth, &[(None, text)]);
 }
 
 /// Writes one line. Every line passes through here, so that only the styles emit control characters.
-fn spans(out: &mut String, depth: usize, spans: &[Span<'_>]) {
+fn write_spans(out: &mut String, depth: usize, spans: &[Span<'_>]) {
     out.push_str(&"  ".repeat(depth));
     for (style, text) in spans {
         let text = printable(text);

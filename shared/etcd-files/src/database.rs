@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks a bbolt database: its meta pages, its newest tree and, if that is damaged, the lost data
+//! and the previous commit.
+
 use super::fault::{Fault, FaultKind, FaultLog, Verdict};
 use super::history::check_revisions;
 use super::layout::Meta;
@@ -52,8 +55,8 @@ pub fn check_source(
     } else {
         report_invalid_metas(&metas, source.len(), &mut faults);
     }
-    let mut valid: Vec<Meta> = metas.iter().filter_map(|meta| meta.ok()).collect();
-    valid.sort_by_key(|meta| std::cmp::Reverse(meta.txid));
+    let mut valid_metas: Vec<Meta> = metas.iter().filter_map(|meta| meta.ok()).collect();
+    valid_metas.sort_by_key(|meta| std::cmp::Reverse(meta.txid));
     let mut report = DbReport {
         verdict: Verdict::Unknown,
         file_bytes: source.len(),
@@ -67,29 +70,29 @@ pub fn check_source(
         changed_while_read: false,
         can_be_restored_from: false,
     };
-    let mut walked = None;
-    let begins = |part| {
+    let mut newest_walk = None;
+    let begin_phase = |part| {
         progress(Progress::Begins {
             part,
             bytes: source.len(),
         });
     };
-    if let Some(newest) = valid.first() {
-        begins(Part::Pages);
+    if let Some(newest) = valid_metas.first() {
+        begin_phase(Part::Pages);
         let mut walk = walk_state(source, newest, options.hash, options.threads, progress);
         let is_damaged = walk.faults.is_damaged();
         faults.merge(std::mem::take(&mut walk.faults));
         if is_damaged {
-            begins(Part::Lost);
+            begin_phase(Part::Lost);
             report.lost = Some(find_lost(&walk, options.threads));
-            report.older_state = valid.get(1).map(|older| {
-                begins(Part::OlderState);
+            report.older_state = valid_metas.get(1).map(|older| {
+                begin_phase(Part::OlderState);
                 let hash = HashOptions::default();
                 let walk = walk_state(source, older, hash, options.threads, progress);
                 OlderState {
                     txid: older.txid,
                     is_sound: !walk.faults.is_damaged() && check_revisions(&walk).is_none(),
-                    current_revision: walk.content().map_or(0, |held| held.current_revision),
+                    current_revision: walk.content().map_or(0, |content| content.current_revision),
                     consistent_index: walk.identity().consistent_index,
                 }
             });
@@ -97,7 +100,7 @@ pub fn check_source(
             faults.push(fault);
         }
         report.state = Some(walk.state.clone());
-        walked = Some(walk);
+        newest_walk = Some(walk);
     }
     report.fault_counts = faults
         .counts()
@@ -105,7 +108,7 @@ pub fn check_source(
         .map(|(name, count)| ((*name).to_owned(), *count))
         .collect();
     let mut listed = faults.into_faults();
-    if let Some(walk) = walked {
+    if let Some(walk) = newest_walk {
         walk.complete_messages(&mut listed);
     }
     report.faults = listed;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The errors that prevent a check of etcd's files.
+
 use std::io;
 use std::path::PathBuf;
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks a database or snapshot on disk, including the SHA-256 trailer that ends a snapshot.
+
 use std::path::Path;
 use std::thread::{Builder, ScopedJoinHandle};
 
@@ -36,6 +38,7 @@ fn check_file_and_trailer(
     let metas_before = read_metas(&file);
     let is_snapshot = has_trailer(file.len());
     let bytes = if is_snapshot {
+        // The trailer's 32 bytes are not part of the database.
         file.len().saturating_sub(32)
     } else {
         file.len()
@@ -68,10 +71,10 @@ fn check_file_and_trailer(
         report.add_fault(Fault::new(kind, None, bytes));
     }
     report.trailer = trailer;
-    let changed = file
+    let has_changed = file
         .has_changed()
         .map_err(|error| DbError::io(path, error))?;
-    report.changed_while_read = changed || read_metas(&file) != metas_before;
+    report.changed_while_read = has_changed || read_metas(&file) != metas_before;
     report.update_verdict();
     if is_snapshot && report.trailer.is_none() && report.verdict != Verdict::Damaged {
         // A snapshot is not sound unless its checksum was verified.

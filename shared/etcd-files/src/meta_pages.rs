@@ -63,7 +63,7 @@ pub(crate) fn report_invalid_metas(
         .map_or(USUAL_PAGE_BYTES, |m| m.page_size);
     let other_is_valid = metas.iter().any(Result::is_ok);
     // bbolt reads one page, then requires two pages, and then reports the first invalid meta.
-    let opens_with = if file_bytes < u64::from(USUAL_PAGE_BYTES) {
+    let open_error = if file_bytes < u64::from(USUAL_PAGE_BYTES) {
         "invalid database".to_owned()
     } else if file_bytes < 2 * u64::from(page_bytes) {
         "file size too small".to_owned()
@@ -85,7 +85,7 @@ pub(crate) fn report_invalid_metas(
         let messages = if other_is_valid && file_bytes >= 2 * u64::from(page_bytes) {
             Vec::new()
         } else {
-            EtcdMessage::both(&opens_with)
+            EtcdMessage::both(&open_error)
         };
         faults.push(Fault::new(kind, Some(u64::from(number)), offset).with_messages(messages));
     }

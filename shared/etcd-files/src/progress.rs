@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The progress events of a check or a salvage.
+
 /// A progress event, which any thread of a check may send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {

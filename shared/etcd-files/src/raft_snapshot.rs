@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks raft snapshot files (`*.snap`) and reads their metadata.
+
 use std::io;
 
 use prost::Message;
@@ -55,7 +57,7 @@ struct Metadata {
 /// A length-delimited or number field of a protobuf message inside a file.
 enum Field {
     Number(u64),
-    Bytes { at: u64, bytes: u64 },
+    Bytes { offset: u64, bytes: u64 },
 }
 
 /// Reads a raft snapshot named `name`: `snappb.Snapshot{crc, data}` around
@@ -133,32 +135,32 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
     for (number, field) in outer {
         match (number, field) {
             (1, Field::Number(crc)) => stored = u32::try_from(crc).ok(),
-            (2, Field::Bytes { at, bytes }) => data = Some((at, bytes)),
+            (2, Field::Bytes { offset, bytes }) => data = Some((offset, bytes)),
             _ => {}
         }
     }
-    let (Some(stored), Some((at, bytes))) = (stored, data) else {
+    let (Some(stored), Some((offset, bytes))) = (stored, data) else {
         return Ok(ReadOutcome::Broken("checksum or data is missing"));
     };
     let mut computed = 0;
-    let mut done = 0;
-    while done < bytes {
-        let chunk = (bytes - done).min(CHUNK_BYTES);
-        let part = window.read(at + done, usize::try_from(chunk).unwrap_or(0))?;
+    let mut hashed_bytes = 0;
+    while hashed_bytes < bytes {
+        let chunk = (bytes - hashed_bytes).min(CHUNK_BYTES);
+        let part = window.read(offset + hashed_bytes, usize::try_from(chunk).unwrap_or(0))?;
         computed = crc32c::crc32c_append(computed, part);
-        done += chunk;
+        hashed_bytes += chunk;
     }
     if computed != stored {
         return Ok(ReadOutcome::Crc { stored, computed });
     }
-    let Some(inner) = fields(&mut window, at, at + bytes)? else {
+    let Some(inner) = fields(&mut window, offset, offset + bytes)? else {
         return Ok(ReadOutcome::Broken("its content is not a protobuf message"));
     };
     for (number, field) in inner {
-        if let (2, Field::Bytes { at, bytes }) = (number, field)
+        if let (2, Field::Bytes { offset, bytes }) = (number, field)
             && bytes <= MAX_METADATA_BYTES
         {
-            let part = window.read(at, usize::try_from(bytes).unwrap_or(0))?;
+            let part = window.read(offset, usize::try_from(bytes).unwrap_or(0))?;
             return Ok(Metadata::decode(part).map_or(
                 ReadOutcome::Broken("its metadata cannot be decoded"),
                 ReadOutcome::Sound,
@@ -172,12 +174,13 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
 pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> {
     let mut window = Window::new(source);
     let (mut from, mut length) = (0, source.len());
-    for wanted in [2, 1] {
+    // The store is field 1 of `raftpb.Snapshot`, which is field 2 of `snappb.Snapshot`.
+    for field_number in [2, 1] {
         (from, length) = fields(&mut window, from, from + length)
             .ok()??
             .into_iter()
             .find_map(|field| match field {
-                (number, Field::Bytes { at, bytes }) if number == wanted => Some((at, bytes)),
+                (number, Field::Bytes { offset, bytes }) if number == field_number => Some((offset, bytes)),
                 _ => None,
             })?;
     }
@@ -189,28 +192,29 @@ pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> 
 /// Locates the fields of the message in `from..to`. Returns `None` if it is invalid or has over 64.
 fn fields(window: &mut Window<'_>, from: u64, to: u64) -> io::Result<Option<Vec<(u64, Field)>>> {
     let mut fields = Vec::new();
-    let mut at = from;
-    while at < to {
-        let Some((tag, next)) = varint(window, at, to)? else {
+    let mut offset = from;
+    while offset < to {
+        let Some((tag, next)) = varint(window, offset, to)? else {
             return Ok(None);
         };
         let Some((number, next)) = varint(window, next, to)? else {
             return Ok(None);
         };
+        // The low three bits are the wire type: 0 for a varint, and 2 for bytes with a length.
         match tag & 7 {
             0 => {
                 fields.push((tag >> 3, Field::Number(number)));
-                at = next;
+                offset = next;
             }
             2 if number <= to - next => {
                 fields.push((
                     tag >> 3,
                     Field::Bytes {
-                        at: next,
+                        offset: next,
                         bytes: number,
                     },
                 ));
-                at = next + number;
+                offset = next + number;
             }
             _ => return Ok(None),
         }
@@ -221,13 +225,14 @@ fn fields(window: &mut Window<'_>, from: u64, to: u64) -> io::Result<Option<Vec<
     Ok(Some(fields))
 }
 
-fn varint(window: &mut Window<'_>, at: u64, to: u64) -> io::Result<Option<(u64, u64)>> {
-    let bytes = window.read(at, usize::try_from((to - at).min(10)).unwrap_or(0))?;
+/// Reads a varint, which has at most 10 bytes. Returns its value and the offset after it.
+fn varint(window: &mut Window<'_>, offset: u64, to: u64) -> io::Result<Option<(u64, u64)>> {
+    let bytes = window.read(offset, usize::try_from((to - offset).min(10)).unwrap_or(0))?;
     let mut number = 0u64;
-    for (place, byte) in (0u64..).zip(bytes) {
-        number |= u64::from(byte & 0x7f) << (place * 7).min(63);
+    for (byte_index, byte) in (0u64..).zip(bytes) {
+        number |= u64::from(byte & 0x7f) << (byte_index * 7).min(63);
         if byte & 0x80 == 0 {
-            return Ok(Some((number, at + place + 1)));
+            return Ok(Some((number, offset + byte_index + 1)));
         }
     }
     Ok(None)

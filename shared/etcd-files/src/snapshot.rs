@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Verifies the trailer of an etcd snapshot, which is a SHA-256 of the preceding database.
+
 use std::io;
 
 use sha2::{Digest as _, Sha256};
@@ -22,15 +24,15 @@ pub(crate) fn has_trailer(file_bytes: u64) -> bool {
 pub(crate) fn hash_of(source: &dyn Source) -> io::Result<Trailer> {
     let mut verifier = SnapshotVerifier::default();
     let mut chunk = vec![0; CHUNK_BYTES];
-    let mut at = 0;
-    while at < source.len() {
-        let bytes = usize::try_from(source.len() - at)
+    let mut offset = 0;
+    while offset < source.len() {
+        let bytes = usize::try_from(source.len() - offset)
             .unwrap_or(CHUNK_BYTES)
             .min(CHUNK_BYTES);
         let part = chunk.get_mut(..bytes).unwrap_or_default();
-        source.read_exact_at(at, part)?;
+        source.read_exact_at(offset, part)?;
         verifier.push(part);
-        at += bytes as u64;
+        offset += bytes as u64;
     }
     verifier
         .finish()
@@ -66,8 +68,8 @@ pub enum SnapshotError {
 impl SnapshotVerifier {
     pub fn push(&mut self, bytes: &[u8]) {
         self.bytes += bytes.len() as u64;
-        let held = self.tail.len() + bytes.len();
-        let hashable_bytes = held.saturating_sub(TRAILER_BYTES);
+        let unhashed_bytes = self.tail.len() + bytes.len();
+        let hashable_bytes = unhashed_bytes.saturating_sub(TRAILER_BYTES);
         let from_tail = hashable_bytes.min(self.tail.len());
         self.hash
             .update(self.tail.get(..from_tail).unwrap_or_default());
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn however_it_is_cut_the_sum_is_the_same() {
+    fn the_checksum_does_not_depend_on_the_chunk_size() {
         for step in [1, 31, 32, 33, 500, 2000] {
             let mut verifier = SnapshotVerifier::default();
             for chunk in snapshot().chunks(step) {
@@ -130,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_breaks_off_is_no_snapshot() {
+    fn a_truncated_stream_is_rejected() {
         let mut verifier = SnapshotVerifier::default();
         verifier.push(&snapshot()[..1000]);
         assert_eq!(

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Random access to the bytes of a file or a buffer.
+
 use std::fs::File;
 use std::io;
 use std::path::Path;

@@ -115,7 +115,7 @@ fn walk_once<'a>(
     let key = buckets.iter().position(|bucket| bucket.name == "key");
     let mut content = None;
     let mut hash_kv = HashOutcome::NotComputed;
-    if let Some((bucket, tally)) = key.and_then(|at| buckets.get(at).zip(tallies.get_mut(at))) {
+    if let Some((bucket, tally)) = key.and_then(|index| buckets.get(index).zip(tallies.get_mut(index))) {
         let scan = scan_keys(&context, bucket, compaction, hash, threads);
         *tally = scan.tally;
         content = Some(scan.content);
@@ -198,6 +198,7 @@ fn walk_once<'a>(
 }
 
 fn sizes(context: &WalkContext<'_>) -> Sizes {
+    // The two meta pages are in use, but no walk visits them.
     let used = context.visited.count() + 2;
     Sizes {
         page_bytes: context.page_bytes,

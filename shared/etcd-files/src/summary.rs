@@ -112,7 +112,7 @@ impl LogSummary {
             identity: wal.identity,
             segments: wal.segments.clone(),
             last_snapshot: wal.last_snapshot,
-            ending: Ending::of(wal, files),
+            ending: Ending::from_faults(wal, files),
             replay: WalReplay::of(&scan, wal, &files.raft_snapshots),
             history: scan.history,
         })
@@ -120,7 +120,7 @@ impl LogSummary {
 }
 
 impl Ending {
-    fn of(wal: &WalReport, files: &FilesReport) -> Self {
+    fn from_faults(wal: &WalReport, files: &FilesReport) -> Self {
         if wal.is_damaged_from_start() {
             return Self::Damaged;
         }

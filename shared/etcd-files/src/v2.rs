@@ -252,16 +252,16 @@ impl ConfChange {
     /// Applies the change as far as the database has, so that the two lists can be compared.
     fn replay(&self, index: u64, v3: &Identity, members: &mut BTreeMap<String, bool>) {
         let id = format!("{:x}", self.member);
-        let in_v3 = v3
+        let is_learner_in_v3 = v3
             .members
             .iter()
             .find(|member| member.id == id)
             .map(|member| member.is_learner);
         let is_learner = match self.kind {
-            _ if Some(index) > v3.consistent_index => in_v3,
+            _ if Some(index) > v3.consistent_index => is_learner_in_v3,
             Self::REMOVE => None,
             // The WAL also contains the additions that etcd rejected.
-            _ if in_v3.is_none() => return,
+            _ if is_learner_in_v3.is_none() => return,
             Self::ADD_OR_PROMOTE => Some(false),
             Self::ADD_LEARNER => members.get(&id).copied().or(Some(true)),
             _ => return,

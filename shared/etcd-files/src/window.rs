@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Buffers the reads from a [`Source`].
+
 use std::io;
 
 use super::source::Source;
@@ -9,7 +11,7 @@ const FIRST_AHEAD_BYTES: u64 = 16 * 1024;
 /// The largest read-ahead, which is small enough to stay in the processor's cache.
 const MAX_AHEAD_BYTES: u64 = 64 * 1024;
 /// The largest forward jump that still counts as sequential.
-const NEAR_BYTES: u64 = 32 * 1024;
+const MAX_SEQUENTIAL_GAP_BYTES: u64 = 32 * 1024;
 
 /// A buffered reader with read-ahead, so that one system call reads several adjacent pages.
 pub struct Window<'s> {
@@ -17,8 +19,9 @@ pub struct Window<'s> {
     /// Only the first `buffered_bytes` bytes are valid.
     buffer: Vec<u8>,
     buffered_bytes: u64,
+    /// The offset in the source at which `buffer` starts.
     start: u64,
-    ahead: u64,
+    read_ahead_bytes: u64,
 }
 
 impl<'s> Window<'s> {
@@ -28,7 +31,7 @@ impl<'s> Window<'s> {
             buffer: Vec::new(),
             buffered_bytes: 0,
             start: 0,
-            ahead: 0,
+            read_ahead_bytes: 0,
         }
     }
 
@@ -39,37 +42,37 @@ impl<'s> Window<'s> {
     /// Reads `bytes` bytes at `offset`. The caller must limit `bytes`, because the buffer grows to
     /// fit.
     pub fn read(&mut self, offset: u64, bytes: usize) -> io::Result<&[u8]> {
-        let wanted = bytes as u64;
+        let requested_bytes = bytes as u64;
         let end = offset
-            .checked_add(wanted)
+            .checked_add(requested_bytes)
             .ok_or(io::ErrorKind::UnexpectedEof)?;
         let buffer_end = self.start + self.buffered_bytes;
         if offset < self.start || end > buffer_end {
             let left = self.source.len().saturating_sub(offset);
-            if left < wanted {
+            if left < requested_bytes {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
             // A read that starts within the buffer also counts as sequential.
-            let is_forward = self.buffered_bytes > 0
+            let is_sequential = self.buffered_bytes > 0
                 && offset > self.start
-                && offset.saturating_sub(buffer_end) <= NEAR_BYTES;
-            self.ahead = match (is_forward, self.ahead) {
+                && offset.saturating_sub(buffer_end) <= MAX_SEQUENTIAL_GAP_BYTES;
+            self.read_ahead_bytes = match (is_sequential, self.read_ahead_bytes) {
                 (false, _) => 0,
                 (true, 0) => FIRST_AHEAD_BYTES,
-                (true, ahead) => (ahead * 2).min(MAX_AHEAD_BYTES),
+                (true, read_ahead_bytes) => (read_ahead_bytes * 2).min(MAX_AHEAD_BYTES),
             };
-            let ahead = self.ahead.min(left).max(wanted);
-            if let Err(error) = self.fill(offset, ahead) {
-                if ahead == wanted {
+            let read_ahead_bytes = self.read_ahead_bytes.min(left).max(requested_bytes);
+            if let Err(error) = self.fill(offset, read_ahead_bytes) {
+                if read_ahead_bytes == requested_bytes {
                     return Err(error);
                 }
                 // A bad sector in the read-ahead must not fail the requested bytes.
-                self.fill(offset, wanted)?;
+                self.fill(offset, requested_bytes)?;
             }
         }
-        let at = usize::try_from(offset - self.start).map_err(|_| io::ErrorKind::UnexpectedEof)?;
+        let buffer_offset = usize::try_from(offset - self.start).map_err(|_| io::ErrorKind::UnexpectedEof)?;
         self.buffer
-            .get(at..)
+            .get(buffer_offset..)
             .and_then(|rest| rest.get(..bytes))
             .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }

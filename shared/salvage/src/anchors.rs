@@ -2,6 +2,8 @@
 
 //! Ties revisions to log entries. An entry carries no revision, but a value that only one entry
 //! puts and only one record holds identifies both.
+//!
+//! Such a pair is an anchor. The anchors limit which entries can have written the other revisions.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -24,7 +26,7 @@ pub(crate) struct Anchor {
 enum Effect {
     Put(KeyId, Content),
     /// A put that keeps the value or the lease, and so does not state what it stores.
-    Unstated(KeyId),
+    PutUnknownContent(KeyId),
     Delete(KeyId),
     DeleteRange,
     Revoke(LeaseId),
@@ -58,7 +60,7 @@ impl<'a> Timeline<'a> {
                 .iter()
                 .map(|write| match write.action {
                     Action::Put(Some(content)) => Effect::Put(write.key, content),
-                    Action::Put(None) => Effect::Unstated(write.key),
+                    Action::Put(None) => Effect::PutUnknownContent(write.key),
                     Action::Delete => Effect::Delete(write.key),
                     Action::DeleteUntil(_) => Effect::DeleteRange,
                 });
@@ -72,14 +74,14 @@ impl<'a> Timeline<'a> {
             keys,
         };
         let mut anchors = longest_chain(timeline.unique_anchors(linked));
-        let mut others = timeline.unique_anchors(unlinked);
-        others.retain(|other| {
+        let mut unlinked_anchors = timeline.unique_anchors(unlinked);
+        unlinked_anchors.retain(|other| {
             let (before, after) =
                 anchors.split_at(anchors.partition_point(|a| a.revision < other.revision));
             before.last().is_none_or(|last| precedes(*last, *other))
                 && after.first().is_none_or(|next| precedes(*other, *next))
         });
-        anchors.extend(others);
+        anchors.extend(unlinked_anchors);
         timeline.anchors = longest_chain(anchors);
         timeline
     }
@@ -117,35 +119,35 @@ impl<'a> Timeline<'a> {
     }
 
     /// The positions of the entries that can have written `revision`.
-    fn window(&self, revision: i64) -> Range<usize> {
+    fn candidate_entries(&self, revision: i64) -> Range<usize> {
         let (before, after) = self
             .anchors
             .split_at(self.anchors.partition_point(|a| a.revision <= revision));
-        let at = |anchor: &Anchor, extra: i64| {
+        let position_from = |anchor: &Anchor, extra: i64| {
             (anchor.entry as i64 + revision - anchor.revision + extra).max(0) as usize
         };
         match (before.last(), after.first()) {
             (None, None) => 0..0,
-            (Some(own), _) if own.revision == revision => at(own, 0)..at(own, 1),
+            (Some(exact), _) if exact.revision == revision => position_from(exact, 0)..position_from(exact, 1),
             (last, next) => {
-                last.map_or(0, |last| at(last, 0))..next.map_or(usize::MAX, |next| at(next, 1))
+                last.map_or(0, |last| position_from(last, 0))..next.map_or(usize::MAX, |next| position_from(next, 1))
             }
         }
     }
 
     /// Whether an entry at the right place asks for this record. `lease` is that of the key before it.
     pub fn confirms(&self, record: &Record, lease: LeaseId) -> bool {
-        let window = self.window(record.revision.main);
-        let has = |effect| {
+        let window = self.candidate_entries(record.revision.main);
+        let has_effect = |effect| {
             !window.is_empty() && self.entries_with(effect, window.clone()).next().is_some()
         };
         if !record.revision.is_tombstone {
-            return has(Effect::Put(record.key, record.content));
+            return has_effect(Effect::Put(record.key, record.content));
         }
         let name = self.keys.name(record.key);
         let ranges = self.entries_with(Effect::DeleteRange, window.clone());
-        has(Effect::Delete(record.key))
-            || (lease != LeaseId::NONE && has(Effect::Revoke(lease)))
+        has_effect(Effect::Delete(record.key))
+            || (lease != LeaseId::NONE && has_effect(Effect::Revoke(lease)))
             || ranges.flat_map(|entry| self.entries[entry].request.writes()).any(|write| {
                 matches!(&write.action, Action::DeleteUntil(end) if name >= self.keys.name(write.key) && (**end == [0] || name < &**end))
             })
@@ -155,7 +157,7 @@ impl<'a> Timeline<'a> {
     pub fn may_put(&self, record: &Record) -> bool {
         let effects = [
             Effect::Put(record.key, record.content),
-            Effect::Unstated(record.key),
+            Effect::PutUnknownContent(record.key),
         ];
         effects
             .into_iter()
@@ -189,8 +191,8 @@ fn longest_chain(mut anchors: Vec<Anchor>) -> Vec<Anchor> {
             None => ends.push(position),
         }
     }
-    let chain = std::iter::successors(ends.last().copied(), |at| previous[*at]);
-    let mut chain: Vec<_> = chain.map(|at| anchors[at]).collect();
+    let chain = std::iter::successors(ends.last().copied(), |index| previous[*index]);
+    let mut chain: Vec<_> = chain.map(|index| anchors[index]).collect();
     chain.reverse();
     chain
 }
@@ -204,10 +206,10 @@ fn precedes(a: Anchor, b: Anchor) -> bool {
 /// Returns the revisions between which the entry at `position` took effect, if it did. Both are
 /// exclusive. `end` stands for the entry after the last one of interest.
 pub(crate) fn bounds(anchors: &[Anchor], end: Anchor, position: usize) -> (i64, i64) {
-    let at = anchors.partition_point(|anchor| anchor.entry < position);
-    let next = anchors.get(at).filter(|next| next.entry < end.entry);
+    let index = anchors.partition_point(|anchor| anchor.entry < position);
+    let next = anchors.get(index).filter(|next| next.entry < end.entry);
     let next = next.copied().unwrap_or(end);
-    let previous = at.checked_sub(1).map_or(0, |at| anchors[at].revision);
+    let previous = index.checked_sub(1).map_or(0, |index| anchors[index].revision);
     let distance = next.entry.saturating_sub(position) as i64;
     let lowest = previous.max(next.revision - distance - 1);
     (lowest, next.revision + i64::from(distance == 0))
@@ -223,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_was_put_again_is_no_anchor() {
+    fn the_chain_drops_anchors_that_contradict_their_neighbors() {
         let found = anchors(&[(7, 1), (500, 4), (502, 8), (503, 9), (510, 2)]);
         assert_eq!(longest_chain(found.clone()), found[1..4]);
     }

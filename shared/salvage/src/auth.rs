@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds the authentication data of the base, and checks that the result ends with that of the cluster.
+//! Finds the users, roles and authentication setting for the base, which is the state on which the
+//! log is replayed. Also checks that the result ends with the cluster's latest such data, so that a
+//! salvage does not silently turn authentication off.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -21,21 +23,22 @@ const REVISION_WITHOUT_USERS: u64 = 1;
 /// What is known about the authentication data of a base.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum AuthState {
-    /// It was the cluster's data at this index.
+    /// The data is the cluster's as of this raft index.
     At(u64),
-    /// It was the cluster's data at an unknown time.
+    /// The data was the cluster's at an unknown time.
     Outdated,
     #[default]
     Lost,
 }
 
-struct Candidate<'a> {
+/// The authentication data under one version of a database's list of buckets.
+struct AuthCopy<'a> {
     list: &'a BucketList,
     buckets: SmallBuckets,
     database: &'a Database,
 }
 
-impl Candidate<'_> {
+impl AuthCopy<'_> {
     /// Compares two copies. Ignores password hashes across files: in 3.4 each member makes its own.
     fn agrees_with(&self, other: &Self) -> bool {
         let [ours, theirs] = [self, other].map(|copy| copy.buckets.get("authUsers"));
@@ -49,8 +52,8 @@ impl Candidate<'_> {
     }
 }
 
-fn candidates(database: &Database) -> impl Iterator<Item = Candidate<'_>> {
-    let all = database.lists.iter().map(|list| Candidate {
+fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
+    let all = database.lists.iter().map(|list| AuthCopy {
         list,
         database,
         buckets: list.small_buckets(&database.bolt),
@@ -60,7 +63,7 @@ fn candidates(database: &Database) -> impl Iterator<Item = Candidate<'_>> {
 
 /// Chooses among copies that must be equal, of which the most trusted comes first. A value can
 /// imitate any number of lists, so a majority decides only between those that a meta page names.
-fn agreed_buckets(copies: &[&Candidate<'_>]) -> Option<SmallBuckets> {
+fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
     let trust = first.list.trust.min(Trust::Previous);
     let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
@@ -73,24 +76,24 @@ fn agreed_buckets(copies: &[&Candidate<'_>]) -> Option<SmallBuckets> {
     if is_repeated || rivals.all(|copy| copy.agrees_with(first)) {
         return Some(first.buckets.clone());
     }
-    let support = |copy: &&&Candidate<'_>| {
+    let count_agreeing = |copy: &&&AuthCopy<'_>| {
         copies
             .iter()
             .filter(|other| other.agrees_with(copy))
             .count()
     };
-    let winner = trusted.rev().max_by_key(support);
+    let winner = trusted.rev().max_by_key(count_agreeing);
     let winner =
-        winner.filter(|winner| trust == Trust::Previous && 2 * support(winner) > copies.len());
+        winner.filter(|winner| trust == Trust::Previous && 2 * count_agreeing(winner) > copies.len());
     winner.map(|winner| winner.buckets.clone())
 }
 
 /// The positions around `applied` between which the log does not change the authentication data.
 pub(crate) fn unchanged_around(entries: &[Entry], applied: usize) -> Range<usize> {
-    let keeps = |entry: &&Entry| !entry.request.changes_auth();
+    let keeps_auth = |entry: &&Entry| !entry.request.changes_auth();
     let (before, after) = entries.split_at(applied);
-    applied - before.iter().rev().take_while(keeps).count()
-        ..applied + after.iter().take_while(keeps).count()
+    applied - before.iter().rev().take_while(keeps_auth).count()
+        ..applied + after.iter().take_while(keeps_auth).count()
 }
 
 /// Finds the small buckets for a base that contains any number of entries in `applied`. Returns them
@@ -105,7 +108,7 @@ pub(crate) fn buckets_at(
         .databases
         .iter()
         .filter(|db| db.shares_indexes)
-        .flat_map(candidates);
+        .flat_map(auth_copies);
     let (earlier, all): (Vec<_>, Vec<_>) =
         all.partition(|candidate| candidate.list.consistent_index < log.offset);
     let ranked = all.into_iter().filter_map(|candidate| {
@@ -114,14 +117,14 @@ pub(crate) fn buckets_at(
             trust,
             ..
         } = *candidate.list;
-        let stored = log.count_until(consistent_index.min(log.end()))?;
-        let span = unchanged_around(&log.entries, stored);
-        let applied = stored.clamp(*applied.start(), *applied.end());
+        let stored_count = log.count_until(consistent_index.min(log.end()))?;
+        let unchanged = unchanged_around(&log.entries, stored_count);
+        let applied = stored_count.clamp(*applied.start(), *applied.end());
         // An anchor is a write that took effect, so its header shows what etcd required then.
-        let write = anchors.iter().rfind(|anchor| span.contains(&anchor.entry));
+        let write = anchors.iter().rfind(|anchor| unchanged.contains(&anchor.entry));
         // etcd 3.4 can commit a change of this data without its index.
         let is_exact = consistent_index <= log.end()
-            && (span.end == log.entries.len() || write.is_some_and(|write| write.entry >= stored));
+            && (unchanged.end == log.entries.len() || write.is_some_and(|write| write.entry >= stored_count));
         let (is_enabled, revision) = (
             candidate.buckets.is_auth_enabled(),
             candidate.buckets.auth_revision(),
@@ -142,27 +145,27 @@ pub(crate) fn buckets_at(
             revision,
             is_enabled,
         );
-        (is_credible && (span.start..=span.end).contains(&applied)).then_some((
+        (is_credible && (unchanged.start..=unchanged.end).contains(&applied)).then_some((
             rank,
-            is_exact.then_some(span),
+            is_exact.then_some(unchanged),
             applied,
             candidate,
         ))
     });
     let mut ranked: Vec<_> = ranked.collect();
     ranked.sort_by_key(|(rank, ..)| Reverse(*rank));
-    let (_, span, applied, best) = ranked.first()?;
-    let equal = ranked
+    let (_, unchanged, applied, best) = ranked.first()?;
+    let must_agree = ranked
         .iter()
-        .filter(|(_, other_span, _, other)| match span {
-            Some(_) => other_span == span,
+        .filter(|(_, other_unchanged, _, other)| match unchanged {
+            Some(_) => other_unchanged == unchanged,
             None => is_same_version(best, other),
         });
     // The last part of a damaged log can begin after every other copy, which must still agree.
     let earlier = earlier
         .iter()
         .filter(|other| other.list.trust > Trust::Unlinked && is_same_version(best, other));
-    let copies: Vec<_> = equal
+    let copies: Vec<_> = must_agree
         .map(|(.., candidate)| candidate)
         .chain(earlier)
         .collect();
@@ -170,51 +173,51 @@ pub(crate) fn buckets_at(
 }
 
 /// Orders the versions of the authentication data. Only enabling does not raise its revision.
-fn version_of(buckets: &SmallBuckets) -> (u64, bool) {
+fn auth_version(buckets: &SmallBuckets) -> (u64, bool) {
     (
         buckets.auth_revision().max(REVISION_WITHOUT_USERS),
         buckets.is_auth_enabled(),
     )
 }
 
-fn is_same_version(a: &Candidate<'_>, b: &Candidate<'_>) -> bool {
-    version_of(&a.buckets) == version_of(&b.buckets)
+fn is_same_version(a: &AuthCopy<'_>, b: &AuthCopy<'_>) -> bool {
+    auth_version(&a.buckets) == auth_version(&b.buckets)
 }
 
 /// The newest small buckets of `database` with their index, for a base that no log continues.
 pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u64, SmallBuckets)> {
-    let mut own: Vec<_> = candidates(database)
+    let mut own_copies: Vec<_> = auth_copies(database)
         .filter(|c| c.list.trust > Trust::Unlinked)
         .collect();
-    own.sort_by_key(|c| {
+    own_copies.sort_by_key(|c| {
         Reverse((
             c.list.trust,
             c.list.consistent_index,
-            version_of(&c.buckets),
+            auth_version(&c.buckets),
         ))
     });
-    let best = own.first()?;
+    let best = own_copies.first()?;
     let others = inputs
         .deciding_databases()
         .filter(|db| !std::ptr::eq(*db, database));
     let others: Vec<_> = others
-        .flat_map(candidates)
+        .flat_map(auth_copies)
         .filter(|other| is_same_version(best, other))
         .collect();
-    let mut witnesses = inputs.databases.iter().flat_map(candidates);
+    let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
     let is_confirmed = best.list.trust >= Trust::Previous
-        || (own
+        || (own_copies
             .iter()
-            .all(|other| version_of(&other.buckets) <= version_of(&best.buckets))
-            && witnesses
+            .all(|other| auth_version(&other.buckets) <= auth_version(&best.buckets))
+            && all_copies
                 .any(|other| other.list.trust == Trust::Current && other.agrees_with(best)));
     // Without a meta page, nothing shows which of two versions is real.
-    let equal = own
+    let must_agree = own_copies
         .iter()
         .filter(|other| !is_confirmed || is_same_version(best, other));
     Some((
         best.list.consistent_index,
-        agreed_buckets(&equal.chain(&others).collect::<Vec<_>>())?,
+        agreed_buckets(&must_agree.chain(&others).collect::<Vec<_>>())?,
     ))
 }
 
@@ -225,10 +228,10 @@ pub(crate) struct AuthRequirements {
     pub later: Option<SmallBuckets>,
     /// Whether the data is lost, or a log shows a change that the result lacks.
     is_lost: bool,
-    /// Whether it may have changed in entries that no file holds.
+    /// Whether the data may have changed in entries that no file holds.
     is_uncertain: bool,
     /// Whether the log shows that authentication was on at its end.
-    is_logged_on: bool,
+    is_enabled_in_log: bool,
     /// The highest revision at which a database has authentication on.
     enabled_revision: Option<u64>,
     /// The revision with which the last request of a user was sent.
@@ -258,39 +261,39 @@ impl AuthRequirements {
         });
         let later = stored
             .max_by_key(|(index, _)| *index)
-            .filter(|later| matches!(state, AuthState::At(own) if later.0 > own));
+            .filter(|later| matches!(state, AuthState::At(own_index) if later.0 > own_index));
         if let Some((index, _)) = later {
             state = AuthState::At(index);
         }
-        let known = index(state);
-        let mut parts: Vec<_> = inputs
+        let known_index = index(state);
+        let mut log_ranges: Vec<_> = inputs
             .logs
             .iter()
             .map(|log| (log.offset, log.end()))
             .collect();
-        parts.sort_unstable();
-        let readable = parts.into_iter().fold(
-            known,
-            |at, (offset, end)| if offset <= at { at.max(end) } else { at },
+        log_ranges.sort_unstable();
+        let readable_until = log_ranges.into_iter().fold(
+            known_index,
+            |reached, (offset, end)| if offset <= reached { reached.max(end) } else { reached },
         );
         // A later leader has discarded the entries of an earlier term that its own log lacks.
         let end = inputs.logs.first().map_or(0, Log::end);
         let mut unapplied = inputs
             .logs
             .iter()
-            .filter(|_| known < end)
-            .flat_map(|log| log.after(known));
+            .filter(|_| known_index < end)
+            .flat_map(|log| log.after(known_index));
         let is_lost =
             state == AuthState::Lost || unapplied.any(|entry| entry.request.changes_auth());
-        let is_uncertain = state == AuthState::Outdated || readable < highest_index(inputs);
+        let is_uncertain = state == AuthState::Outdated || readable_until < highest_index(inputs);
         let mut entries = inputs
             .logs
             .iter()
             .take(1)
             .flat_map(|log| log.after(off_at).iter().rev());
         let mut sent = entries.clone().map(|entry| entry.auth_revision);
-        let logged = entries.find_map(|entry| match entry.request {
-            Request::Login if known <= end => Some(true),
+        let logged_setting = entries.find_map(|entry| match entry.request {
+            Request::Login if known_index <= end => Some(true),
             // A request to enable it can fail, so readable data overrules the request.
             Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
             _ => None,
@@ -309,9 +312,9 @@ impl AuthRequirements {
         });
         let versions = recent.filter_map(|db| {
             let trust = db.lists.first()?.trust.max(Trust::NamesTree);
-            let last = candidates(db).filter(|candidate| candidate.list.trust == trust);
+            let last = auth_copies(db).filter(|candidate| candidate.list.trust == trust);
             Some((
-                last.map(|candidate| version_of(&candidate.buckets)).max()?,
+                last.map(|candidate| auth_version(&candidate.buckets)).max()?,
                 db.path.clone(),
             ))
         });
@@ -320,7 +323,7 @@ impl AuthRequirements {
             later: later.map(|(_, buckets)| buckets),
             is_lost,
             is_uncertain,
-            is_logged_on: logged == Some(true),
+            is_enabled_in_log: logged_setting == Some(true),
             enabled_revision: enabled.map(|buckets| buckets.auth_revision()).max(),
             sent_revision: sent.find(|revision| *revision > 0).unwrap_or(0),
             was_off,
@@ -333,14 +336,14 @@ impl AuthRequirements {
         let (is_enabled, revision) =
             result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
         if let Some((version, path)) = &self.newest
-            && result.is_some_and(|result| version_of(result) < *version)
+            && result.is_some_and(|result| auth_version(result) < *version)
             && !self.is_lost
             && (version.1 || !self.was_off)
         {
             return Err(SalvageError::NewerAuthData { path: path.clone() });
         }
         // Disabling raises the revision, so data that is on at the same revision is newer.
-        let was_on = self.is_logged_on || self.enabled_revision >= Some(revision);
+        let was_on = self.is_enabled_in_log || self.enabled_revision >= Some(revision);
         let is_outdated = self.sent_revision > revision.max(REVISION_WITHOUT_USERS);
         let is_known = match is_enabled {
             _ if result.is_none() && !self.is_lost => true,

@@ -32,17 +32,19 @@ pub(crate) struct Lease {
 /// The evidence that etcd wrote a list of buckets, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trust {
-    /// It lists the member that wrote the log. It counts only where the log confirms its content.
+    /// No meta page points to the list, but it includes the member that wrote the log. It counts
+    /// only where the log confirms its content.
     Unlinked,
-    /// It names the root of a verified tree.
+    /// The list points to the root of a verified tree of the bucket `key`.
     NamesTree,
-    /// The older meta page names it. No value can imitate a meta page, because their places are fixed.
+    /// The older meta page points to the list. No value can imitate a meta page, because their
+    /// offsets are fixed.
     Previous,
-    /// The newer meta page names it.
+    /// The newer meta page points to the list.
     Current,
 }
 
-/// One version of the list of buckets.
+/// One version of bbolt's root bucket, which lists the top-level buckets.
 pub(crate) struct BucketList {
     pub page: u64,
     pub trust: Trust,
@@ -83,10 +85,10 @@ impl BucketList {
     pub fn small_buckets(&self, bolt: &Bolt) -> SmallBuckets {
         let read = |name: &'static str| {
             let pairs = bolt.pairs(self.buckets.get(name.as_bytes())?).ok()?;
-            let fits = pairs
+            let is_valid = pairs
                 .iter()
                 .all(|(key, value)| is_valid_record(name, key, value));
-            fits.then_some((name, pairs))
+            is_valid.then_some((name, pairs))
         };
         let others = [
             "alarm",

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Chooses among the copies of a record, and states the evidence for the chosen one.
+//!
+//! One revision can be found several times: in different members' files, and in pages that bbolt
+//! has freed. A copy is linked if a verified tree (see `roots`) leads to it.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -20,15 +23,15 @@ const TOLERATED_CONFLICTS: usize = 8;
 /// The evidence for a record, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
-    /// Only its own bytes identify it.
+    /// No leaf leads to the record, so only its own bytes identify it.
     Fragment,
-    /// A leaf holds it, but no verified tree links that leaf.
+    /// A leaf holds the record, but no verified tree links that leaf.
     Unlinked,
-    /// A database from before the last compaction or restore links it.
+    /// A database from before the last compaction or restore links the record.
     Backup,
-    /// The log asks for it at this revision.
+    /// The log asks for the record at this revision.
     Logged,
-    /// A verified tree links it.
+    /// A verified tree links the record.
     Linked,
     /// That tree is intact up to the compact revision, so it holds no key that was deleted by then.
     Complete,
@@ -57,7 +60,7 @@ pub(crate) enum Dispute {
 pub(crate) struct FoundRecord<'a> {
     pub record: &'a Record,
     pub source: Source,
-    /// Whether its content is taken to be wrong.
+    /// Whether the record's content is taken to be wrong.
     pub is_torn: bool,
     /// Whether a verified tree links a damaged copy, and only an unconfirmed copy has this value.
     pub is_substitute: bool,
@@ -65,7 +68,7 @@ pub(crate) struct FoundRecord<'a> {
     /// The best intact copy with another value, if this one is torn or disputed.
     pub alternative: Option<&'a Record>,
     pub skipped: SkipEvidence,
-    /// Whether it is known to be the last record of its transaction.
+    /// Whether this is known to be the last record of its transaction.
     pub ends_revision: bool,
 }
 
@@ -96,17 +99,17 @@ struct Version<'a> {
     source: Source,
     is_logged: bool,
     is_intact: bool,
-    /// The members whose verified trees link it.
+    /// The number of members whose verified trees link this version.
     votes: usize,
-    /// Whether it lies at several offsets. Members can have the same layout and lose the same page,
-    /// so copies at one offset can be wrong in the same way.
+    /// Whether the copies lie at several offsets. Members can have the same layout and lose the
+    /// same page, so copies at one offset can be wrong in the same way.
     is_repeated: bool,
     copies: usize,
 }
 
 impl<'a> Version<'a> {
     /// Sums up the evidence of equal `copies`, which must be sorted by their flaws.
-    fn of(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
+    fn from_copies(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
         let record = copies[0].0;
         let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
         let linking = copies
@@ -145,15 +148,15 @@ impl<'a> Version<'a> {
         self.source >= Source::Backup
     }
 
-    fn name(&self) -> (Revision, KeyId) {
+    fn revision_and_key(&self) -> (Revision, KeyId) {
         (self.record.revision, self.record.key)
     }
 
     /// Whether the two can be copies of one record. A changed byte alters the key or the value, but
     /// not both. All deletions have the same value, so their keys must have the same length.
     fn resembles(&self, other: &Self) -> bool {
-        let rest = |r: &Record| (r.revision, r.content, r.counters, r.bytes);
-        self.name() == other.name() || rest(self.record) == rest(other.record)
+        let without_key = |r: &Record| (r.revision, r.content, r.counters, r.bytes);
+        self.revision_and_key() == other.revision_and_key() || without_key(self.record) == without_key(other.record)
     }
 }
 
@@ -180,17 +183,17 @@ pub(crate) fn best_copies<'a>(
     });
     let (mut found, mut conflicts) = (Vec::with_capacity(copies.len()), 0);
     let (mut versions, mut leases) = (Vec::new(), HashMap::new());
-    for same in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
+    for same_revision in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
         versions.clear();
         versions.extend(
-            same.chunk_by(|a, b| version(a.0) == version(b.0))
+            same_revision.chunk_by(|a, b| version(a.0) == version(b.0))
                 .map(|copies| {
                     let record = copies[0].0;
                     let lease = record
                         .revision
                         .is_tombstone
                         .then(|| leases.get(&record.key).copied());
-                    Version::of(
+                    Version::from_copies(
                         copies,
                         databases,
                         timeline.confirms(record, lease.flatten().unwrap_or_default()),
@@ -230,7 +233,7 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
             || version.source == best_sourced.source
             || (version.is_logged
                 && (best_sourced.source < Source::Linked || version.resembles(best_sourced)))
-            || (version.source > Source::Fragment && version.name() == best_sourced.name())
+            || (version.source > Source::Fragment && version.revision_and_key() == best_sourced.revision_and_key())
     });
     let best = eligible.max_by_key(|v| {
         let evidence = (
@@ -257,7 +260,7 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
             .map(|rival| rival.votes)
             .sum::<usize>()
             .max(1);
-    let disputes = rivals.map(|rival| match rival.name() == best.name() {
+    let disputes = rivals.map(|rival| match rival.revision_and_key() == best.revision_and_key() {
         _ if has_majority && !rival.is_linked() => Dispute::None,
         // The key is still listed, because members with the same layout can lose the same page.
         true if has_majority && !best.is_repeated => Dispute::UnlinkedValue,
@@ -277,7 +280,7 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
     let dispute = disputes.fold(Dispute::None, Dispute::max);
     let is_in_doubt = !best.is_intact || dispute != Dispute::None;
     let alternatives = versions.iter().filter(|v| {
-        is_in_doubt && v.is_intact && v.name() == best.name() && !std::ptr::eq(*v, best)
+        is_in_doubt && v.is_intact && v.revision_and_key() == best.revision_and_key() && !std::ptr::eq(*v, best)
     });
     let alternative =
         alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.is_repeated, v.source));

@@ -36,16 +36,16 @@ pub(crate) enum DatabaseKind {
 pub(crate) struct Database {
     pub path: PathBuf,
     pub kind: DatabaseKind,
-    /// Identifies its member. All files of one member share one vote.
+    /// Identifies the file's member. All files of one member share one vote.
     pub voter: u64,
     pub bolt: Bolt,
     pub pages: Pages,
-    /// Whether it passed the check of `kubectl etcd-health db`.
+    /// Whether the file passed the check of `kubectl etcd-health db`.
     pub is_sound: bool,
     /// The versions of the list of buckets: the most trusted first, and then the newest.
     pub lists: Vec<BucketList>,
     pub verified: VerifiedTrees,
-    /// Whether its raft indexes are those of the logs. A restore starts them again.
+    /// Whether the file's raft indexes are those of the logs. A restore starts them again.
     pub shares_indexes: bool,
 }
 
@@ -79,7 +79,8 @@ impl<'a> LogEvidence<'a> {
         }
     }
 
-    fn index_of(&self, record: &Record) -> u64 {
+    /// Returns the index of the first entry that puts this record's value, or 0.
+    fn first_put_index(&self, record: &Record) -> u64 {
         let index = self.puts.get(&(record.key, record.content));
         index
             .copied()
@@ -89,14 +90,16 @@ impl<'a> LogEvidence<'a> {
 }
 
 impl Database {
+    /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the
+    /// logs.
     pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &Keys) {
         let logged_at: Vec<_> = self
             .pages
             .records
             .iter()
-            .map(|r| evidence.index_of(r))
+            .map(|r| evidence.first_put_index(r))
             .collect();
-        self.forget_pages(&self.pages_inside((0..logged_at.len()).filter(|at| logged_at[*at] > 0)));
+        self.forget_pages(&self.pages_inside_values((0..logged_at.len()).filter(|position| logged_at[*position] > 0)));
         self.read_lists(evidence.owners);
         let roots = RootVerifier {
             pages: &self.pages,
@@ -109,7 +112,7 @@ impl Database {
         };
         self.verified = roots.verify();
         if self.last_lists().next().is_some() {
-            self.forget_pages(&self.pages_inside(self.verified.tree.records()));
+            self.forget_pages(&self.pages_inside_values(self.verified.tree.records()));
         }
         for list in &mut self.lists {
             if list
@@ -121,7 +124,7 @@ impl Database {
         }
         self.lists.retain(|list| {
             list.trust > Trust::Unlinked
-                || lists_any(list, &self.bolt, evidence.owners) == Some(true)
+                || list_has_any_member(list, &self.bolt, evidence.owners) == Some(true)
         });
         // Free pages can hold lists from before a restore, whose indexes are higher.
         let end = evidence.logs.iter().map(Log::end).max().unwrap_or(u64::MAX);
@@ -136,9 +139,9 @@ impl Database {
     }
 
     /// The pages that lie inside the values of these records, although they have a header.
-    fn pages_inside(&self, records: impl Iterator<Item = usize>) -> BTreeSet<u64> {
+    fn pages_inside_values(&self, records: impl Iterator<Item = usize>) -> BTreeSet<u64> {
         let records = records
-            .map(|at| &self.pages.records[at])
+            .map(|position| &self.pages.records[position])
             .filter(|record| record.flaw == Flaw::Likely);
         records
             .flat_map(|record| record.inner_pages(self.bolt.page_bytes))
@@ -167,7 +170,7 @@ impl Database {
         // The log names its member, so a list without that member is older than it, or imitated.
         if self.lists_any(owners) == Some(true) {
             self.lists.retain(|list| {
-                lists_any(list, &self.bolt, owners).unwrap_or(list.trust > Trust::Unlinked)
+                list_has_any_member(list, &self.bolt, owners).unwrap_or(list.trust > Trust::Unlinked)
             });
         }
         self.is_sound &= self
@@ -180,11 +183,11 @@ impl Database {
     pub fn lists_any(&self, members: &[u64]) -> Option<bool> {
         self.lists
             .iter()
-            .filter_map(|list| lists_any(list, &self.bolt, members))
+            .filter_map(|list| list_has_any_member(list, &self.bolt, members))
             .max()
     }
 
-    /// The lists that can belong to its last commit, if the verified tree ends with that commit.
+    /// The lists that can belong to the file's last commit, if the verified tree ends with that commit.
     pub fn last_lists(&self) -> impl Iterator<Item = &BucketList> {
         let tree = &self.verified.tree;
         self.lists.iter().filter(|list| {
@@ -194,7 +197,7 @@ impl Database {
         })
     }
 
-    /// The revision at the end of its verified tree.
+    /// The revision at the end of the file's verified tree.
     pub fn revision(&self) -> i64 {
         let last = self
             .verified
@@ -209,13 +212,13 @@ impl Database {
         matches!(self.kind, DatabaseKind::Backup { .. })
     }
 
-    /// Whether its checksum proves that some byte has changed.
+    /// Whether the backup's checksum proves that some byte has changed.
     pub fn is_altered(&self) -> bool {
         self.kind == DatabaseKind::Backup { is_intact: false }
     }
 }
 
-fn lists_any(list: &BucketList, bolt: &Bolt, members: &[u64]) -> Option<bool> {
+fn list_has_any_member(list: &BucketList, bolt: &Bolt, members: &[u64]) -> Option<bool> {
     let ids = list.small_buckets(bolt).member_ids();
     let is_listed = |id: &u64| ids.contains(&format!("{id:x}").into_bytes());
     (!ids.is_empty()).then(|| members.iter().any(is_listed))

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The errors of a salvage, with their exit codes and hints.
+
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -27,6 +27,7 @@ const POSSIBLY_DENIED: &str = "holds a transaction of a user other than root tha
     because patch releases of etcd check permissions differently. Name the cluster's exact release with \
     `--etcd-binary FILE`. If this replay already used it, the transaction had its original outcome";
 
+/// The key that the replay wrote at each revision, or `None` for a key that no input has.
 type ReplayedRecords = BTreeMap<Revision, Option<KeyId>>;
 
 impl Salvage {
@@ -100,6 +101,7 @@ impl Salvage {
         last.map_or(self.plan.revision, |(revision, _)| revision.main)
     }
 
+    /// Copies the replayed database's records, and returns those that the replay added.
     fn copy_records(
         &self,
         bolt: &Bolt,
@@ -112,7 +114,7 @@ impl Salvage {
         });
         let mut written = ReplayedRecords::new();
         bolt.visit(&bucket_of(bolt, "key")?, &mut |key, value| {
-            if let Some(revision) = Revision::parse(key).filter(|at| at.main > self.plan.revision) {
+            if let Some(revision) = Revision::parse(key).filter(|record_revision| record_revision.main > self.plan.revision) {
                 let record = KeyValue::parse(value, value.len() as u64);
                 written.insert(
                     revision,
@@ -188,14 +190,14 @@ impl Salvage {
     /// Checks that each confirmed record names the same key as the replay, and returns the summary.
     fn verify(&mut self, written: &ReplayedRecords) -> Summary {
         let revision = self.last_revision(written);
-        let found = self
+        let expected_records = self
             .plan
             .later_records
             .iter()
-            .filter(|(at, _)| at.main <= revision);
-        let differing: Vec<_> = found
+            .filter(|(record_revision, _)| record_revision.main <= revision);
+        let differing: Vec<_> = expected_records
             .clone()
-            .filter(|(at, key)| written.get(at) != Some(&Some(*key)))
+            .filter(|(record_revision, key)| written.get(record_revision) != Some(&Some(*key)))
             .collect();
         let doubts = differing
             .iter()
@@ -203,10 +205,10 @@ impl Salvage {
         self.plan.keys.doubts.extend(doubts);
 
         let mut tally = self.tally();
-        let in_base: HashSet<_> = self.plan.keys.records.iter().map(|kept| kept.key).collect();
+        let in_base: HashSet<_> = self.plan.keys.records.iter().map(|record| record.key).collect();
         let changes = written.iter();
         let exists: HashMap<_, _> =
-            (changes.filter_map(|(at, key)| Some(((*key)?, !at.is_tombstone)))).collect();
+            (changes.filter_map(|(record_revision, key)| Some(((*key)?, !record_revision.is_tombstone)))).collect();
         for (key, exists) in exists {
             let change = i64::from(exists) - i64::from(in_base.contains(&key));
             tally.add(self.inputs.keys.name(key), change);
@@ -226,7 +228,7 @@ impl Salvage {
             revision,
             missing_revisions: (self.highest_revision() - reached).max(0).unsigned_abs(),
             omissions: self.omissions(reached).1,
-            verified_records: (found.count() - differing.len()) as u64,
+            verified_records: (expected_records.count() - differing.len()) as u64,
             differing_records: differing.len() as u64,
             resources: tally.into_resources(),
             ..expected

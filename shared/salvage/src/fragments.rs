@@ -11,7 +11,7 @@ use crate::overflow::ends_leaf;
 use crate::pages::{is_before, revision};
 
 /// A revision is stored as two numbers with an underscore between them.
-const UNDERSCORE_AT: usize = 8;
+const UNDERSCORE_OFFSET: usize = 8;
 const REVISION_BYTES: usize = 17;
 /// The tags of `mvccpb.KeyValue` in the order in which etcd writes them, and whether each has a length.
 const FIELDS: [(u8, bool); 6] = [
@@ -23,39 +23,40 @@ const FIELDS: [(u8, bool); 6] = [
     (0x30, false),
 ];
 
+/// A record that was recognized without its leaf's element table.
 pub(crate) struct Fragment {
     pub revision: Revision,
-    /// Where its encoded form lies. This can end beyond the bytes that were searched.
+    /// The byte range of the encoded record. This can end beyond the bytes that were searched.
     pub record: Range<usize>,
 }
 
 impl Fragment {
     /// Finds the first fragment whose revision begins in `range`.
     pub fn find(bytes: &[u8], range: Range<usize>) -> Option<Self> {
-        let marks = bytes.get(range.start + UNDERSCORE_AT..)?.iter().zip(range);
+        let marks = bytes.get(range.start + UNDERSCORE_OFFSET..)?.iter().zip(range);
         let mut candidates = marks.filter(|(byte, _)| **byte == b'_');
-        candidates.find_map(|(_, at)| Self::at(bytes, at))
+        candidates.find_map(|(_, offset)| Self::parse_at(bytes, offset))
     }
 
     /// Finds the first fragment from `start` on whose last page is its own, because a later record or
     /// the end of the leaf follows. `bytes` must begin at a page boundary.
     pub fn find_whole(bytes: &[u8], mut start: usize, page_bytes: usize) -> Option<Self> {
         loop {
-            let found = Self::find(bytes, start..bytes.len())?;
-            let next = Self::at(bytes, found.record.end);
-            if next.is_some_and(|next| is_before(found.revision, next.revision))
-                || ends_leaf(bytes, found.record.end, page_bytes)
+            let fragment = Self::find(bytes, start..bytes.len())?;
+            let next = Self::parse_at(bytes, fragment.record.end);
+            if next.is_some_and(|next| is_before(fragment.revision, next.revision))
+                || ends_leaf(bytes, fragment.record.end, page_bytes)
             {
-                return Some(found);
+                return Some(fragment);
             }
-            start = found.record.start;
+            start = fragment.record.start;
         }
     }
 
-    fn at(bytes: &[u8], at: usize) -> Option<Self> {
-        let is_tombstone = *bytes.get(at.checked_add(REVISION_BYTES)?)? == b't';
-        let start = at + REVISION_BYTES + usize::from(is_tombstone);
-        let revision = revision(bytes.get(at..start)?)?;
+    fn parse_at(bytes: &[u8], offset: usize) -> Option<Self> {
+        let is_tombstone = *bytes.get(offset.checked_add(REVISION_BYTES)?)? == b't';
+        let start = offset + REVISION_BYTES + usize::from(is_tombstone);
+        let revision = revision(bytes.get(offset..start)?)?;
         let mut end = start;
         for (tag, has_length) in FIELDS {
             if let Some(mut rest) = bytes.get(end..).and_then(|rest| rest.strip_prefix(&[tag])) {

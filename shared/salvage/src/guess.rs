@@ -14,6 +14,7 @@ use crate::keys::{KeyId, Keys, LeaseId};
 use crate::log::Entry;
 use crate::request::{Action, Condition, Request};
 
+/// The last write to a key, according to the log.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Outcome {
     #[default]
@@ -48,12 +49,12 @@ struct Guesser<'a> {
 }
 
 /// One write to one key.
-struct Step<'a> {
+struct KeyWrite<'a> {
     entry: usize,
     write: usize,
     action: &'a Action,
     condition: Condition,
-    /// It took effect after the first and before the second of these revisions.
+    /// The write took effect after the first and before the second of these revisions.
     bounds: (i64, i64),
 }
 
@@ -69,7 +70,7 @@ pub(crate) fn guess(
         guesses: HashMap::new(),
         revoked: HashMap::new(),
     };
-    let mut sorted = Vec::new();
+    let mut sorted_keys = Vec::new();
     for (entry, request) in entries.iter().map(|entry| &entry.request).enumerate() {
         let bounds = bounds(anchors, end, entry);
         match request {
@@ -78,7 +79,7 @@ pub(crate) fn guess(
             _ => {}
         }
         for (write, request) in request.writes().iter().enumerate() {
-            let step = Step {
+            let key_write = KeyWrite {
                 entry,
                 write,
                 action: &request.action,
@@ -86,17 +87,17 @@ pub(crate) fn guess(
                 bounds,
             };
             let Action::DeleteUntil(end) = &request.action else {
-                guesser.apply(request.key, &step);
+                guesser.apply(request.key, &key_write);
                 continue;
             };
-            if sorted.is_empty() {
-                sorted.extend(keys.ids());
-                sorted.sort_unstable_by_key(|key| keys.name(*key));
+            if sorted_keys.is_empty() {
+                sorted_keys.extend(keys.ids());
+                sorted_keys.sort_unstable_by_key(|key| keys.name(*key));
             }
-            let first = sorted.partition_point(|key| keys.name(*key) < keys.name(request.key));
+            let first = sorted_keys.partition_point(|key| keys.name(*key) < keys.name(request.key));
             let in_range = |key: &&KeyId| **end == [0] || keys.name(**key) < &**end;
-            for key in sorted[first..].iter().take_while(in_range) {
-                guesser.apply(*key, &step);
+            for key in sorted_keys[first..].iter().take_while(in_range) {
+                guesser.apply(*key, &key_write);
             }
         }
     }
@@ -134,16 +135,17 @@ impl Guesser<'_> {
         }
     }
 
-    fn apply(&mut self, key: KeyId, step: &Step<'_>) {
-        let guess = self.guess_after(self.current_guess(key), self.newest[key.position()], step);
+    fn apply(&mut self, key: KeyId, key_write: &KeyWrite<'_>) {
+        let guess = self.guess_after(self.current_guess(key), self.newest[key.position()], key_write);
         self.guesses.insert(key, guess);
     }
 
-    fn guess_after(&self, guess: Guess, newest: Option<FoundRecord<'_>>, step: &Step<'_>) -> Guess {
-        let (lowest, highest) = step.bounds;
+    /// Returns the guess for a key after one more write. `newest` is its newest record on any page.
+    fn guess_after(&self, guess: Guess, newest: Option<FoundRecord<'_>>, key_write: &KeyWrite<'_>) -> Guess {
+        let (lowest, highest) = key_write.bounds;
         let revision = newest.map_or(0, |found| found.record.revision.main);
         let put = newest.filter(|found| !found.record.revision.is_tombstone);
-        let content = match step.action {
+        let content = match key_write.action {
             Action::Put(None) => return Guess::default(),
             Action::Put(content) => *content,
             Action::Delete | Action::DeleteUntil(_) => None,
@@ -163,7 +165,7 @@ impl Guesser<'_> {
         }
         let is_later = lowest >= revision || guess.outcome == Outcome::Found;
         let exists = put.is_some_and(|found| !found.is_compacted());
-        let (floor, is_certain) = match (step.condition, guess.outcome) {
+        let (floor, is_certain) = match (key_write.condition, guess.outcome) {
             (Condition::Other, _) => return Guess::default(),
             (Condition::None, _) => (lowest + 1, is_later),
             (Condition::Revision(0), Outcome::Deleted { .. }) if content.is_some() => (0, is_later),
@@ -183,12 +185,12 @@ impl Guesser<'_> {
         };
         let outcome = match content {
             Some(content) => Outcome::Put {
-                entry: step.entry,
-                write: step.write,
+                entry: key_write.entry,
+                write: key_write.write,
                 lease: content.lease,
             },
             None => Outcome::Deleted {
-                is_unconditional: step.condition == Condition::None,
+                is_unconditional: key_write.condition == Condition::None,
             },
         };
         Guess {

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Merges the records of all pages into one history, in which each record has its evidence.
+//!
+//! A record is linked if a verified tree (see `roots`) leads to it. The history shows up to which
+//! revision the data is complete, and which revisions may be lost.
 
 use std::ops::RangeInclusive;
 
@@ -18,12 +21,12 @@ use crate::request::{Action, Request};
 
 /// Unconfirmed records count as a sign of later writes if they continue the history in steps of at
 /// most this many revisions. A record that is further away is taken for part of a value.
-const MAX_STEP: i64 = 256;
+const MAX_REVISION_GAP: i64 = 256;
 /// Each comparison with a further log takes a pass over all records.
 const MAX_OTHER_LOGS: usize = 8;
 
 pub(crate) struct History<'a> {
-    /// Sorted, with each revision once.
+    /// The best copy of each revision, sorted.
     pub found: Vec<FoundRecord<'a>>,
     pub timeline: Timeline<'a>,
     /// Records up to this revision may have been compacted.
@@ -92,21 +95,21 @@ impl<'a> History<'a> {
             primary,
         };
         // A later compaction says nothing about the records that this history must have.
-        let witnesses = inputs
+        let comparable = inputs
             .deciding_databases()
             .filter(|db| db.verified.compact_revision <= compact_revision);
         history.compare_with_trees(
-            witnesses
+            comparable
                 .clone()
                 .filter(|db| !std::ptr::eq(*db, primary))
                 .chain([primary]),
         );
         history.compare_with_log();
         // Damage splits a log into parts, and another member's log can begin earlier.
-        let is_other = |other: &&Log| {
+        let has_other_entries = |other: &&Log| {
             log.is_some_and(|log| other.offset < log.offset || other.end() > log.end())
         };
-        for other in inputs.logs.iter().filter(is_other).take(MAX_OTHER_LOGS) {
+        for other in inputs.logs.iter().filter(has_other_entries).take(MAX_OTHER_LOGS) {
             let timeline = Timeline::new(
                 &other.entries,
                 &inputs.keys,
@@ -117,7 +120,7 @@ impl<'a> History<'a> {
                 found.is_torn |= timeline.contradicts(found.record);
             }
         }
-        history.compare_with_unlinked_leaves(witnesses);
+        history.compare_with_unlinked_leaves(comparable);
         Ok(history)
     }
 
@@ -126,10 +129,10 @@ impl<'a> History<'a> {
         (self.found).partition_point(|found| is_before(found.record.revision, revision))
     }
 
-    /// Like [`Self::position`], but faster if the result is `at + 1`.
-    fn position_after(&self, at: usize, revision: Revision) -> usize {
-        match self.found.get(at + 1) {
-            Some(next) if next.record.revision == revision => at + 1,
+    /// Like [`Self::position`], but faster if the result is `index + 1`.
+    fn position_after(&self, index: usize, revision: Revision) -> usize {
+        match self.found.get(index + 1) {
+            Some(next) if next.record.revision == revision => index + 1,
             _ => self.position(revision),
         }
     }
@@ -141,18 +144,18 @@ impl<'a> History<'a> {
             self.mark_skipped(0, tree.oldest.map_or(0, |oldest| self.position(oldest)));
             for piece in &tree.pieces {
                 let records = database.pages.records[piece.records.clone()].iter();
-                let mut at = self.position(piece.first);
+                let mut index = self.position(piece.first);
                 for next in records
                     .skip(1)
                     .map(|record| record.revision)
                     .chain([piece.until])
                 {
-                    let next_at = self.position_after(at, next);
-                    if let Some(found) = self.found.get_mut(at) {
+                    let next_index = self.position_after(index, next);
+                    if let Some(found) = self.found.get_mut(index) {
                         found.ends_revision |= next.main > found.record.revision.main;
                     }
-                    self.mark_skipped(at + 1, next_at);
-                    at = next_at;
+                    self.mark_skipped(index + 1, next_index);
+                    index = next_index;
                 }
             }
         }
@@ -169,18 +172,18 @@ impl<'a> History<'a> {
     /// Drops the unconfirmed records that cannot be real, and finds the values that the log contradicts
     /// and the transactions that it shows to be whole.
     fn compare_with_log(&mut self) {
-        let (timeline, mut ended) = (&self.timeline, 0);
+        let (timeline, mut ended_revision) = (&self.timeline, 0);
         self.found.retain_mut(|found| {
             let Revision { main, sub, .. } = found.record.revision;
             let is_covered = timeline.covers(main);
-            if (main == ended && found.source < Source::Linked)
+            if (main == ended_revision && found.source < Source::Linked)
                 || (is_covered && !found.is_confirmed())
             {
                 return false;
             }
             found.is_torn |= timeline.contradicts(found.record);
-            if let Ok(at) = timeline.anchors.binary_search_by_key(&main, |a| a.revision) {
-                let writes = timeline.entries[timeline.anchors[at].entry]
+            if let Ok(index) = timeline.anchors.binary_search_by_key(&main, |a| a.revision) {
+                let writes = timeline.entries[timeline.anchors[index].entry]
                     .request
                     .writes();
                 let is_range = |action: &Action| matches!(action, Action::DeleteUntil(_));
@@ -188,7 +191,7 @@ impl<'a> History<'a> {
                     && !writes.iter().any(|write| is_range(&write.action));
             }
             if found.ends_revision && main > self.compact_revision {
-                ended = main;
+                ended_revision = main;
             }
             true
         });
@@ -205,39 +208,39 @@ impl<'a> History<'a> {
                 .values()
                 .map(|node| database.pages.records_of(node));
             for run in leaves.flat_map(|leaf| leaf.chunk_by(|_, next| !next.follows_gap)) {
-                let mut at = self.position(run[0].revision);
+                let mut index = self.position(run[0].revision);
                 for pair in run.windows(2) {
-                    let next = self.position_after(at, pair[1].revision);
-                    let is_chosen = [at, next].iter().zip(pair).all(|(at, record)| {
-                        self.found.get(*at).is_some_and(|f| {
+                    let next = self.position_after(index, pair[1].revision);
+                    let is_chosen = [index, next].iter().zip(pair).all(|(index, record)| {
+                        self.found.get(*index).is_some_and(|f| {
                             (f.record.revision, f.record.key) == (record.revision, record.key)
                         })
                     });
                     if is_chosen {
-                        neighbors[at] = next.max(neighbors[at]);
-                        self.found[at].ends_revision |= next == at + 1
+                        neighbors[index] = next.max(neighbors[index]);
+                        self.found[index].ends_revision |= next == index + 1
                             && self.found[next].is_confirmed()
                             && pair[1].revision.main > pair[0].revision.main;
                     }
-                    at = next;
+                    index = next;
                 }
             }
         }
         let mut next_linked = self.found.len();
-        for (at, found) in self.found.iter().enumerate().rev() {
-            if neighbors[at] > next_linked {
-                neighbors[at] = 0;
+        for (index, found) in self.found.iter().enumerate().rev() {
+            if neighbors[index] > next_linked {
+                neighbors[index] = 0;
             }
             if found.source >= Source::Linked && found.skipped == SkipEvidence::No {
-                next_linked = at;
+                next_linked = index;
             }
         }
         let mut until = 0;
-        for (at, found) in self.found.iter_mut().enumerate() {
-            if at < until && found.record.revision.main <= self.compact_revision {
+        for (index, found) in self.found.iter_mut().enumerate() {
+            if index < until && found.record.revision.main <= self.compact_revision {
                 found.skipped = found.skipped.max(SkipEvidence::ByUnlinkedLeaf);
             }
-            until = until.max(neighbors[at]);
+            until = until.max(neighbors[index]);
         }
     }
 
@@ -251,7 +254,7 @@ impl<'a> History<'a> {
             // A deletion does not repeat its revision, so a flipped bit could have raised it.
             let is_shown = found.source == Source::Logged
                 || (found.source != Source::Fragment
-                    && main - revision <= if is_tombstone { 1 } else { MAX_STEP });
+                    && main - revision <= if is_tombstone { 1 } else { MAX_REVISION_GAP });
             if !is_shown {
                 return last;
             }
@@ -271,7 +274,7 @@ impl<'a> History<'a> {
             .intact_until()
             .min(first_uncompacted);
         let start = self.position(expected);
-        let previous = start.checked_sub(1).map(|at| &self.found[at]);
+        let previous = start.checked_sub(1).map(|index| &self.found[index]);
         if previous
             .is_some_and(|p| p.ends_revision && next_sub_revision(p.record.revision) == expected)
         {
@@ -296,9 +299,9 @@ impl<'a> History<'a> {
     pub fn is_whole(&self, revision: i64) -> bool {
         let mut records = self.found[self.position(Revision::first_of(revision))..].iter();
         let last = (0..).zip(&mut records).find_map(|(sub, found)| {
-            let at = found.record.revision;
+            let found_revision = found.record.revision;
             let is_next =
-                (at.main, at.sub) == (revision, sub) && !found.is_torn && found.is_confirmed();
+                (found_revision.main, found_revision.sub) == (revision, sub) && !found.is_torn && found.is_confirmed();
             (!is_next || found.ends_revision).then_some(is_next)
         });
         last == Some(true)
@@ -317,11 +320,11 @@ impl<'a> History<'a> {
         lost.push((until.main, self.compact_revision));
         let mut expected = Revision::first_of(self.compact_revision + 1);
         for found in self.found.iter().filter(|found| found.is_confirmed()) {
-            let at = found.record.revision;
-            if is_before(expected, at) {
-                lost.push((expected.main, at.main));
+            let revision = found.record.revision;
+            if is_before(expected, revision) {
+                lost.push((expected.main, revision.main));
             }
-            lost.extend(found.is_torn.then_some((at.main, at.main)));
+            lost.extend(found.is_torn.then_some((revision.main, revision.main)));
             expected = expected.max(found.next());
         }
         lost.retain(|(first, last)| first <= last);
@@ -344,9 +347,9 @@ fn copies(database: &Database, linked: Source) -> impl Iterator<Item = SourcedRe
         Node::Leaf { records, .. } => records.clone(),
         Node::Branch(_) => 0..0,
     });
-    let in_leaves = positions.map(move |at| match database.verified.is_linked[at] {
-        true => (&pages.records[at], linked),
-        false => (&pages.records[at], Source::Unlinked),
+    let in_leaves = positions.map(move |index| match database.verified.is_linked[index] {
+        true => (&pages.records[index], linked),
+        false => (&pages.records[index], Source::Unlinked),
     });
     in_leaves.chain(
         pages

@@ -29,10 +29,11 @@ use crate::version::MinorVersion;
 /// The bytes of a raft snapshot that are searched for the cluster version, which precedes the v2 keys.
 const RAFT_SNAPSHOT_BYTES: u64 = 1 << 20;
 
+/// The databases, logs and raft snapshots at the paths that the user named.
 #[derive(Default)]
 pub(crate) struct Inputs {
     pub databases: Vec<Database>,
-    /// The most advanced first.
+    /// The logs, ordered from the highest last term and index to the lowest.
     pub logs: Vec<Log>,
     /// The logs without a readable entry.
     pub empty_logs: Vec<Log>,
@@ -205,13 +206,13 @@ impl Inputs {
     /// The databases that can decide the result. One whose place in the logs' history is unknown
     /// only fills gaps, unless no other has any record.
     pub fn deciding_databases(&self) -> impl Iterator<Item = &Database> + Clone {
-        let has_own = self
+        let has_comparable = self
             .databases
             .iter()
             .any(|db| db.shares_indexes && !db.pages.nodes.is_empty());
         self.databases
             .iter()
-            .filter(move |db| db.shares_indexes || !has_own)
+            .filter(move |db| db.shares_indexes || !has_comparable)
     }
 
     /// The highest revision that a verified tree shows.

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compact names for keys and values, so that no value is held in memory.
+//! Interns keys and replaces values with digests, so that no value is held in memory.
 
 use etcd_files::format::value_digest;
 use indexmap::IndexSet;
 
-/// The number of a key in [`Keys`].
+/// The number of a key in [`KeyInterner`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct KeyId(u32);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which leases the base and the replay need.
+//! Decides which leases the base needs. The base is the state on which the log is replayed.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -15,7 +15,7 @@ const DEFAULT_TTL_SECONDS: i64 = 3600;
 /// and a key whose lease is missing would never expire.
 pub(crate) fn leases(basis: &Basis<'_>, records: &[BaseRecord]) -> BTreeMap<LeaseId, i64> {
     let mut leases: BTreeMap<_, _> = basis.buckets.leases().collect();
-    let mut ended = HashSet::new();
+    let mut not_needed = HashSet::new();
     let requests = basis.entries.iter().map(|entry| &entry.request);
     // An alarm rejects grants. If the log disarms one before it raises one, it began with that alarm.
     let first_alarm = requests
@@ -24,34 +24,34 @@ pub(crate) fn leases(basis: &Basis<'_>, records: &[BaseRecord]) -> BTreeMap<Leas
     let mut has_alarm = first_alarm.map_or(!basis.buckets.get("alarm").is_empty(), |request| {
         matches!(request, Request::Alarm { is_raised: false })
     });
-    let revoked = requests
+    let revoked_later = requests
         .skip(basis.applied)
         .filter_map(|request| match request {
             Request::Revoke(lease) => Some(*lease),
             _ => None,
         });
-    let revoked: HashSet<_> = revoked.collect();
+    let revoked_later: HashSet<_> = revoked_later.collect();
     // Any other lease did not exist, so etcd rejected the put that names it.
-    let may_exist = |lease| revoked.contains(&lease) || !basis.buckets.is_readable("lease");
+    let may_exist = |lease| revoked_later.contains(&lease) || !basis.buckets.is_readable("lease");
     for (position, entry) in basis.entries.iter().enumerate() {
         match entry.request {
             Request::Alarm { is_raised } => has_alarm = is_raised,
             Request::Grant { .. } if has_alarm => {}
             Request::Grant { lease, ttl_seconds } if position < basis.applied => {
                 leases.entry(lease).or_insert(ttl_seconds);
-                ended.remove(&lease);
+                not_needed.remove(&lease);
             }
             Request::Revoke(lease) if position < basis.applied => {
                 leases.remove(&lease);
-                ended.insert(lease);
+                not_needed.insert(lease);
             }
             // The replay grants it, so the base does not need it.
-            Request::Grant { lease, .. } => drop(ended.insert(lease)),
+            Request::Grant { lease, .. } => drop(not_needed.insert(lease)),
             _ if position < basis.applied || !basis.is_replayed => {}
             _ => {
                 for write in entry.request.writes() {
                     if let Action::Put(Some(content)) = write.action
-                        && !ended.contains(&content.lease)
+                        && !not_needed.contains(&content.lease)
                         && may_exist(content.lease)
                     {
                         leases.entry(content.lease).or_insert(DEFAULT_TTL_SECONDS);
@@ -60,8 +60,8 @@ pub(crate) fn leases(basis: &Basis<'_>, records: &[BaseRecord]) -> BTreeMap<Leas
             }
         }
     }
-    for kept in records {
-        leases.entry(kept.lease).or_insert(DEFAULT_TTL_SECONDS);
+    for record in records {
+        leases.entry(record.lease).or_insert(DEFAULT_TTL_SECONDS);
     }
     leases.remove(&LeaseId::NONE);
     leases

@@ -6,6 +6,16 @@
 //! one revision, and the log entry that wrote that revision. Real etcd replays the rest of the log
 //! on that base, and the result is compared with the records that were found. The input files are
 //! only read. `docs/reference/salvage.md` describes the evidence that each record needs.
+//!
+//! The modules share these terms:
+//! - A *record* is one revision of one key in the bucket `key`. Pages can hold several *copies* of
+//!   it.
+//! - A *bucket list* is one version of bbolt's root bucket. Each commit writes a new one.
+//! - A *verified tree* is a version of the bucket `key` with enough evidence that etcd wrote it.
+//!   That evidence is needed because a client's value can imitate a page.
+//! - A record is *linked* if a verified tree leads to it, and *confirmed* if such a tree (other
+//!   than an old backup's) or the log vouches for it.
+//! - An *anchor* pairs a revision with the log entry that wrote it.
 
 mod anchors;
 mod auth;

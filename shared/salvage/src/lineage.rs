@@ -19,35 +19,35 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
         .lists
         .first()
         .filter(|list| list.trust > Trust::Unlinked);
-    let Some((list, best)) = list.zip(logs.first()) else {
+    let Some((list, best_log)) = list.zip(logs.first()) else {
         return true;
     };
     let index = list.consistent_index;
     // A put with a lease can fail, or expire, without any other sign.
-    let puts = best
+    let puts = best_log
         .indexed()
         .filter(|(_, entry)| entry.request.puts().any(|put| put.1.lease == LeaseId::NONE));
     let puts: Vec<_> = puts.map(|(index, _)| index).collect();
     let has_applied_puts = puts.first().is_some_and(|first| *first <= index);
-    let is_ahead = index > best.end().max(best.commit);
+    let is_ahead = index > best_log.end().max(best_log.commit);
     let last_logged = logged_at.iter().copied().fold(0, u64::max);
     match database.kind {
         DatabaseKind::Received => true,
         // Operators also copy an old database into a data directory.
-        DatabaseKind::Member if best.is_restored => {
+        DatabaseKind::Member if best_log.is_restored => {
             last_logged > 0 || !(is_ahead || has_applied_puts)
         }
         DatabaseKind::Member => last_logged > 0 || !(is_ahead && has_applied_puts),
-        _ if index > best.end() => {
+        _ if index > best_log.end() => {
             let recent = puts.get(puts.len().saturating_sub(LAST_PUTS));
-            recent.is_some_and(|recent| last_logged >= *recent) && !(best.is_restored && is_ahead)
+            recent.is_some_and(|recent| last_logged >= *recent) && !(best_log.is_restored && is_ahead)
         }
         _ => {
             let mut records = database.verified.tree.records();
-            let newest = records.rfind(|at| !database.pages.records[*at].revision.is_tombstone);
-            newest.is_some_and(|at| (1..=index).contains(&logged_at[at]))
+            let newest = records.rfind(|position| !database.pages.records[*position].revision.is_tombstone);
+            newest.is_some_and(|position| (1..=index).contains(&logged_at[position]))
                 || (!database.is_backup() && !database.is_sound && last_logged > 0)
-                || (index >= best.offset && !has_applied_puts && !best.is_restored)
+                || (index >= best_log.offset && !has_applied_puts && !best_log.is_restored)
         }
     }
 }
@@ -56,11 +56,11 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
 pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
     let has_other_start = a.offset == 0 && b.offset == 0 && a.is_restored != b.is_restored;
     has_other_start
-        || a.indexed().any(|(index, own)| {
+        || a.indexed().any(|(index, our_entry)| {
             b.entry(index).is_some_and(|other| {
-                other.checksum != own.checksum
-                    && (own.request.is_replayed() || other.request.is_replayed())
-                    && (other.term == own.term || index <= a.commit.min(b.commit))
+                other.checksum != our_entry.checksum
+                    && (our_entry.request.is_replayed() || other.request.is_replayed())
+                    && (other.term == our_entry.term || index <= a.commit.min(b.commit))
             })
         })
 }
@@ -68,9 +68,9 @@ pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
 /// Whether two logs are parts of one, or have a request in common. Each request has a unique id.
 pub(crate) fn are_related(a: &Log, b: &Log) -> bool {
     a.directory == b.directory
-        || a.indexed().any(|(index, own)| {
-            own.request.is_replayed()
+        || a.indexed().any(|(index, our_entry)| {
+            our_entry.request.is_replayed()
                 && b.entry(index)
-                    .is_some_and(|other| other.checksum == own.checksum)
+                    .is_some_and(|other| other.checksum == our_entry.checksum)
         })
 }

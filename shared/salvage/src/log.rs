@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the entries of a log, also those behind a damaged record.
+//! Reads the entries of a WAL, including those after a damaged record.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,11 +30,11 @@ pub(crate) struct Entry {
     pub request: Request,
     /// The revision of the authentication data that the sender had, or 0 without a user.
     pub auth_revision: u64,
-    /// Whether it is a transaction that writes, and also reads at a given revision.
+    /// Whether the request is a transaction that writes, and also reads at a given revision.
     pub reads_past: bool,
     /// Whether `--force-new-cluster` overwrote `request`. The database may have applied it before.
     pub is_overwritten: bool,
-    /// The position of its file in [`Log::segments`], and its offset there.
+    /// The position of the entry's file in [`Log::segments`], and its offset there.
     segment: usize,
     offset: u64,
 }
@@ -46,9 +46,9 @@ pub(crate) struct Log {
     pub offset: u64,
     pub entries: Vec<Entry>,
     pub directory: PathBuf,
-    /// Whether `snapshot restore` created it. That shows only until the first segment is purged.
+    /// Whether `snapshot restore` created the log. That shows only until the first segment is purged.
     pub is_restored: bool,
-    /// The highest index that its member knew to be committed.
+    /// The highest index that the log's member knew to be committed.
     pub commit: u64,
     /// Whether damaged records follow its last entry, and no readable entry follows them.
     pub has_unreadable_end: bool,
@@ -197,12 +197,12 @@ impl Reader<'_> {
             let is_intact = crc32c::crc32c_append(crc, record.data()) == record.crc;
             let data = record.data();
             let mut writes = 0;
-            let taken = match record.known_kind() {
+            let accepted = match record.known_kind() {
                 Some(RecordKind::Crc) => Some(()),
                 _ if !is_intact => None,
                 Some(RecordKind::Entry) => (FullEntry::decode(data).ok())
                     .filter(|entry| (1..MAX_INDEX).contains(&entry.index))
-                    .map(|entry| writes = self.entry(&entry, segment, offset)),
+                    .map(|entry| writes = self.add_entry(&entry, segment, offset)),
                 Some(RecordKind::State) => (State::decode(data).ok())
                     .map(|state| self.commit = self.commit.max(state.commit)),
                 Some(RecordKind::Snapshot) => {
@@ -212,22 +212,22 @@ impl Reader<'_> {
                 None => None,
             };
             memory.reserve(writes * WRITE_BYTES, self.keys)?;
-            self.has_skipped |= taken.is_none();
+            self.has_skipped |= accepted.is_none();
             (offset, crc) = (next, record.crc);
         }
     }
 
     /// Adds an entry, and returns the number of its writes, or 1 if it has none.
-    fn entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
+    fn add_entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
         // Only `--force-new-cluster` overwrites an entry with another one of the same term.
         let checksum = crc32c::crc32c(&entry.data);
         if let Some(part) = self.parts.last_mut()
             && part
                 .entry(entry.index)
                 .is_some_and(|old| old.term == entry.term && old.checksum != checksum)
-            && let Some(kept) = part.count_until(entry.index - 1)
+            && let Some(kept_count) = part.count_until(entry.index - 1)
         {
-            let removed = (entry.index..).zip(part.entries.drain(kept..).map(|old| old.request));
+            let removed = (entry.index..).zip(part.entries.drain(kept_count..).map(|old| old.request));
             self.overwritten = removed
                 .filter(|(_, request)| request.changes_keys())
                 .collect();
@@ -277,11 +277,11 @@ impl Reader<'_> {
     fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
         // Only `snapshot restore` records one before the first election.
         self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
-        let own = self
+        let local_entry = self
             .parts
             .last()
             .and_then(|part| part.entry(snapshot.index));
-        if snapshot.index > self.commit && own.is_none_or(|entry| entry.term != snapshot.term) {
+        if snapshot.index > self.commit && local_entry.is_none_or(|entry| entry.term != snapshot.term) {
             self.truncate(self.commit);
         }
         self.commit = self.commit.max(snapshot.index);

@@ -22,6 +22,7 @@ impl Memory {
     /// Reads the lowest memory limit. On systems other than Linux, memory counts as unlimited.
     pub fn available() -> Self {
         let address_space = read_number("/proc/self/limits", "Max address space");
+        // `/proc/self/status` and `/proc/meminfo` count in KiB.
         let mapped = read_number("/proc/self/status", "VmSize:").unwrap_or(0) << 10;
         let swap = read_number("/proc/meminfo", "SwapFree:").unwrap_or(0);
         let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();

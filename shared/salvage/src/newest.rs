@@ -2,6 +2,8 @@
 
 //! Finds the newest record of each key. An unconfirmed record only fills a gap: it never replaces or
 //! deletes a confirmed one.
+//!
+//! A record is confirmed if a verified tree or the log vouches for it.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,9 +17,9 @@ use crate::review::Doubt;
 pub(crate) struct NewestRecords<'a> {
     /// The newest usable record of each key, by its id.
     pub records: Vec<Option<FoundRecord<'a>>>,
-    /// The revision of a damaged record that is newer than that.
+    /// The revision of a damaged record that is newer than the key's usable one.
     pub torn: HashMap<KeyId, i64>,
-    /// Each of these makes the result incomplete.
+    /// The keys to review. Each one makes the result incomplete.
     pub doubts: BTreeMap<KeyId, Doubt>,
     /// The records that may be newer, but lack the evidence to go into the database.
     pub withheld: BTreeMap<KeyId, &'a Record>,
@@ -83,9 +85,10 @@ impl<'a> NewestRecords<'a> {
         self.live_record(key).is_some() || self.torn.contains_key(&key)
     }
 
+    /// Makes `found` the newest record of its key, or notes why the key is in doubt.
     fn add(&mut self, found: FoundRecord<'a>) {
         let (record, key) = (found.record, found.record.key);
-        let held = self.live_record(key).map(|held| held.source);
+        let current = self.live_record(key).map(|current| current.source);
         let may_be_current = !record.revision.is_tombstone && found.skipped != SkipEvidence::ByTree;
         let doubt = if found.is_torn {
             if found.is_compacted() || found.source == Source::Fragment {
@@ -94,14 +97,14 @@ impl<'a> NewestRecords<'a> {
             self.torn.insert(key, record.revision.main);
             Doubt::Torn
         } else if found.source == Source::Fragment
-            && (may_be_current || held >= Some(Source::Backup))
+            && (may_be_current || current >= Some(Source::Backup))
         {
             if found.is_compacted() {
                 return;
             }
             Doubt::Withheld
-        } else if (held >= Some(Source::Logged) && !found.is_confirmed())
-            || (held == Some(Source::Complete)
+        } else if (current >= Some(Source::Logged) && !found.is_confirmed())
+            || (current == Some(Source::Complete)
                 && found.source < Source::Complete
                 && found.is_compacted())
         {

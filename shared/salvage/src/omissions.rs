@@ -53,8 +53,8 @@ impl Salvage {
         let mut reasons = BTreeMap::new();
         // Entries that a log holds are counted below, because most of them change nothing.
         let continuing = inputs.logs.iter().filter(|log| log.offset <= last_index);
-        let readable = continuing.map(Log::end).fold(last_index, u64::max);
-        for (path, index) in reached_indexes(inputs).filter(|(_, index)| *index > readable) {
+        let readable_until = continuing.map(Log::end).fold(last_index, u64::max);
+        for (path, index) in reached_indexes(inputs).filter(|(_, index)| *index > readable_until) {
             reasons.insert(path, format!("shows that the cluster reached raft index {index}, which the result does not reach"));
         }
         let logs = inputs.logs.iter().chain(&inputs.empty_logs);
@@ -74,8 +74,8 @@ impl Salvage {
             } else {
                 0
             };
-            let best = &inputs.logs[0];
-            if applied == 0 && log.is_restored && log.end() < best.offset {
+            let best_log = &inputs.logs[0];
+            if applied == 0 && log.is_restored && log.end() < best_log.offset {
                 reasons.insert(
                     &log.directory,
                     "begins with a restore, which may be newer than the result".to_owned(),
@@ -84,7 +84,7 @@ impl Salvage {
             let later = log.indexed().filter(|(index, entry)| {
                 // A later leader has discarded the entries of an earlier term that its own log lacks.
                 let is_discarded =
-                    *index > best.end().max(log.commit) && entry.term < best.rank().0;
+                    *index > best_log.end().max(log.commit) && entry.term < best_log.rank().0;
                 *index > applied && entry.request.changes_keys() && !is_discarded
             });
             left_out
@@ -105,12 +105,12 @@ impl Salvage {
             .databases
             .iter()
             .map(|db| (db, db.verified.highest_revision));
-        let shown = self
+        let last_plausible = self
             .plan
             .last_shown
             .map(|r| (&inputs.databases[usize::from(r.database)], r.revision.main));
         for (database, highest) in verified
-            .chain(shown)
+            .chain(last_plausible)
             .filter(|(_, highest)| *highest > revision)
         {
             let origin = match database.shares_indexes {
@@ -133,13 +133,13 @@ impl Salvage {
     /// Whether the indexes of `log` can be compared with those of the result. A member that fell far
     /// behind has no entry in common with the others, but their trees hold some of its puts.
     fn is_in_history(&self, log: &Log) -> bool {
-        let own = &self.inputs.logs[self.plan.log.unwrap_or(0)];
-        let mut own_parts = self
+        let planned_log = &self.inputs.logs[self.plan.log.unwrap_or(0)];
+        let mut planned_parts = self
             .inputs
             .logs
             .iter()
-            .filter(|part| part.directory == own.directory);
-        own_parts.any(|part| are_related(log, part)) || {
+            .filter(|part| part.directory == planned_log.directory);
+        planned_parts.any(|part| are_related(log, part)) || {
             let puts: HashSet<_> = log
                 .entries
                 .iter()
@@ -148,11 +148,11 @@ impl Salvage {
             let newer = self.inputs.deciding_databases().filter(|db| {
                 db.lists
                     .first()
-                    .is_some_and(|list| list.consistent_index >= own.offset)
+                    .is_some_and(|list| list.consistent_index >= planned_log.offset)
             });
             let mut records =
-                newer.flat_map(|db| db.verified.tree.records().map(|at| &db.pages.records[at]));
-            log.end() <= own.offset
+                newer.flat_map(|db| db.verified.tree.records().map(|position| &db.pages.records[position]));
+            log.end() <= planned_log.offset
                 && records.any(|record| puts.contains(&(record.key, record.content)))
         }
     }

@@ -21,15 +21,15 @@ pub(crate) struct Record {
     pub revision: Revision,
     pub key: KeyId,
     pub content: Content,
-    /// A checksum of its create revision and its version, which the log does not hold.
+    /// A checksum of the create revision and the version, which the log does not hold.
     pub counters: u16,
-    /// The position of its database among the inputs.
+    /// The position of the record's database among the inputs.
     pub database: u16,
-    /// Where its encoded form lies in that file.
+    /// The offset of the encoded record in that file.
     pub offset: u64,
     pub bytes: u32,
     pub flaw: Flaw,
-    /// Whether it updates or deletes a key, which must therefore have an earlier record.
+    /// Whether the record updates or deletes a key, which must therefore have an earlier record.
     pub has_predecessor: bool,
     /// Whether the previous element of its leaf is unreadable.
     pub follows_gap: bool,
@@ -93,7 +93,7 @@ impl Pages {
 }
 
 pub(crate) fn revision(key: &[u8]) -> Option<Revision> {
-    Revision::parse(key).filter(|at| (1..MAX_REVISION).contains(&at.main) && at.sub < SUB_LIMIT)
+    Revision::parse(key).filter(|parsed| (1..MAX_REVISION).contains(&parsed.main) && parsed.sub < SUB_LIMIT)
 }
 
 /// Whether `a` precedes `b`, ignoring whether either is a deletion.

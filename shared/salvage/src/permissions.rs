@@ -96,7 +96,7 @@ impl Salvage {
         }
         replayed.visit(&bucket_of(replayed, "key")?, &mut |revision, value| {
             if Revision::parse(revision)
-                .is_some_and(|at| at.main > self.plan.revision && !at.is_tombstone)
+                .is_some_and(|parsed| parsed.main > self.plan.revision && !parsed.is_tombstone)
                 && let Some(record) = KeyValue::parse(value, value.len() as u64)
                 && let Some(key) = self.inputs.keys.find(record.key)
             {

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Chooses the base of a salvage (the keys at one revision), and the log entries to replay on it.
+//!
+//! The planner prefers the last commit of a database with an undamaged tree. Otherwise it rebuilds
+//! a base from the records on all pages, or replays the log from its first entry. A base from the
+//! pages ends at an anchor, which is a revision whose log entry is known.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -46,6 +50,7 @@ pub(crate) struct Plan {
     pub auth: AuthState,
     /// An index at which authentication was off, or 0.
     pub auth_off_at: u64,
+    /// Whether the evidence shows that no key of the base is missing or outdated.
     pub is_complete: bool,
     /// The position of the backup that is assumed to be the one from which the cluster was restored.
     pub assumed_backup: Option<usize>,
@@ -70,32 +75,32 @@ fn count_writes(entries: &[Entry]) -> i64 {
 impl Planner<'_> {
     /// Chooses a plan. Prefers a whole tree that the best log continues to one rebuilt from pages.
     pub fn best(&self) -> Result<Plan, SalvageError> {
-        let is_final = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::At(_));
+        let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::At(_));
         for database in self
-            .newest_first()
+            .databases_newest_first()
             .filter(|db| db.is_sound || db.verified.tree.is_whole())
         {
-            if let Some(plan) = self.plan_from_last_commit(database)?.filter(is_final) {
+            if let Some(plan) = self.plan_from_last_commit(database)?.filter(is_exact) {
                 return Ok(plan);
             }
         }
         let plan = match self.plan_from_pages(false) {
             Ok(plan)
-                if is_final(&plan) && self.best_logs().any(|(log, _)| plan.log == Some(log)) =>
+                if is_exact(&plan) && self.best_logs().any(|(log, _)| plan.log == Some(log)) =>
             {
                 return Ok(plan);
             }
             Err(error @ SalvageError::DifferentClusters { .. }) => return Err(error),
             plan => plan,
         };
-        let is_placed = plan
+        let pages_match_log = plan
             .as_ref()
             .is_ok_and(|plan| plan.log.is_some() && plan.auth != AuthState::Lost);
-        self.plan_from_whole_log(is_placed)?.map_or(plan, Ok)
+        self.plan_from_whole_log(pages_match_log)?.map_or(plan, Ok)
     }
 
     /// Sorts the databases by revision, which a restore keeps, unlike the raft index.
-    fn newest_first(&self) -> impl Iterator<Item = &Database> {
+    fn databases_newest_first(&self) -> impl Iterator<Item = &Database> {
         let mut databases: Vec<_> = self.inputs.deciding_databases().collect();
         databases.sort_by_key(|db| {
             let index = db.lists.first().map(|list| list.consistent_index);
@@ -121,10 +126,10 @@ impl Planner<'_> {
             return Ok(None);
         }
         let history = History::of(self.inputs, Some(database), self.inputs.logs.first())?;
-        let start = database
+        let base = database
             .last_lists()
             .find_map(|list| self.base_at_commit(&history, list));
-        Ok(start.map(|start| self.complete_plan(&history, start)))
+        Ok(base.map(|base| self.add_keys_and_leases(&history, base)))
     }
 
     /// Takes the commit of `list` as the base if the log confirms its index, which has no checksum and
@@ -133,7 +138,7 @@ impl Planner<'_> {
         let (database, index) = (history.primary, list.consistent_index);
         let revision = database.revision();
         let is_newest = revision >= self.inputs.confirmed_revision();
-        let mut start = Plan {
+        let mut base = Plan {
             revision,
             applied_index: index,
             is_complete: history.complete_until() >= Some(revision),
@@ -182,7 +187,7 @@ impl Planner<'_> {
                         && earlier.auth != AuthState::Lost
                     {
                         return Some(Plan {
-                            is_complete: start.is_complete,
+                            is_complete: base.is_complete,
                             ..earlier
                         });
                     }
@@ -191,7 +196,7 @@ impl Planner<'_> {
                 }
             }
             if index <= log.end() {
-                start.log = Some(0);
+                base.log = Some(0);
                 stored = auth::buckets_at(self.inputs, log, anchors, applied..=applied)
                     .map(|(_, buckets)| (index, buckets));
             }
@@ -203,34 +208,34 @@ impl Planner<'_> {
             .lists
             .iter()
             .filter(|other| other.trust >= list.trust.min(Trust::Previous));
-        start.is_complete &=
-            start.log.is_some() || lists.all(|other| other.consistent_index <= index);
-        let is_behind = start.log.is_none()
+        base.is_complete &=
+            base.log.is_some() || lists.all(|other| other.consistent_index <= index);
+        let is_behind = base.log.is_none()
             && !database.is_sound
             && history
                 .last_shown(revision)
                 .is_some_and(|last| last.record.revision.main > revision);
-        start.auth = match &stored {
-            Some((at, _)) if *at >= index && !is_behind => AuthState::At(index),
+        base.auth = match &stored {
+            Some((auth_index, _)) if *auth_index >= index && !is_behind => AuthState::At(index),
             Some(_) => AuthState::Outdated,
             None => AuthState::Lost,
         };
-        start.buckets = list
+        base.buckets = list
             .small_buckets(&database.bolt)
             .with_auth_data_of(&stored.unwrap_or_default().1);
-        Some(start)
+        Some(base)
     }
 
     /// Plans a replay from the first write, which needs no database. After a restore it needs the
-    /// restored backup, which is assumed unless the pages match the log (`is_placed`).
-    fn plan_from_whole_log(&self, is_placed: bool) -> Result<Option<Plan>, SalvageError> {
-        let whole = self
+    /// restored backup, which is assumed unless the pages match the log (`pages_match_log`).
+    fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
+        let whole_log = self
             .best_logs()
             .find(|(_, log)| log.offset == 0 && self.replay == Replay::Possible);
-        let Some((position, log)) = whole else {
+        let Some((position, log)) = whole_log else {
             return Ok(None);
         };
-        let mut start = Plan {
+        let mut base = Plan {
             revision: 1,
             log: Some(position),
             auth: AuthState::At(0),
@@ -255,27 +260,27 @@ impl Planner<'_> {
                 if 2 * unlogged.count() > puts.count() {
                     return Ok(None);
                 }
-                self.add_evidence(&history, &mut start);
+                self.add_evidence(&history, &mut base);
             }
             return Ok(self
                 .reaches_highest_revision(1, &log.entries)
-                .then(|| self.flag_overwritten_writes(start)));
+                .then(|| self.flag_overwritten_writes(base)));
         }
         let backups = self.inputs.databases.iter().enumerate();
-        let backups = backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !is_placed);
+        let backups = backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !pages_match_log);
         let Some((backup, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
             return Ok(None);
         };
         let Some((_, buckets)) = auth::newest_buckets(self.inputs, database) else {
             return Ok(None);
         };
-        let start = Plan {
+        let base = Plan {
             revision: database.revision(),
             buckets,
             assumed_backup: Some(backup),
-            ..start
+            ..base
         };
-        let plan = self.complete_plan(&History::of(self.inputs, Some(database), Some(log))?, start);
+        let plan = self.add_keys_and_leases(&History::of(self.inputs, Some(database), Some(log))?, base);
         Ok(Some(Plan {
             is_complete: false,
             ..plan
@@ -300,21 +305,21 @@ impl Planner<'_> {
                     self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
                 }
             });
-            let starts = anchors
+            let bases = anchors
                 .take(MAX_BASES)
                 .map(|anchor| self.base_at_anchor(&history, position, *anchor));
-            if let Some(start) = starts.min_by_key(|start| start.auth == AuthState::Lost) {
-                let is_complete = Some(start.revision) <= end;
-                return Ok(self.complete_plan(
+            if let Some(base) = bases.min_by_key(|base| base.auth == AuthState::Lost) {
+                let is_complete = Some(base.revision) <= end;
+                return Ok(self.add_keys_and_leases(
                     &history,
                     Plan {
                         is_complete,
-                        ..start
+                        ..base
                     },
                 ));
             }
         }
-        let newest = self.newest_first().next().ok_or(SalvageError::NoRecords)?;
+        let newest = self.databases_newest_first().next().ok_or(SalvageError::NoRecords)?;
         self.plan_from_last_commit(newest)?
             .map_or_else(|| self.plan_without_log(), Ok)
     }
@@ -361,7 +366,7 @@ impl Planner<'_> {
             .ok_or(SalvageError::NoRecords)?;
         let confirmed = self.inputs.confirmed_revision();
         // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
-        let known = match self
+        let known_revision = match self
             .inputs
             .deciding_databases()
             .any(|db| db.lists.is_empty() && !db.pages.nodes.is_empty())
@@ -370,13 +375,13 @@ impl Planner<'_> {
             false => confirmed,
         };
         let stored = self
-            .newest_first()
+            .databases_newest_first()
             .find_map(|db| Some((db, auth::newest_buckets(self.inputs, db)?)));
         let anchor = log.zip(history.timeline.anchors.last());
-        let start = Plan {
+        let base = Plan {
             revision: history
-                .last_shown(known)
-                .map_or(known, |last| last.record.revision.main),
+                .last_shown(known_revision)
+                .map_or(known_revision, |last| last.record.revision.main),
             applied_index: anchor.map_or(0, |(log, anchor)| log.offset + anchor.entry as u64 + 1),
             auth: match &stored {
                 Some((db, (index, _)))
@@ -392,11 +397,11 @@ impl Planner<'_> {
             buckets: stored.map(|(_, (_, buckets))| buckets).unwrap_or_default(),
             ..Plan::default()
         };
-        Ok(self.complete_plan(&history, start))
+        Ok(self.add_keys_and_leases(&history, base))
     }
 
     /// Adds the keys and the leases to a plan that has its base.
-    fn complete_plan(&self, history: &History<'_>, mut plan: Plan) -> Plan {
+    fn add_keys_and_leases(&self, history: &History<'_>, mut plan: Plan) -> Plan {
         let log = plan.log.map(|log| &self.inputs.logs[log]);
         let mut basis = Basis {
             history,
@@ -421,7 +426,7 @@ impl Planner<'_> {
         }
         // etcd found that a member's data is wrong, which no page shows.
         let newest = self
-            .newest_first()
+            .databases_newest_first()
             .find_map(|db| Some(db.lists.first()?.small_buckets(&db.bolt)));
         plan.is_complete =
             basis.is_complete && !newest.is_some_and(|buckets| buckets.has_corrupt_alarm());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a log entry asks for. The log does not record whether it took effect.
+//! Decodes the request in a log entry. The log does not record whether the request took effect.
 
 use etcd_files::format::FullEntry;
 use etcd_files::format::messages::{
@@ -29,7 +29,7 @@ pub(crate) enum Request {
     },
     /// Changes users, roles or whether authentication is enabled.
     Auth {
-        /// Set if it enables or disables authentication.
+        /// Set if the request enables or disables authentication.
         enables: Option<bool>,
         has_hashed_password: bool,
     },
@@ -59,7 +59,7 @@ pub(crate) enum Condition {
     None,
     /// The key must have this revision, or must not exist if it is 0. Kubernetes writes this way.
     Revision(i64),
-    /// Only etcd can evaluate it.
+    /// Only etcd can evaluate the condition.
     Other,
 }
 
@@ -101,13 +101,13 @@ impl Request {
     pub fn of(entry: &FullEntry, keys: &mut Keys) -> (Self, u64) {
         let data = entry.data.as_slice();
         let envelope = Envelope::decode(data).unwrap_or_default();
-        let request = match Self::change(entry, keys) {
+        let request = match Self::decode_change(entry, keys) {
             Self::Other if envelope.login.is_some() => Self::Login,
             Self::Other => {
-                let old = V2Request::decode(data)
+                let v2_request = V2Request::decode(data)
                     .ok()
-                    .filter(|old| old.path == "/0/version");
-                let version = envelope.cluster_version.or(old.map(|old| old.value));
+                    .filter(|v2_request| v2_request.path == "/0/version");
+                let version = envelope.cluster_version.or(v2_request.map(|v2_request| v2_request.value));
                 let version = version.and_then(|text| MinorVersion::parse(text.as_bytes()));
                 version.map_or(Self::Other, Self::ClusterVersion)
             }
@@ -119,7 +119,7 @@ impl Request {
         )
     }
 
-    fn change(entry: &FullEntry, keys: &mut Keys) -> Self {
+    fn decode_change(entry: &FullEntry, keys: &mut Keys) -> Self {
         let Some(request) = decode(entry) else {
             return Self::Other;
         };
@@ -203,7 +203,7 @@ impl Request {
         matches!(self, Self::Auth { .. })
     }
 
-    /// Whether it can create a revision.
+    /// Whether the request can create a revision.
     pub fn changes_keys(&self) -> bool {
         matches!(self, Self::Writes(_) | Self::Revoke(_))
     }

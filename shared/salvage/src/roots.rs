@@ -38,19 +38,20 @@ pub(crate) struct VerifiedTrees {
 
 /// The evidence below one page.
 #[derive(Clone, Copy, Default)]
-struct Weight {
+struct SubtreeEvidence {
     leaves: usize,
     /// The number of records whose put is in a log, and the highest index of such a put.
     logged: usize,
     last_index: u64,
-    /// Only a put repeats its revision, so only that is safe from a flipped bit.
+    /// The highest revision of a put. Only a put repeats its revision in its value, so only that is
+    /// safe from a flipped bit.
     highest_put: i64,
     highest: i64,
     /// The highest revision that is missing inside a leaf.
     compacted: i64,
 }
 
-impl Weight {
+impl SubtreeEvidence {
     fn add(self, other: Self) -> Self {
         Self {
             leaves: self.leaves + other.leaves,
@@ -78,12 +79,13 @@ pub(crate) struct RootVerifier<'a> {
 }
 
 impl RootVerifier<'_> {
+    /// Walks the tree of each candidate root, and chooses the one that has lost the least.
     pub fn verify(&self) -> VerifiedTrees {
-        let mut weights = HashMap::new();
-        let roots = self.candidates(&mut weights);
-        let all = roots
+        let mut evidence_by_page = HashMap::new();
+        let roots = self.candidate_roots(&mut evidence_by_page);
+        let total = roots
             .iter()
-            .fold(Weight::default(), |all, root| all.add(root.1));
+            .fold(SubtreeEvidence::default(), |total, root| total.add(root.1));
         let stored_compaction = self.stated_compaction(&roots);
         let logged = self
             .pages
@@ -93,27 +95,27 @@ impl RootVerifier<'_> {
             .filter(|(_, index)| **index > 0);
         let reached = logged
             .map(|(record, _)| record.revision.main)
-            .fold(all.highest_put, i64::max);
+            .fold(total.highest_put, i64::max);
         // The page that records the last compaction can be lost.
         let requested = self
             .compactions
             .iter()
             .copied()
-            .filter(|at| *at <= reached && !self.is_sound);
-        let compaction = requested.fold(stored_compaction.max(all.compacted), i64::max);
-        let (in_use, children) = (self.oldest_in_use(), self.later_children());
+            .filter(|revision| *revision <= reached && !self.is_sound);
+        let compaction = requested.fold(stored_compaction.max(total.compacted), i64::max);
+        let (in_use, children) = (self.oldest_in_use(), self.named_inner_pages());
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
-                records.clone().all(|at| {
-                    self.logged_at[at] > 0 || self.pages.records[at].revision.is_tombstone
-                }) && records.clone().any(|at| self.logged_at[at] > 0)
+                records.clone().all(|position| {
+                    self.logged_at[position] > 0 || self.pages.records[position].revision.is_tombstone
+                }) && records.clone().any(|position| self.logged_at[position] > 0)
             }
-            _ => weights.get(&page).is_some_and(|weight| weight.logged > 0),
+            _ => evidence_by_page.get(&page).is_some_and(|evidence| evidence.logged > 0),
         };
-        let trees = roots.iter().map(|&(page, weight)| {
+        let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
             if !children.contains(&page) {
-                tree.oldest = self.first_revision_if_root(&tree, weight, &in_use);
+                tree.oldest = self.first_revision_if_root(&tree, evidence, &in_use);
             }
             // A commit holds whole transactions, and a compaction can remove the last of them.
             let end = self
@@ -131,10 +133,10 @@ impl RootVerifier<'_> {
             }
             (
                 tree.repair_from_other_versions(self.pages, compaction, is_confirmed),
-                weight,
+                evidence,
             )
         });
-        let best = trees.clone().max_by_key(|(tree, weight)| {
+        let best = trees.clone().max_by_key(|(tree, evidence)| {
             let named = self
                 .lists_with_root(tree.root)
                 .map(|list| (list.trust, list.consistent_index))
@@ -144,7 +146,7 @@ impl RootVerifier<'_> {
             (
                 tree.coverage(compaction),
                 tree.oldest.is_some(),
-                weight.last_index,
+                evidence.last_index,
                 is_current,
                 tree.intact_until(),
                 named,
@@ -154,8 +156,8 @@ impl RootVerifier<'_> {
             tree: best.map(|(tree, _)| tree).unwrap_or_default(),
             is_linked: vec![false; self.pages.records.len()],
             roots: roots.iter().map(|root| root.0).collect(),
-            compact_revision: stored_compaction.max(all.compacted),
-            highest_revision: all.highest_put.max(stored_compaction).max(1),
+            compact_revision: stored_compaction.max(total.compacted),
+            highest_revision: total.highest_put.max(stored_compaction).max(1),
             ambiguous: BTreeSet::new(),
         };
         for (tree, _) in trees {
@@ -164,26 +166,28 @@ impl RootVerifier<'_> {
         verified
     }
 
+    /// Marks the records that `tree` vouches for, and the keys on which it differs from the best
+    /// tree.
     fn add_version(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
         let (records, best) = (&self.pages.records, &verified.tree);
         let (is_best, intact) = (tree.root == best.root, best.intact_until());
-        for at in tree.records() {
-            let revision = records[at].revision;
+        for position in tree.records() {
+            let revision = records[position].revision;
             // No record above the compact revision was ever removed, so every version of the tree is
             // right about it.
-            verified.is_linked[at] |= is_best || (revision.main > compaction && revision >= intact);
+            verified.is_linked[position] |= is_best || (revision.main > compaction && revision >= intact);
             if revision.main == verified.highest_revision + 1 {
                 verified.highest_revision += 1;
             }
         }
-        let is_old = |at: &usize| records[*at].revision.main <= compaction;
+        let is_old = |position: &usize| records[*position].revision.main <= compaction;
         let [ours, theirs] = [best, tree].map(|tree| tree.records().take_while(is_old));
         if is_best || tree.intact_until().main <= compaction || ours.clone().eq(theirs.clone()) {
             return;
         }
         let [ours, theirs] = [ours, theirs].map(|positions| {
             let mut live = vec![None; self.key_count];
-            for record in positions.map(|at| &records[at]) {
+            for record in positions.map(|position| &records[position]) {
                 live[record.key.position()] = Some(record).filter(|r| !r.revision.is_tombstone);
             }
             live
@@ -205,7 +209,7 @@ impl RootVerifier<'_> {
     }
 
     /// The pages that have enough evidence to be the root of a real version, the largest first.
-    fn candidates(&self, weights: &mut HashMap<u64, Weight>) -> Vec<(u64, Weight)> {
+    fn candidate_roots(&self, evidence_by_page: &mut HashMap<u64, SubtreeEvidence>) -> Vec<(u64, SubtreeEvidence)> {
         let branches = self
             .pages
             .nodes
@@ -215,11 +219,11 @@ impl RootVerifier<'_> {
         let pages: BTreeSet<_> = branches.map(|(page, _)| *page).chain(named).collect();
         let mut roots: Vec<_> = pages
             .into_iter()
-            .map(|page| (page, self.weigh(page, weights, 0)))
+            .map(|page| (page, self.subtree_evidence(page, evidence_by_page, 0)))
             .collect();
-        let most = |of: fn(&Weight) -> u64| roots.iter().map(|root| of(&root.1)).fold(0, u64::max);
-        let (leaves, logged) = (most(|w| w.leaves as u64), most(|w| w.logged as u64));
-        let last_index = most(|weight| weight.last_index);
+        let max_over_roots = |metric: fn(&SubtreeEvidence) -> u64| roots.iter().map(|root| metric(&root.1)).fold(0, u64::max);
+        let (leaves, logged) = (max_over_roots(|w| w.leaves as u64), max_over_roots(|w| w.logged as u64));
+        let last_index = max_over_roots(|evidence| evidence.last_index);
         let current = self
             .lists
             .first()
@@ -227,73 +231,73 @@ impl RootVerifier<'_> {
         let current = current.and_then(|list| list.key_root);
         // Where the real branches are lost, an imitated one must not win for lack of a rival.
         let leaves = leaves.max(self.pages.nodes.len().min(2 * MIN_SIBLING_LEAVES) as u64 / 2);
-        roots.retain(|(page, weight)| {
-            let is_logged = weight.logged > 0
-                && (2 * weight.logged as u64 >= logged || weight.last_index == last_index);
-            let is_current = current == Some(*page) && (logged == 0 || weight.logged > 0);
-            weight.leaves > 0 && (is_logged || is_current || 2 * weight.leaves as u64 >= leaves)
+        roots.retain(|(page, evidence)| {
+            let is_logged = evidence.logged > 0
+                && (2 * evidence.logged as u64 >= logged || evidence.last_index == last_index);
+            let is_current = current == Some(*page) && (logged == 0 || evidence.logged > 0);
+            evidence.leaves > 0 && (is_logged || is_current || 2 * evidence.leaves as u64 >= leaves)
         });
         if self.is_sound && roots.iter().any(|root| Some(root.0) == current) {
             roots.retain(|root| Some(root.0) == current);
         }
-        roots.sort_by_key(|(page, weight)| Reverse((weight.leaves, *page)));
+        roots.sort_by_key(|(page, evidence)| Reverse((evidence.leaves, *page)));
         roots.truncate(MAX_ROOTS);
         roots
     }
 
-    fn weigh(&self, page: u64, known: &mut HashMap<u64, Weight>, depth: usize) -> Weight {
-        let mut weight = Weight::default();
+    fn subtree_evidence(&self, page: u64, cache: &mut HashMap<u64, SubtreeEvidence>, depth: usize) -> SubtreeEvidence {
+        let mut evidence = SubtreeEvidence::default();
         match self.pages.nodes.get(&page).filter(|_| depth < MAX_DEPTH) {
             None => {}
             Some(Node::Leaf { records, .. }) => {
-                weight.leaves = 1;
+                evidence.leaves = 1;
                 let mut previous = None;
-                for at in records.clone() {
-                    let (record, index) = (&self.pages.records[at], self.logged_at[at]);
+                for position in records.clone() {
+                    let (record, index) = (&self.pages.records[position], self.logged_at[position]);
                     let Revision {
                         main, is_tombstone, ..
                     } = record.revision;
-                    weight.logged += usize::from(index > 0);
-                    weight.last_index = weight.last_index.max(index);
+                    evidence.logged += usize::from(index > 0);
+                    evidence.last_index = evidence.last_index.max(index);
                     let skips = previous
                         .replace(main)
                         .is_some_and(|previous| main > previous + 1);
-                    weight.highest = main;
+                    evidence.highest = main;
                     if !is_tombstone {
-                        weight.highest_put = main;
+                        evidence.highest_put = main;
                         // The empty record of `--bump-revision` can follow any revision.
                         if (skips && !record.follows_gap) || record.bytes == 0 {
-                            weight.compacted = main - 1;
+                            evidence.compacted = main - 1;
                         }
                     }
                 }
             }
-            Some(Node::Branch(_)) if known.contains_key(&page) => return known[&page],
+            Some(Node::Branch(_)) if cache.contains_key(&page) => return cache[&page],
             Some(Node::Branch(children)) => {
-                for (position, &(entry, child)) in children.iter().enumerate() {
+                for (child_index, &(entry, child)) in children.iter().enumerate() {
                     if self
                         .pages
-                        .fits(child, entry, children.get(position + 1).map(|next| next.0))
+                        .fits(child, entry, children.get(child_index + 1).map(|next| next.0))
                     {
-                        weight = weight.add(self.weigh(child, known, depth + 1));
+                        evidence = evidence.add(self.subtree_evidence(child, cache, depth + 1));
                     }
                 }
-                known.insert(page, weight);
+                cache.insert(page, evidence);
             }
         }
-        weight
+        evidence
     }
 
     /// Returns the highest stored compact revision that a meta page, its tree or the log supports.
-    fn stated_compaction(&self, roots: &[(u64, Weight)]) -> i64 {
+    fn stated_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
         let meta_lists = self
             .lists
             .iter()
             .filter(|list| list.trust >= Trust::Previous);
-        let tree_lists = roots.iter().flat_map(|(page, weight)| {
+        let tree_lists = roots.iter().flat_map(|(page, evidence)| {
             self.lists_with_root(*page).filter(|list| {
                 !self.is_sound
-                    && (list.compact_revision <= weight.highest
+                    && (list.compact_revision <= evidence.highest
                         || self.compactions.contains(&list.compact_revision))
             })
         });
@@ -308,7 +312,7 @@ impl RootVerifier<'_> {
     fn first_revision_if_root(
         &self,
         tree: &Tree,
-        weight: Weight,
+        evidence: SubtreeEvidence,
         in_use: &[Revision],
     ) -> Option<Revision> {
         let node = self.pages.nodes.get(&tree.root)?;
@@ -316,10 +320,10 @@ impl RootVerifier<'_> {
         let earlier_leaves = in_use.partition_point(|revision| *revision < first);
         let is_branch = matches!(node, Node::Branch(_));
         let is_same_commit = |list: &BucketList| {
-            let later = weight.last_index + 1..=list.consistent_index;
+            let later = evidence.last_index + 1..=list.consistent_index;
             (self.is_sound && list.trust == Trust::Current)
-                || ((weight.logged > 0 || !self.has_meta)
-                    && weight.last_index <= list.consistent_index
+                || ((evidence.logged > 0 || !self.has_meta)
+                    && evidence.last_index <= list.consistent_index
                     && !self.logged_at.iter().any(|index| later.contains(index)))
         };
         let is_named = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
@@ -368,7 +372,7 @@ impl RootVerifier<'_> {
     }
 
     /// The pages that a list names as the root, although a branch links them after another child.
-    fn later_children(&self) -> HashSet<u64> {
+    fn named_inner_pages(&self) -> HashSet<u64> {
         let named: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
         let fits = |child: &&(Revision, u64)| self.pages.fits(child.1, child.0, None);
         let children = self.pages.nodes.values().flat_map(|node| match node {

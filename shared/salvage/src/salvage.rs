@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the inputs of a salvage, plans it, and describes the expected result. A plan consists of a
+//! base, which is the keys at one revision, and the log entries that etcd replays on that base.
+
 use std::path::PathBuf;
 
 use crate::Watch;
@@ -35,7 +38,7 @@ pub struct Options {
 /// What was found in a set of files, and the plan for a new database.
 ///
 /// If [`needs_replay`](Self::needs_replay), call [`stage`](Self::stage), and run etcd on that
-/// directory until [`is_replayed`](crate::is_replayed). Then call [`finish`](Self::finish).
+/// directory until [`is_replay_finished`](crate::is_replay_finished). Then call [`finish`](Self::finish).
 pub struct Salvage {
     pub(crate) inputs: Inputs,
     pub(crate) plan: Plan,
@@ -98,7 +101,7 @@ impl Salvage {
         else {
             return false;
         };
-        let checked_etcd = self.oldest_etcd();
+        let previous_oldest_etcd = self.oldest_etcd();
         let previous = std::mem::replace(
             &mut self.plan,
             Plan {
@@ -106,7 +109,7 @@ impl Salvage {
                 ..plan
             },
         );
-        let is_safe = self.check_expected_auth().is_ok() && self.oldest_etcd() <= checked_etcd;
+        let is_safe = self.check_expected_auth().is_ok() && self.oldest_etcd() <= previous_oldest_etcd;
         if !is_safe {
             self.plan = previous;
         }
@@ -159,14 +162,14 @@ impl Salvage {
                 }
             )
         });
-        let format = if has_hash {
+        let oldest_for_format = if has_hash {
             HASHES_PASSWORDS
         } else {
             OLDEST_ETCD
         };
         self.cluster_version()
             .filter(|_| uses_auth)
-            .map_or(format, |version| version.max(format))
+            .map_or(oldest_for_format, |version| version.max(oldest_for_format))
     }
 
     /// The highest revision that the files show.
@@ -235,7 +238,7 @@ impl Salvage {
         let backup = self
             .plan
             .assumed_backup
-            .map(|at| &self.inputs.databases[at].path);
+            .map(|position| &self.inputs.databases[position].path);
         Summary {
             case: match self.plan.is_complete {
                 true => Case::Complete,
@@ -259,8 +262,8 @@ impl Salvage {
 
     pub(crate) fn tally(&self) -> Tally {
         let mut tally = Tally::default();
-        for kept in &self.plan.keys.records {
-            tally.add(self.inputs.keys.name(kept.key), 1);
+        for base_record in &self.plan.keys.records {
+            tally.add(self.inputs.keys.name(base_record.key), 1);
         }
         tally
     }

@@ -35,11 +35,13 @@ struct Scan<'a> {
     keys: &'a mut Keys,
     memory: &'a mut Memory,
     /// Reads the leaves that have another header among their overflow pages.
-    overlapping: Option<Window<'a>>,
+    overlap_reader: Option<Window<'a>>,
     /// Limits those reads, because every page could claim the whole file.
     overlap_bytes_left: u64,
 }
 
+/// Collects the records, tree nodes and bucket lists on all pages. `database` is the file's
+/// position among the inputs.
 pub(crate) fn scan(
     bolt: &Bolt,
     database: u16,
@@ -58,12 +60,12 @@ pub(crate) fn scan(
         database,
         keys,
         memory,
-        overlapping: Some(Window::new(&bolt.source)),
+        overlap_reader: Some(Window::new(&bolt.source)),
         overlap_bytes_left: file_bytes,
     };
     let mut window = Window::new(&bolt.source);
     // The pages since the last header, the first of them, and the bytes that the header claims.
-    let (mut run, mut start, mut claimed) = (Vec::new(), 2, 0);
+    let (mut run, mut start, mut claimed_bytes) = (Vec::new(), 2, 0);
     for page in 2..file_bytes.div_ceil(bolt.page_bytes).min(MAX_PAGES) {
         if page % PROGRESS_PAGES == 0 {
             watch(Progress::Bytes(PROGRESS_PAGES * bolt.page_bytes));
@@ -72,12 +74,12 @@ pub(crate) fn scan(
         let length = bolt.page_bytes.min(file_bytes - offset);
         let bytes = window.read(offset, length as usize).unwrap_or_default();
         let header = own_header(bytes, page);
-        let is_unused = run.len() >= claimed && is_blank(bytes);
+        let is_unused = run.len() >= claimed_bytes && is_blank(bytes);
         if header.is_some() || bytes.is_empty() || is_unused || run.len() >= MAX_NODE_BYTES {
-            scan.read_page_run(start, &run, claimed)?;
+            scan.read_page_run(start, &run, claimed_bytes)?;
             run.clear();
             let pages = header.map_or(0, |header| u64::from(header.overflow) + 1);
-            claimed = (pages * bolt.page_bytes).min(MAX_NODE_BYTES as u64) as usize;
+            claimed_bytes = (pages * bolt.page_bytes).min(MAX_NODE_BYTES as u64) as usize;
         }
         if run.is_empty() {
             start = page;
@@ -86,37 +88,38 @@ pub(crate) fn scan(
             run.extend_from_slice(bytes);
         }
     }
-    scan.read_page_run(start, &run, claimed)?;
+    scan.read_page_run(start, &run, claimed_bytes)?;
     scan.pages.records.shrink_to_fit();
     repair_pointers(&mut scan.pages);
     Ok(scan.pages)
 }
 
 impl Scan<'_> {
-    /// Reads the node in the first `claimed` bytes, and searches the pages after its intact records.
+    /// Reads the node in the first `claimed_bytes`, and searches the pages after its intact
+    /// records.
     fn read_page_run(
         &mut self,
         page: u64,
         bytes: &[u8],
-        claimed: usize,
+        claimed_bytes: usize,
     ) -> Result<(), SalvageError> {
-        let (first, origin) = (self.pages.records.len(), page * self.page_bytes as u64);
-        let mut window = self.overlapping.take();
-        let whole = bytes.get(..claimed).or_else(|| {
-            self.overlap_bytes_left = self.overlap_bytes_left.checked_sub(claimed as u64)?;
-            window.as_mut()?.read(origin, claimed).ok()
+        let (first, file_offset) = (self.pages.records.len(), page * self.page_bytes as u64);
+        let mut window = self.overlap_reader.take();
+        let whole = bytes.get(..claimed_bytes).or_else(|| {
+            self.overlap_bytes_left = self.overlap_bytes_left.checked_sub(claimed_bytes as u64)?;
+            window.as_mut()?.read(file_offset, claimed_bytes).ok()
         });
         self.read_node(page, whole.unwrap_or(bytes));
-        self.overlapping = window;
+        self.overlap_reader = window;
         let records = &self.pages.records[first..];
         self.memory
             .reserve(records.len() * RECORD_BYTES, self.keys)?;
         let last = records.iter().rfind(|record| record.flaw < Flaw::Certain);
-        let end = last.map_or(0, |last| last.offset + u64::from(last.bytes) - origin);
+        let end = last.map_or(0, |last| last.offset + u64::from(last.bytes) - file_offset);
         let mut start = (end as usize).next_multiple_of(self.page_bytes);
-        while let Some(found) = Fragment::find_whole(bytes, start, self.page_bytes) {
-            start = found.record.end;
-            let record = self.read_record(bytes, origin, found.revision, found.record);
+        while let Some(fragment) = Fragment::find_whole(bytes, start, self.page_bytes) {
+            start = fragment.record.end;
+            let record = self.read_record(bytes, file_offset, fragment.revision, fragment.record);
             self.pages
                 .fragments
                 .extend(record.filter(|record| record.flaw < Flaw::Certain));
@@ -168,16 +171,16 @@ impl Scan<'_> {
             return Some(());
         }
         // A small bucket lies inside the list, and goes by the number of that page here.
-        let at = element.value_at() + BucketHeader::BYTES as u64;
-        self.read_leaf(page, at, value.get(BucketHeader::BYTES..)?)
+        let offset_in_page = element.value_at() + BucketHeader::BYTES as u64;
+        self.read_leaf(page, offset_in_page, value.get(BucketHeader::BYTES..)?)
     }
 
-    /// Reads the leaf in `bytes`, which begin `at` bytes into `page`. The element table locates each
+    /// Reads the leaf in `bytes`, which begin at `offset_in_page`. The element table locates each
     /// record, so the records after a lost overflow page still belong to the leaf.
-    fn read_leaf(&mut self, page: u64, at: u64, bytes: &[u8]) -> Option<()> {
-        let stated = PageHeader::parse(bytes)?.count;
-        let count = verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(stated);
-        let origin = page * self.page_bytes as u64 + at;
+    fn read_leaf(&mut self, page: u64, offset_in_page: u64, bytes: &[u8]) -> Option<()> {
+        let header_count = PageHeader::parse(bytes)?.count;
+        let count = verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(header_count);
+        let file_offset = page * self.page_bytes as u64 + offset_in_page;
         let first = self.pages.records.len();
         let (mut end, mut has_gap) = (0, false);
         for index in 0..count {
@@ -192,12 +195,12 @@ impl Scan<'_> {
             let record = revision.and_then(|revision| {
                 end = element.end();
                 let range = usize::try_from(element.value_at()).ok()?..usize::try_from(end).ok()?;
-                self.read_record(bytes, origin, revision, range)
+                self.read_record(bytes, file_offset, revision, range)
             });
             let follows_gap = std::mem::replace(&mut has_gap, record.is_none());
             if let Some(mut record) = record {
                 let next = LeafElement::parse(bytes, index + 1).filter(|_| index + 1 < count);
-                if !self.has_own_end(bytes, element, next) {
+                if !self.has_intact_end(bytes, element, next) {
                     record.flaw = Flaw::Certain;
                 }
                 self.pages.records.push(Record {
@@ -217,7 +220,7 @@ impl Scan<'_> {
     }
 
     /// Whether a record's last page is its own. Garbage after the record shows another leaf's page.
-    fn has_own_end(&self, bytes: &[u8], element: LeafElement, next: Option<LeafElement>) -> bool {
+    fn has_intact_end(&self, bytes: &[u8], element: LeafElement, next: Option<LeafElement>) -> bool {
         let Some(next) = next else {
             return ends_leaf(bytes, element.end() as usize, self.page_bytes);
         };
@@ -227,11 +230,11 @@ impl Scan<'_> {
         next.key_at == element.end() && (!is_shared || next.key(bytes).and_then(revision).is_some())
     }
 
-    /// Decodes the record in `range` of `bytes`, which begin at the file offset `origin`.
+    /// Decodes the record in `range` of `bytes`, which begin at the file offset `file_offset`.
     fn read_record(
         &mut self,
         bytes: &[u8],
-        origin: u64,
+        file_offset: u64,
         revision: Revision,
         range: Range<usize>,
     ) -> Option<Record> {
@@ -255,12 +258,12 @@ impl Scan<'_> {
             content: Content::of(kv.value, kv.lease),
             counters: crc32c::crc32c(counters.as_flattened()) as u16,
             database: self.database,
-            offset: origin + range.start as u64,
+            offset: file_offset + range.start as u64,
             bytes: u32::try_from(length).ok()?,
             flaw: match whole.is_some() && encoded_bytes(&kv) == length {
                 true => flaw_of(
                     bytes,
-                    origin / self.page_bytes as u64,
+                    file_offset / self.page_bytes as u64,
                     range,
                     self.page_bytes,
                 ),
@@ -274,8 +277,8 @@ impl Scan<'_> {
 
 /// Derives the number of elements from the position of the first key, which follows the element table.
 /// The header's count may be damaged, so the other positions confirm the result.
-fn verified_count(page: &[u8], first_key_at: u64) -> Option<u16> {
-    let count = (first_key_at - PAGE_HEADER_BYTES as u64) / LeafElement::BYTES as u64;
+fn verified_count(page: &[u8], first_key_offset: u64) -> Option<u16> {
+    let count = (first_key_offset - PAGE_HEADER_BYTES as u64) / LeafElement::BYTES as u64;
     u16::try_from(count)
         .ok()
         .filter(|count| *count > 0 && packed_end(page, *count).is_ok())

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides which keys exist at the base revision.
+//! Decides which keys exist in the base, which is the state on which the log is replayed. Each key
+//! starts from its newest record on the pages, and the log can then correct that.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;
@@ -19,6 +20,7 @@ use crate::pages::{Record, SUB_LIMIT};
 use crate::request::{Condition, Request};
 use crate::review::Doubt;
 
+/// The record that a key has in the base.
 #[derive(Clone, Copy)]
 pub(crate) struct BaseRecord {
     pub revision: Revision,
@@ -27,6 +29,7 @@ pub(crate) struct BaseRecord {
     pub origin: Origin,
 }
 
+/// The location from which a record's value is read.
 #[derive(Clone, Copy)]
 pub(crate) enum Origin {
     Page {
@@ -54,7 +57,7 @@ impl BaseKeys {
     }
 }
 
-/// What [`settle`] works from.
+/// The inputs of [`select_base_keys`].
 pub(crate) struct Basis<'a> {
     pub history: &'a History<'a>,
     pub keys: &'a Keys,
@@ -79,33 +82,33 @@ enum Correction {
     },
 }
 
-pub(crate) fn settle(basis: &Basis<'_>) -> BaseKeys {
+pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
     let NewestRecords {
         records: newest,
         torn,
         doubts,
         withheld,
-    } = NewestRecords::at(basis.revision, basis.history, basis.keys, basis.is_complete);
-    let corrector = Corrector::of(basis);
-    let positions = (basis.history.timeline.anchors.as_slice(), corrector.end);
+    } = NewestRecords::at(inputs.revision, inputs.history, inputs.keys, inputs.is_complete);
+    let corrector = Corrector::new(inputs);
+    let positions = (inputs.history.timeline.anchors.as_slice(), corrector.end);
     let guesses = guess(
-        &basis.entries[..basis.applied],
+        &inputs.entries[..inputs.applied],
         positions,
         &newest,
-        basis.keys,
+        inputs.keys,
     );
-    let expected = expected_revisions(basis);
-    let mut settled = BaseKeys {
+    let expected = expected_revisions(inputs);
+    let mut base_keys = BaseKeys {
         withheld: withheld.into_values().copied().collect(),
         ..BaseKeys::default()
     };
     // The record of a revision bump has no key.
-    for key in basis.keys.ids().filter(|k| !basis.keys.name(*k).is_empty()) {
+    for key in inputs.keys.ids().filter(|k| !inputs.keys.name(*k).is_empty()) {
         let newest = newest[key.position()];
         let put = newest.filter(|found| !found.record.revision.is_tombstone);
         let guess = guesses.get(&key).copied().unwrap_or_default();
-        let (mut kept, mut doubt) = match put.filter(|found| !found.is_compacted()) {
-            Some(found) => (Some(BaseRecord::of(found)), doubt_about(found, basis)),
+        let (mut base_record, mut doubt) = match put.filter(|found| !found.is_compacted()) {
+            Some(found) => (Some(BaseRecord::from_found(found)), doubt_about(found, inputs)),
             None => (None, None),
         };
         doubt = doubts.get(&key).copied().or(doubt);
@@ -113,18 +116,18 @@ pub(crate) fn settle(basis: &Basis<'_>) -> BaseKeys {
             revision: Revision {
                 // No real record has this place in its revision.
                 sub: SUB_LIMIT + key.position() as i64,
-                ..Revision::first_of(main.clamp(1, basis.revision))
+                ..Revision::first_of(main.clamp(1, inputs.revision))
             },
             key,
             lease,
             origin: Origin::Log { entry, write },
         };
         if let Some(correction) = corrector.correction(guess, put) {
-            (kept, doubt) = match correction {
-                Correction::Restore => (put.map(BaseRecord::of), Some(Doubt::Unlinked)),
+            (base_record, doubt) = match correction {
+                Correction::Restore => (put.map(BaseRecord::from_found), Some(Doubt::Unlinked)),
                 // The log also holds the requests that etcd denied.
                 Correction::Remove => (
-                    kept.filter(|_| corrector.has_auth),
+                    base_record.filter(|_| corrector.has_auth),
                     Some(Doubt::DeletedInLog),
                 ),
                 Correction::Put {
@@ -145,24 +148,24 @@ pub(crate) fn settle(basis: &Basis<'_>) -> BaseKeys {
         // the replay expects. The write that expects it then replaces the value.
         if let Some(&(main, entry, write)) = expected.get(&key) {
             let known = newest.map_or(0, |found| found.record.revision.main);
-            let is_from_log = kept.is_some_and(|kept| matches!(kept.origin, Origin::Log { .. }));
-            let is_newer = main > known && main >= guess.floor && !basis.is_complete;
+            let is_from_log = base_record.is_some_and(|base_record| matches!(base_record.origin, Origin::Log { .. }));
+            let is_newer = main > known && main >= guess.floor && !inputs.is_complete;
             if is_newer || (is_from_log && main >= guess.floor) {
-                kept = Some(record_from_log(main, entry, write, LeaseId::NONE));
+                base_record = Some(record_from_log(main, entry, write, LeaseId::NONE));
             }
         }
-        settled.records.extend(kept);
-        settled.doubts.extend(doubt.map(|doubt| (key, doubt)));
+        base_keys.records.extend(base_record);
+        base_keys.doubts.extend(doubt.map(|doubt| (key, doubt)));
     }
-    settled
+    base_keys
         .doubts
-        .extend(keys_with_flipped_bit(basis, &newest).map(|key| (key, Doubt::BrokenHistory)));
-    settled.records.sort_unstable_by_key(|kept| kept.revision);
-    settled
+        .extend(keys_with_flipped_bit(inputs, &newest).map(|key| (key, Doubt::BrokenHistory)));
+    base_keys.records.sort_unstable_by_key(|base_record| base_record.revision);
+    base_keys
 }
 
 impl BaseRecord {
-    fn of(FoundRecord { record, .. }: FoundRecord<'_>) -> Self {
+    fn from_found(FoundRecord { record, .. }: FoundRecord<'_>) -> Self {
         Self {
             revision: record.revision,
             key: record.key,
@@ -177,9 +180,9 @@ impl BaseRecord {
 }
 
 /// Why a record is kept without enough evidence.
-fn doubt_about(found: FoundRecord<'_>, basis: &Basis<'_>) -> Option<Doubt> {
+fn doubt_about(found: FoundRecord<'_>, inputs: &Basis<'_>) -> Option<Doubt> {
     let may_be_deleted =
-        found.record.revision.main <= basis.history.compact_revision && !basis.is_complete;
+        found.record.revision.main <= inputs.history.compact_revision && !inputs.is_complete;
     match found.dispute {
         Dispute::Value | Dispute::Key => Some(Doubt::Disputed),
         _ if !found.is_confirmed() || found.is_substitute => Some(Doubt::Unlinked),
@@ -192,37 +195,37 @@ fn doubt_about(found: FoundRecord<'_>, basis: &Basis<'_>) -> Option<Doubt> {
 /// Finds stored keys that differ in one bit from an unknown key whose later write expects their
 /// revision. A client can only have learned that revision from the same record.
 fn keys_with_flipped_bit(
-    basis: &Basis<'_>,
+    inputs: &Basis<'_>,
     newest: &[Option<FoundRecord<'_>>],
 ) -> impl Iterator<Item = KeyId> {
-    let writes = basis.entries[basis.applied..]
+    let writes = inputs.entries[inputs.applied..]
         .iter()
         .flat_map(|entry| entry.request.writes());
     writes.filter_map(|write| {
         let Condition::Revision(main @ 1..) = write.condition else {
             return None;
         };
-        let found = basis
+        let found = inputs
             .history
             .found
-            .get(basis.history.position(Revision::first_of(main)))?;
-        let [stored, asked] = [found.record.key, write.key].map(|key| basis.keys.name(key));
-        let bits: u32 = stored
+            .get(inputs.history.position(Revision::first_of(main)))?;
+        let [stored, requested] = [found.record.key, write.key].map(|key| inputs.keys.name(key));
+        let differing_bits: u32 = stored
             .iter()
-            .zip(asked)
+            .zip(requested)
             .map(|(a, b)| (a ^ b).count_ones())
             .sum();
         let is_unknown = newest[write.key.position()]
             .is_none_or(|own| own.record.revision.main < main && own.is_compacted());
-        let is_expected = found.record.revision.main == main && main <= basis.revision;
-        (is_unknown && is_expected && stored.len() == asked.len() && bits == 1)
+        let is_expected = found.record.revision.main == main && main <= inputs.revision;
+        (is_unknown && is_expected && stored.len() == requested.len() && differing_bits == 1)
             .then_some(found.record.key)
     })
 }
 
 /// Decides when a guess from the log overrules the pages.
 struct Corrector<'a> {
-    basis: &'a Basis<'a>,
+    inputs: &'a Basis<'a>,
     end: Anchor,
     lost: Vec<RangeInclusive<i64>>,
     has_auth: bool,
@@ -230,25 +233,25 @@ struct Corrector<'a> {
 }
 
 impl<'a> Corrector<'a> {
-    fn of(basis: &'a Basis<'a>) -> Self {
-        let mut requests = basis.entries.iter().map(|entry| &entry.request);
+    fn new(inputs: &'a Basis<'a>) -> Self {
+        let mut requests = inputs.entries.iter().map(|entry| &entry.request);
         Self {
-            basis,
+            inputs,
             end: Anchor {
-                revision: basis.revision + 1,
-                entry: basis.applied,
+                revision: inputs.revision + 1,
+                entry: inputs.applied,
             },
-            lost: basis.history.lost_revisions(),
-            has_auth: basis.buckets.is_auth_enabled()
+            lost: inputs.history.lost_revisions(),
+            has_auth: inputs.buckets.is_auth_enabled()
                 || requests.clone().any(Request::changes_auth),
-            has_alarms: !basis.buckets.get("alarm").is_empty()
+            has_alarms: !inputs.buckets.get("alarm").is_empty()
                 || requests.any(|request| matches!(request, Request::Alarm { .. })),
         }
     }
 
     /// Returns how `guess` overrules `put`, which is the key's newest record unless it is deleted.
     fn correction(&self, guess: Guess, put: Option<FoundRecord<'_>>) -> Option<Correction> {
-        let is_incomplete = !self.basis.is_complete;
+        let is_incomplete = !self.inputs.is_complete;
         match guess.outcome {
             Outcome::Unknown => None,
             Outcome::Found => put?.is_compacted().then_some(Correction::Restore),
@@ -277,20 +280,20 @@ impl<'a> Corrector<'a> {
     }
 
     fn may_be_lost(&self, entry: usize) -> bool {
-        let (lowest, highest) = bounds(&self.basis.history.timeline.anchors, self.end, entry);
+        let (lowest, highest) = bounds(&self.inputs.history.timeline.anchors, self.end, entry);
         let next = self.lost.partition_point(|range| *range.end() <= lowest);
         (self.lost.get(next)).is_some_and(|range| *range.start() < highest)
     }
 }
 
 /// The highest revision of the base that the replay expects of each key, and the first such write.
-fn expected_revisions(basis: &Basis<'_>) -> HashMap<KeyId, (i64, usize, usize)> {
+fn expected_revisions(inputs: &Basis<'_>) -> HashMap<KeyId, (i64, usize, usize)> {
     let mut expected: HashMap<KeyId, (i64, usize, usize)> = HashMap::new();
-    let entries = basis.entries.iter().enumerate().skip(basis.applied);
-    for (entry, request) in entries.filter(|_| basis.is_replayed) {
+    let entries = inputs.entries.iter().enumerate().skip(inputs.applied);
+    for (entry, request) in entries.filter(|_| inputs.is_replayed) {
         for (position, write) in request.request.writes().iter().enumerate() {
             if let Condition::Revision(main) = write.condition
-                && main <= basis.revision
+                && main <= inputs.revision
                 && main > expected.get(&write.key).map_or(0, |(known, ..)| *known)
             {
                 expected.insert(write.key, (main, entry, position));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Writes a data directory in which etcd replays the log on the base.
+//! Writes a data directory in which etcd replays the log on the base, the keys at one revision.
 //!
 //! The log is a new one, of a cluster with a single member. The replay therefore needs no raft
 //! snapshot, and knows no address that it could connect to.
@@ -49,9 +49,10 @@ pub const REPLAY_FLAGS: [&str; 10] = [
 
 const ALARM_ACTIVATE: i32 = 1;
 const ALARM_NO_SPACE: i32 = 1;
+/// The request id and the member id of the alarm that marks the end of a staged log.
 const END_OF_REPLAY: u64 = 2;
 const MEMBER_ID: u64 = 1;
-const MEMBER: &str = r#"{"id":1,"peerURLs":["unix://peer:0"]}"#;
+const MEMBER_JSON: &str = r#"{"id":1,"peerURLs":["unix://peer:0"]}"#;
 
 /// `mvccpb.KeyValue`.
 #[derive(Message)]
@@ -72,7 +73,7 @@ struct NewRecord {
 
 /// `etcdserverpb.InternalRaftRequest`, with the one request that ends a staged log.
 #[derive(Message)]
-struct LastRequest {
+struct EndMarkerRequest {
     #[prost(uint64, tag = "1")]
     id: u64,
     #[prost(message, optional, tag = "10")]
@@ -92,14 +93,14 @@ struct AlarmRequest {
 
 /// Encodes the end marker of a staged log: an alarm for a member that does not exist. Every release
 /// stores it, whatever the authentication or earlier alarms, and it creates no revision.
-fn last_request() -> Vec<u8> {
+fn encode_end_marker() -> Vec<u8> {
     let alarm = AlarmRequest {
         action: ALARM_ACTIVATE,
         member_id: END_OF_REPLAY,
         alarm: ALARM_NO_SPACE,
     };
     let (id, alarm) = (END_OF_REPLAY, Some(alarm));
-    LastRequest { id, alarm }.encode_to_vec()
+    EndMarkerRequest { id, alarm }.encode_to_vec()
 }
 
 /// Whether the etcd that writes `database` has committed the whole staged log.
@@ -183,7 +184,7 @@ impl Salvage {
         watch: Watch<'_>,
     ) -> io::Result<()> {
         let records = &self.plan.keys.records;
-        let sizes = records.iter().map(|kept| match kept.origin {
+        let sizes = records.iter().map(|base_record| match base_record.origin {
             Origin::Page { bytes, .. } => u64::from(bytes),
             Origin::Log { .. } => 0,
         });
@@ -193,9 +194,9 @@ impl Salvage {
         });
         let databases = self.inputs.databases.iter();
         let mut windows: Vec<_> = databases.map(|db| Window::new(&db.bolt.source)).collect();
-        for kept in records {
-            let key = kept.revision.to_bytes();
-            match kept.origin {
+        for base_record in records {
+            let key = base_record.revision.to_bytes();
+            match base_record.origin {
                 Origin::Page {
                     database,
                     offset,
@@ -206,7 +207,7 @@ impl Salvage {
                     watch(Progress::Bytes(bytes.into()));
                 }
                 Origin::Log { entry, write } => {
-                    bucket.put(&key, &self.record_from_log(kept, entry, write)?)?;
+                    bucket.put(&key, &self.record_from_log(base_record, entry, write)?)?;
                 }
             }
         }
@@ -215,19 +216,19 @@ impl Salvage {
 
     fn record_from_log(
         &self,
-        kept: &BaseRecord,
+        base_record: &BaseRecord,
         entry: usize,
         write: usize,
     ) -> io::Result<Vec<u8>> {
         let log = self.plan.log.map(|log| &self.inputs.logs[log]);
         let entry = log.map(|log| log.load(&log.entries[entry])).transpose()?;
         let record = NewRecord {
-            key: self.inputs.keys.name(kept.key).to_vec(),
-            create_revision: kept.revision.main,
-            mod_revision: kept.revision.main,
+            key: self.inputs.keys.name(base_record.key).to_vec(),
+            create_revision: base_record.revision.main,
+            mod_revision: base_record.revision.main,
             version: 1,
             value: entry.and_then(|e| value_of(&e, write)).unwrap_or_default(),
-            lease: kept.lease.0,
+            lease: base_record.lease.0,
         };
         Ok(record.encode_to_vec())
     }
@@ -235,12 +236,12 @@ impl Salvage {
     /// The encoded requests of the replay.
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
         self.replayed().into_iter().flat_map(move |(log, entries)| {
-            let stored = self.plan.compact_revision;
-            let is_later = entries
+            let stored_compaction = self.plan.compact_revision;
+            let is_requested_after_base = entries
                 .iter()
-                .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored));
+                .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored_compaction));
             let (mut compacted, mut reachable) =
-                (if is_later { 0 } else { stored }, self.plan.revision);
+                (if is_requested_after_base { 0 } else { stored_compaction }, self.plan.revision);
             log.indexed().filter_map(move |(index, entry)| {
                 if let Request::Compact { revision } = entry.request
                     && revision <= reachable
@@ -281,7 +282,7 @@ impl Salvage {
         )?;
         let addition = ConfChange {
             member_id: MEMBER_ID,
-            context: MEMBER.into(),
+            context: MEMBER_JSON.into(),
             ..ConfChange::default()
         };
         let mut entry = FullEntry {
@@ -291,7 +292,7 @@ impl Salvage {
             data: addition.encode_to_vec(),
         };
         append(RecordKind::Entry, entry.encode_to_vec())?;
-        for request in self.requests().chain([Ok(last_request())]) {
+        for request in self.requests().chain([Ok(encode_end_marker())]) {
             (entry.kind, entry.index, entry.data) = (ENTRY_NORMAL, entry.index + 1, request?);
             append(RecordKind::Entry, entry.encode_to_vec())?;
         }

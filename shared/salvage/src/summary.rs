@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a salvage may claim about its result.
+//! Summarizes the result of a salvage, and words its guarantees for the user.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -33,11 +33,11 @@ pub struct Summary {
     pub missing_revisions: u64,
     /// The requests that can change keys. Those that failed originally count too.
     pub replayed_writes: u64,
-    /// Such requests in the logs that the result does not contain.
+    /// The logged requests that can change keys and that the result does not contain.
     pub writes_left_out: u64,
     /// The records on the pages that the replay wrote again.
     pub verified_records: u64,
-    /// Those for whose revision it wrote another key, or none.
+    /// The records for whose revision the replay wrote another key, or none.
     pub differing_records: u64,
     pub keys_to_review: u64,
     /// The records that were written to a separate file instead of the database.
@@ -47,7 +47,7 @@ pub struct Summary {
     pub omissions: Vec<Omission>,
     /// The backup from which the cluster is assumed to have been restored.
     pub assumed_backup: Option<String>,
-    /// The largest first.
+    /// The number of keys of each resource, largest first.
     pub resources: Vec<ResourceKeys>,
 }
 

@@ -44,7 +44,7 @@ fn database(large: &[u8]) -> Vec<u8> {
     let name = |revision: u8| Revision::first_of(revision.into()).to_bytes();
     let written = writer.bucket(b"key", |bucket| {
         (records.iter())
-            .try_for_each(|(at, key, value)| bucket.put(&name(*at), &record(*at, key, value)))
+            .try_for_each(|(main, key, value)| bucket.put(&name(*main), &record(*main, key, value)))
     });
     written.unwrap();
     for name in AUTH_BUCKETS {
@@ -86,18 +86,18 @@ fn salvage(databases: &[&[u8]]) -> Salvaged {
     };
     let Salvage { inputs, plan, .. } = Salvage::read(&paths, options, &|_| ()).unwrap();
     let name = |key| inputs.keys.name(key).escape_ascii().to_string();
-    let values = plan.keys.records.iter().map(|kept| {
+    let values = plan.keys.records.iter().map(|base_record| {
         let Origin::Page {
             database,
             offset,
             bytes,
-        } = kept.origin
+        } = base_record.origin
         else {
             panic!("there is no log");
         };
         let record = &databases[usize::from(database)][offset as usize..][..bytes as usize];
         let value = KeyValue::parse(record, bytes.into()).unwrap().value;
-        (name(kept.key), value.to_vec())
+        (name(base_record.key), value.to_vec())
     });
     let doubts = plan.keys.doubts.iter();
     Salvaged {

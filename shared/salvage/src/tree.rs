@@ -90,17 +90,18 @@ impl Tree {
         }
     }
 
-    /// The positions of its records in [`Pages::records`], in the order of their revisions.
+    /// The positions of the tree's records in [`Pages::records`], in the order of their revisions.
     pub fn records(&self) -> impl DoubleEndedIterator<Item = usize> + Clone {
         self.pieces.iter().flat_map(|piece| piece.records.clone())
     }
 
-    /// Whether it is a root and all of its pages are readable.
+    /// Whether the top page is known to be a root and all pages are readable.
     pub fn is_whole(&self) -> bool {
         self.oldest.is_some() && !self.has_gap
     }
 
-    /// Whether it is intact up to the compact revision, and how many revisions it covers up to there.
+    /// Returns whether the tree is intact up to the compact revision, and how many revisions it
+    /// covers up to there.
     pub fn coverage(&self, compact_revision: i64) -> (bool, i64) {
         let end = compact_revision + 1;
         let pieces = self.pieces.iter();
@@ -115,10 +116,11 @@ impl Tree {
     /// The first revision from which records may be lost. An empty store is at revision 1.
     pub fn intact_until(&self) -> Revision {
         let start = Revision::first_of(2);
-        (self.oldest).map_or(start, |oldest| self.chain_from(oldest).max(start))
+        (self.oldest).map_or(start, |oldest| self.contiguous_until(oldest).max(start))
     }
 
-    fn chain_from(&self, mut until: Revision) -> Revision {
+    /// Returns the revision at which the first gap from `until` on begins.
+    fn contiguous_until(&self, mut until: Revision) -> Revision {
         for piece in &self.pieces {
             if is_before(until, piece.first) {
                 break;
@@ -141,14 +143,14 @@ impl Tree {
         if self.oldest.is_none() || intact.main > compact_revision {
             return self;
         }
-        for &first in self.path.iter().rev().filter(|at| !is_before(intact, **at)) {
+        for &first in self.path.iter().rev().filter(|revision| !is_before(intact, **revision)) {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {
                 pages.bounds(node).is_some_and(|b| b.0 == first) && is_confirmed(**page)
             });
             let mut versions = (versions.take(MAX_VERSIONS))
                 .map(|(page, _)| Self::walk(pages, *page, compact_revision));
-            if let Some(other) = versions.find(|t| t.chain_from(first).main > compact_revision) {
+            if let Some(other) = versions.find(|t| t.contiguous_until(first).main > compact_revision) {
                 self.pieces.retain(|piece| piece.first < first);
                 self.pieces.extend(other.pieces);
                 (self.has_end, self.has_gap) = (false, true);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcd's cluster version.
+
 use std::fmt;
 
 /// The major and minor version of etcd, which decide the format of its files.

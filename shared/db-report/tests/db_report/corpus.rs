@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the fuzzer has found to reach new code, and small real files.
+//! Runs the fuzz targets on the saved corpus and on small real files.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::fuzzed::TARGETS;
 
 #[test]
-fn the_fuzzer_s_corpus_meets_every_demand() {
+fn every_fuzz_target_passes_on_its_corpus() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     for (name, target) in TARGETS {
         for folder in [

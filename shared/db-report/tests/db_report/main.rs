@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a person gets of any file: a report that renders, steers no terminal, calls nothing sound
-//! that has a damage, and names the right next step.
+//! Tests that the report on any file renders, has no terminal control sequences from that file,
+//! never calls damage sound, and names the right next step.
 
 #![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
 

@@ -17,7 +17,7 @@ fn steps(path: &Path) -> String {
 }
 
 #[test]
-fn a_sound_log_is_said_to_end_where_only_the_others_know_more() {
+fn a_sound_wal_advises_comparing_its_last_index() {
     let mut member = Member::new(18);
     member.segment(0, (1, 20), None);
     let steps = steps(member.path());
@@ -26,12 +26,12 @@ fn a_sound_log_is_said_to_end_where_only_the_others_know_more() {
 }
 
 #[test]
-fn a_log_that_is_not_there_may_be_elsewhere() {
+fn a_missing_wal_suggests_wal_dir() {
     assert!(steps(Member::new(18).path()).contains("--wal-dir DIR"));
 }
 
 #[test]
-fn segments_that_nobody_needs_can_be_moved_aside() {
+fn damaged_old_segments_can_be_moved_aside() {
     let mut member = Member::new(18);
     let (old, starts) = member.segment(0, (1, 10), None);
     member.segment(1, (11, 20), Some(15));
@@ -49,7 +49,7 @@ fn segments_that_nobody_needs_can_be_moved_aside() {
 }
 
 #[test]
-fn of_files_that_change_nothing_else_is_said() {
+fn changing_files_suppress_all_other_advice() {
     let mut member = Member::new(18);
     let (path, _) = member.segment(0, (1, 20), None);
     let report = inspect(member.path(), &InspectOptions::default(), &|progress| {
@@ -71,7 +71,7 @@ fn of_files_that_change_nothing_else_is_said() {
 }
 
 /// A database of Kubernetes at this version of etcd.
-fn of_version(version: &str) -> Vec<u8> {
+fn kubernetes_database(version: &str) -> Vec<u8> {
     let key = b"/registry/pods/default/a";
     let record = (revision(2, 0, false), key_value(key, 2, b"1"));
     let index = 7u64.to_be_bytes().to_vec();
@@ -86,7 +86,7 @@ fn of_version(version: &str) -> Vec<u8> {
 }
 
 #[test]
-fn the_command_that_restores_is_the_one_of_the_cluster_s_release() {
+fn the_restore_tool_matches_the_cluster_version() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot.db");
     for (version, command) in [
@@ -94,7 +94,7 @@ fn the_command_that_restores_is_the_one_of_the_cluster_s_release() {
         ("3.5.0", "`etcdutl snapshot restore FILE --data-dir NEW`"),
         ("3.6.0", "`etcdutl snapshot restore FILE --data-dir NEW`"),
     ] {
-        let mut bytes = of_version(version);
+        let mut bytes = kubernetes_database(version);
         let hash = Sha256::digest(&bytes);
         bytes.extend(hash);
         fs::write(&path, bytes).unwrap();
@@ -107,7 +107,7 @@ fn the_command_that_restores_is_the_one_of_the_cluster_s_release() {
 #[test]
 fn recovery_is_advised_before_a_restore_of_a_members_database() {
     let dir = tempfile::tempdir().unwrap();
-    let (path, bytes) = (dir.path().join("db"), of_version("3.5.0"));
+    let (path, bytes) = (dir.path().join("db"), kubernetes_database("3.5.0"));
     for length in [bytes.len(), bytes.len() - 4096] {
         fs::write(&path, &bytes[..length]).unwrap();
         let steps = steps(&path);
@@ -129,14 +129,14 @@ fn a_damaged_data_directory_can_be_salvaged() {
 }
 
 #[test]
-fn a_snapshot_without_its_end_is_not_taken_for_a_member_s_file_alone() {
+fn a_truncated_file_gets_snapshot_advice_unless_named_db() {
     let dir = tempfile::tempdir().unwrap();
-    for (name, is_said) in [("snapshot.db", true), ("db", false)] {
+    for (name, is_expected) in [("snapshot.db", true), ("db", false)] {
         let path = dir.path().join(name);
         fs::write(&path, &database_at(18)[..3 * 4096]).unwrap();
         let steps = steps(&path);
-        let says = "if this was saved as a snapshot";
-        assert_eq!(steps.contains(says), is_said, "{steps}");
+        let advice = "if this was saved as a snapshot";
+        assert_eq!(steps.contains(advice), is_expected, "{steps}");
     }
 }
 

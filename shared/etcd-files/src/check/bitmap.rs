@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A concurrent set of page ids, in which a walk marks the pages that it has visited.
+
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-const PART_PAGES: u64 = 1 << 18;
+const PAGES_PER_PART: u64 = 1 << 18;
 
 type Words = Box<[AtomicU64]>;
 
@@ -18,10 +20,10 @@ pub(crate) struct Bitmap {
 
 impl Bitmap {
     pub(crate) fn new(pages: u64) -> Self {
-        let parts = usize::try_from(pages.div_ceil(PART_PAGES)).unwrap_or(0);
+        let parts = usize::try_from(pages.div_ceil(PAGES_PER_PART)).unwrap_or(0);
         Self {
             parts: (0..parts).map(|_| OnceLock::new()).collect(),
-            words: pages.min(PART_PAGES).div_ceil(64),
+            words: pages.min(PAGES_PER_PART).div_ceil(64),
         }
     }
 
@@ -29,14 +31,14 @@ impl Bitmap {
     pub(crate) fn set(&self, page: u64) -> bool {
         let make = || -> Words { (0..self.words).map(|_| AtomicU64::new(0)).collect() };
         let words = self.part(page).map(|part| part.get_or_init(make));
-        let word = words.and_then(|words| words.get(word_of(page)));
-        word.is_some_and(|word| word.fetch_or(bit_of(page), Ordering::Relaxed) & bit_of(page) == 0)
+        let word = words.and_then(|words| words.get(word_index(page)));
+        word.is_some_and(|word| word.fetch_or(bit_mask(page), Ordering::Relaxed) & bit_mask(page) == 0)
     }
 
     pub(crate) fn get(&self, page: u64) -> bool {
         let words = self.part(page).and_then(OnceLock::get);
-        let word = words.and_then(|words| words.get(word_of(page)));
-        word.is_some_and(|word| word.load(Ordering::Relaxed) & bit_of(page) != 0)
+        let word = words.and_then(|words| words.get(word_index(page)));
+        word.is_some_and(|word| word.load(Ordering::Relaxed) & bit_mask(page) != 0)
     }
 
     /// The first set bit of `from..to`.
@@ -44,10 +46,10 @@ impl Bitmap {
         let mut page = from;
         while page < to {
             let Some(words) = self.part(page)?.get() else {
-                page += PART_PAGES - page % PART_PAGES;
+                page += PAGES_PER_PART - page % PAGES_PER_PART;
                 continue;
             };
-            let rest = words.get(word_of(page))?.load(Ordering::Relaxed) >> (page % 64);
+            let rest = words.get(word_index(page))?.load(Ordering::Relaxed) >> (page % 64);
             if rest != 0 {
                 let found = page + u64::from(rest.trailing_zeros());
                 return (found < to).then_some(found);
@@ -70,7 +72,7 @@ impl Bitmap {
     }
 
     fn part(&self, page: u64) -> Option<&OnceLock<Words>> {
-        self.parts.get(usize::try_from(page / PART_PAGES).ok()?)
+        self.parts.get(usize::try_from(page / PAGES_PER_PART).ok()?)
     }
 
     fn words(&self) -> impl Iterator<Item = &AtomicU64> {
@@ -79,11 +81,11 @@ impl Bitmap {
 }
 
 /// Returns the index of a page's word within its part.
-fn word_of(page: u64) -> usize {
-    (page % PART_PAGES / 64) as usize
+fn word_index(page: u64) -> usize {
+    (page % PAGES_PER_PART / 64) as usize
 }
 
-fn bit_of(page: u64) -> u64 {
+fn bit_mask(page: u64) -> u64 {
     1 << (page % 64)
 }
 
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_is_claimed_once_and_never_outside() {
+    fn set_rejects_repeated_and_out_of_range_pages() {
         let map = Bitmap::new(65);
         assert!(map.set(64));
         assert!(!map.set(64));
@@ -117,12 +119,12 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_taken_for_what_is_set_alone() {
+    fn only_parts_with_a_set_bit_are_allocated() {
         // This covers 256 TB of pages, and would take 8 GB if allocated at once.
         let map = Bitmap::new(1 << 36);
         let last = (1 << 36) - 1;
         assert!(map.set(last) && map.get(last) && !map.get(0));
         assert_eq!(map.first_set(0, 1 << 36), Some(last));
-        assert_eq!(map.words().count(), PART_PAGES as usize / 64);
+        assert_eq!(map.words().count(), PAGES_PER_PART as usize / 64);
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Extracts the keys of a bbolt branch page that may be damaged.
+
 use super::leaf::MAX_KEY_BYTES;
 use crate::layout::{BranchElement, PAGE_HEADER_BYTES};
 
@@ -11,7 +13,7 @@ pub(crate) const MAX_BRANCH_BYTES: u64 = 256 * 1024;
 /// exceeds bbolt's limit or overlaps other keys.
 pub(crate) fn branch_keys(page: &[u8], count: u16) -> Vec<Option<&[u8]>> {
     let table_end = PAGE_HEADER_BYTES + usize::from(count) * BranchElement::BYTES;
-    let mut room = page.len().saturating_sub(table_end);
+    let mut bytes_left = page.len().saturating_sub(table_end);
     (0..count)
         .map(|index| {
             let element = BranchElement::parse(page, index)?;
@@ -19,7 +21,7 @@ pub(crate) fn branch_keys(page: &[u8], count: u16) -> Vec<Option<&[u8]>> {
             if element.key_bytes > MAX_KEY_BYTES {
                 return None;
             }
-            room = room.checked_sub(key.len())?;
+            bytes_left = bytes_left.checked_sub(key.len())?;
             Some(key)
         })
         .collect()

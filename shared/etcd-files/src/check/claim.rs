@@ -47,14 +47,14 @@ pub(crate) fn claim(
     };
     let offset = context.offset(id);
     if id >= context.high_water || id >= context.file_pages {
-        let beyond = id >= context.file_pages;
-        let messages = if beyond {
+        let is_beyond_file = id >= context.file_pages;
+        let messages = if is_beyond_file {
             EtcdMessage::far_page(id, context.page_bytes)
         } else {
             read_header(window, offset)
                 .map(|h| {
-                    let claimed = context.visited.get(h.id);
-                    panic_messages::of_header(id, h, context.high_water, claimed, &stack())
+                    let is_id_in_use = context.visited.get(h.id);
+                    panic_messages::of_header(id, h, context.high_water, is_id_in_use, &stack())
                 })
                 .unwrap_or_default()
         };
@@ -168,11 +168,11 @@ pub(crate) fn reopen(
     let page_bytes = usize::try_from(context.page_bytes).ok()?;
     let head = PageHeader::parse(window.read(offset, page_bytes).ok()?)?;
     let end = id.checked_add(u64::from(head.overflow) + 1)?;
-    let fits = head.id == id
+    let is_valid = head.id == id
         && matches!(head.kind(), PageKind::Branch | PageKind::Leaf)
         && end <= context.file_pages.min(context.high_water)
         && context.revisited.set(id);
-    if !fits {
+    if !is_valid {
         return None;
     }
     let used_page = (id + 1..end).find(|&page| !context.revisited.set(page));

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The shared state of a walk over a bbolt tree, and the formatting of fault locations.
+
 use super::bitmap::Bitmap;
 use crate::Progress;
 use crate::fault::{Place, Step};
@@ -10,6 +12,7 @@ use crate::source::Source;
 pub(crate) struct WalkContext<'a> {
     pub(crate) source: &'a dyn Source,
     pub(crate) page_bytes: u64,
+    /// The high-water mark: no page at or past this id is in use.
     pub(crate) high_water: u64,
     /// The number of complete pages in the file.
     pub(crate) file_pages: u64,
@@ -60,6 +63,7 @@ impl<'a> WalkContext<'a> {
         page.saturating_mul(self.page_bytes)
     }
 
+    /// Returns whether `page` is one of the two meta pages or holds the free list.
     pub(crate) fn is_reserved(&self, page: u64) -> bool {
         page < 2 || self.freelist == Some(page)
     }

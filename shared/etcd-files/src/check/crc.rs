@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! Combines CRC-32C checksums, so that threads can hash parts of a bucket separately.
+
 /// The CRC-32C polynomial in reversed bit order.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
 /// `POWERS[n]` is `x^(2^n)` modulo the polynomial.
@@ -9,14 +12,16 @@ const POWERS: [u32; 64] = powers();
 /// It multiplies `first` by `x` to the power of the number of following bits, using repeated
 /// squaring. The `crc32c` crate squares matrices instead, which would dominate the time of a walk.
 pub(crate) fn append_crc(first: u32, second: u32, second_bytes: u64) -> u32 {
+    // In reversed bit order, the top bit is the polynomial 1.
     let mut shift = 1 << 31;
-    let mut left = second_bytes;
+    let mut remaining_bytes = second_bytes;
+    // One byte has 2^3 bits.
     let mut power = 3;
-    while left != 0 {
-        if left & 1 == 1 {
+    while remaining_bytes != 0 {
+        if remaining_bytes & 1 == 1 {
             shift = multiply(POWERS[power % 64], shift);
         }
-        left >>= 1;
+        remaining_bytes >>= 1;
         power += 1;
     }
     multiply(shift, first) ^ second
@@ -42,10 +47,10 @@ const fn multiply(a: u32, mut b: u32) -> u32 {
 
 const fn powers() -> [u32; 64] {
     let mut powers = [1 << 30; 64];
-    let mut at = 1;
-    while at < 64 {
-        powers[at] = multiply(powers[at - 1], powers[at - 1]);
-        at += 1;
+    let mut index = 1;
+    while index < 64 {
+        powers[index] = multiply(powers[index - 1], powers[index - 1]);
+        index += 1;
     }
     powers
 }

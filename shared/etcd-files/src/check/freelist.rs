@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks bbolt's stored free list, which is an array of 8-byte page ids.
+
 use super::bitmap::Bitmap;
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog};
@@ -44,10 +46,10 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         );
     }
     let pages = u64::from(header.overflow) + 1;
-    let room = pages
+    let capacity_bytes = pages
         .saturating_mul(context.page_bytes)
         .saturating_sub(PAGE_HEADER_BYTES as u64);
-    let (first, count) = if header.count == COUNT_FOLLOWS {
+    let (first_entry, count) = if header.count == COUNT_FOLLOWS {
         let stored_count = window.read(offset + PAGE_HEADER_BYTES as u64, 8).ok();
         (
             1,
@@ -59,7 +61,7 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         (0, u64::from(header.count))
     };
     let in_file = page + pages <= context.file_pages.min(context.high_water);
-    if !in_file || count.saturating_add(first) > room / 8 {
+    if !in_file || count.saturating_add(first_entry) > capacity_bytes / 8 {
         return report_broken(
             format!("it claims {count} pages, more than it can hold"),
             Vec::new(),
@@ -76,11 +78,11 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         }
     }
     let freed = Bitmap::new(context.high_water.min(context.file_pages));
-    let mut at = offset + PAGE_HEADER_BYTES as u64 + first * 8;
-    let mut left = count;
-    while left > 0 {
-        let batch = left.min(BATCH_ENTRIES);
-        let Ok(bytes) = window.read(at, usize::try_from(batch * 8).unwrap_or(0)) else {
+    let mut entry_offset = offset + PAGE_HEADER_BYTES as u64 + first_entry * 8;
+    let mut entries_left = count;
+    while entries_left > 0 {
+        let batch = entries_left.min(BATCH_ENTRIES);
+        let Ok(bytes) = window.read(entry_offset, usize::try_from(batch * 8).unwrap_or(0)) else {
             break;
         };
         for entry in bytes.chunks_exact(8) {
@@ -103,9 +105,10 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
                 None => {}
             }
         }
-        at += batch * 8;
-        left -= batch;
+        entry_offset += batch * 8;
+        entries_left -= batch;
     }
+    // Neither set includes the two meta pages.
     let used = context.visited.count() + freed.count() + 2;
     let leaked = context
         .high_water

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks the elements of a bbolt leaf page, and passes its records to a [`Sink`].
+
 use super::unit::UnitTally;
 use crate::fault::{EtcdMessage, FaultKind, MAX_LISTED, panic_messages};
 use crate::layout::{LeafElement, PAGE_HEADER_BYTES, PageKind, misplaced_element};
@@ -18,11 +20,11 @@ pub(crate) const MAX_BUCKETS: usize = 1000;
 
 /// Receives a bucket's keys and values in order.
 pub(crate) trait Sink: Send {
-    /// Called at the start of each unit.
+    /// Called at the start of each unit, which is a subtree that one thread walks.
     fn unit(&mut self, _index: usize) {}
 
     /// Receives a record, and returns its fault if it has one. For a very large value, `head` is
-    /// only the start, and [`Sink::rest`] receives the remainder.
+    /// only the start, and [`Sink::continue_value`] receives the remainder.
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind>;
 
     /// Receives the next piece of the current value.
@@ -78,7 +80,7 @@ pub(crate) struct LeafFindings {
 }
 
 impl LeafFindings {
-    fn fault(
+    fn add_fault(
         &mut self,
         index: u16,
         kind: FaultKind,
@@ -103,19 +105,19 @@ pub(crate) fn leaf_records(
     tally: &mut UnitTally,
     sink: &mut dyn Sink,
 ) -> LeafFindings {
-    let mut found = LeafFindings::default();
+    let mut findings = LeafFindings::default();
     let table_end = (PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES) as u64;
     let page_bytes = page.len() as u64;
-    let mut room = page_bytes.saturating_sub(table_end);
+    let mut bytes_left = page_bytes.saturating_sub(table_end);
     let mut previous = None;
     for index in 0..count {
         let Some(element) = LeafElement::parse(page, index) else {
             break;
         };
-        let inside = element.key_at >= table_end && element.key_bytes <= MAX_KEY_BYTES;
-        let record = element.record(page).filter(|_| inside);
+        let is_key_valid = element.key_at >= table_end && element.key_bytes <= MAX_KEY_BYTES;
+        let record = element.record(page).filter(|_| is_key_valid);
         let Some(record) = record else {
-            found.fault(
+            findings.add_fault(
                 index,
                 out_of_bounds(index, element, page_bytes),
                 element_messages,
@@ -123,19 +125,19 @@ pub(crate) fn leaf_records(
             continue;
         };
         // Reject overlapping records, with which a small page could cause unbounded work.
-        let Some(left) = room.checked_sub(element.bytes()) else {
+        let Some(left) = bytes_left.checked_sub(element.bytes()) else {
             let kind = out_of_bounds(index, element, page_bytes);
-            found.fault(index, kind, |_| Vec::new());
+            findings.add_fault(index, kind, |_| Vec::new());
             continue;
         };
-        room = left;
+        bytes_left = left;
         let (key, value) = record.split_at(element.key_bytes as usize);
         tally.records += 1;
         tally.key_bytes += u64::from(element.key_bytes);
         tally.value_bytes += u64::from(element.value_bytes);
         if verify {
             if let Some(kind) = order_fault(index, key, previous, from, to) {
-                found.fault(index, kind, |kind| {
+                findings.add_fault(index, kind, |kind| {
                     let messages = panic_messages::key_order(kind, PageKind::Leaf, id, key);
                     messages.into_iter().collect()
                 });
@@ -144,29 +146,29 @@ pub(crate) fn leaf_records(
         }
         previous = Some(key);
         if element.is_bucket {
-            if verify && found.buckets.len() <= MAX_BUCKETS {
+            if verify && findings.buckets.len() <= MAX_BUCKETS {
                 let value = value.get(..HEAD_BYTES).unwrap_or(value);
-                found.buckets.push((index, key.to_vec(), value.to_vec()));
+                findings.buckets.push((index, key.to_vec(), value.to_vec()));
             }
         } else {
             if let Some(kind) = sink.record(key, value, u64::from(element.value_bytes)) {
-                found.fault(index, kind, element_messages);
+                findings.add_fault(index, kind, element_messages);
             }
             sink.done(tally.crc, tally.key_bytes + tally.value_bytes);
         }
     }
     // Any other fault describes the damage more precisely.
     if verify
-        && found.faults.is_empty()
+        && findings.faults.is_empty()
         && let Some(index) = misplaced_element(page, count)
     {
-        found.fault(
+        findings.add_fault(
             index,
             FaultKind::PageLayout { index, count },
             element_messages,
         );
     }
-    found
+    findings
 }
 
 /// Returns the fault of an element that is outside its page or overlaps another.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Distributes the subtrees of a bucket, called units, among threads and merges their results.
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::Builder;
 
@@ -23,14 +25,14 @@ pub(crate) struct WalkResults<K> {
     pub(crate) sinks: Vec<K>,
 }
 
-/// Walks the `wanted` units in parallel. Each thread gets its own sink from `make_sink`.
+/// Walks the units that `is_wanted` selects. Each thread gets its own sink from `make_sink`.
 pub(crate) fn run_units<K: Sink>(
     context: &WalkContext<'_>,
     mode: Mode,
     (name, order): (&str, u32),
     units: &[Unit],
     threads: usize,
-    wanted: impl Fn(usize) -> bool + Sync,
+    is_wanted: impl Fn(usize) -> bool + Sync,
     make_sink: impl Fn() -> K + Sync,
 ) -> WalkResults<K> {
     if mode == Mode::Reread {
@@ -49,7 +51,7 @@ pub(crate) fn run_units<K: Sink>(
                 break;
             }
             for (index, unit) in units.iter().enumerate().skip(first).take(batch_size) {
-                if wanted(index) {
+                if is_wanted(index) {
                     sink.unit(index);
                     tallies.push((index, walker.walk(name, order, unit, &mut sink)));
                 }
@@ -59,19 +61,19 @@ pub(crate) fn run_units<K: Sink>(
     };
     let results: Vec<_> = std::thread::scope(|scope| {
         // If no thread can be spawned, this one does all the work.
-        let others: Vec<_> = (1..threads)
+        let handles: Vec<_> = (1..threads)
             .map_while(|_| Builder::new().spawn_scoped(scope, work).ok())
             .collect();
         let mut results = vec![work()];
-        for other in others {
-            match other.join() {
+        for handle in handles {
+            match handle.join() {
                 Ok(result) => results.push(result),
                 Err(panic) => std::panic::resume_unwind(panic),
             }
         }
         results
     });
-    let mut walked = WalkResults {
+    let mut merged = WalkResults {
         tallies: vec![UnitTally::default(); units.len()],
         faults: FaultLog::default(),
         lost: Vec::new(),
@@ -80,16 +82,16 @@ pub(crate) fn run_units<K: Sink>(
     };
     for (walker, sink, tallies) in results {
         for (index, tally) in tallies {
-            if let Some(slot) = walked.tallies.get_mut(index) {
+            if let Some(slot) = merged.tallies.get_mut(index) {
                 *slot = tally;
             }
         }
-        walked.faults.merge(walker.faults);
-        walked.lost.extend(walker.lost);
-        walked
+        merged.faults.merge(walker.faults);
+        merged.lost.extend(walker.lost);
+        merged
             .nested
             .extend(walker.nested.into_iter().map(|(name, ..)| name));
-        walked.sinks.push(sink);
+        merged.sinks.push(sink);
     }
-    walked
+    merged
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Predicts how etcd fails on a database that ends in the middle of a page.
+
 use super::context::WalkContext;
 use super::leaf::{DiscardSink, leaf_records, order_fault};
 use super::unit::UnitTally;
@@ -26,20 +28,20 @@ pub(crate) fn truncated_page_messages(
     let Some(header) = PageHeader::parse(&page) else {
         return EtcdMessage::beyond_file();
     };
-    let claimed = context.visited.get(header.id);
-    let mut texts = panic_messages::of_header(id, header, context.high_water, claimed, stack);
+    let is_id_in_use = context.visited.get(header.id);
+    let mut predictions = panic_messages::of_header(id, header, context.high_water, is_id_in_use, stack);
     if header.overflow > 0 {
-        texts.extend(EtcdMessage::beyond_file());
+        predictions.extend(EtcdMessage::beyond_file());
     }
     match header.kind() {
         PageKind::Leaf => {
             let count = elements_that_fit(&page, header.count, LeafElement::BYTES);
             let mut tally = UnitTally::default();
             let sink = &mut DiscardSink;
-            let found = leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
-            let messages = found.faults.into_iter().flat_map(|(.., messages)| messages);
-            texts.extend(messages.take(4));
-            texts.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
+            let findings = leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
+            let messages = findings.faults.into_iter().flat_map(|(.., messages)| messages);
+            predictions.extend(messages.take(4));
+            predictions.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
         }
         PageKind::Branch => {
             let count = elements_that_fit(&page, header.count, BranchElement::BYTES);
@@ -53,24 +55,24 @@ pub(crate) fn truncated_page_messages(
                 let messages = fault.and_then(|kind| {
                     panic_messages::key_order(&kind, PageKind::Branch, element.child, key)
                 });
-                texts.extend(messages);
+                predictions.extend(messages);
                 previous = Some(key);
-                if texts.len() > 4 {
+                if predictions.len() > 4 {
                     break;
                 }
             }
-            texts.extend(panic_messages::child_on_meta_page());
+            predictions.extend(panic_messages::child_on_meta_page());
             // Read as a branch, page 0 has a first child far beyond the end of the file.
-            texts.extend(EtcdMessage::beyond_file());
-            texts.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
+            predictions.extend(EtcdMessage::beyond_file());
+            predictions.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
         }
         _ => {}
     }
-    texts.dedup();
-    for text in &mut texts {
+    predictions.dedup();
+    for text in &mut predictions {
         text.is_uncertain = true;
     }
-    texts
+    predictions
 }
 
 /// The messages that zeroed records cause, in the order of etcd's start: the page walk, decoding,
@@ -96,6 +98,6 @@ fn read_padded_page(context: &WalkContext<'_>, id: u64) -> Option<Vec<u8>> {
 }
 
 fn elements_that_fit(page: &[u8], count: u16, element_bytes: usize) -> u16 {
-    let room = page.len().saturating_sub(PAGE_HEADER_BYTES) / element_bytes;
-    u16::try_from(room).unwrap_or(u16::MAX).min(count)
+    let capacity = page.len().saturating_sub(PAGE_HEADER_BYTES) / element_bytes;
+    u16::try_from(capacity).unwrap_or(u16::MAX).min(count)
 }

@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The unit of work of a parallel walk, which is one subtree of a bucket, and its totals.
+
 use super::crc::append_crc;
 use crate::fault::Step;
 
 /// A subtree that one thread walks.
 #[derive(Clone, Debug)]
 pub(crate) struct Unit {
+    /// The root page of the subtree.
     pub(crate) page: u64,
+    /// The subtree's keys must be in `from..to`. `None` leaves that end open.
     pub(crate) from: Option<Box<[u8]>>,
     pub(crate) to: Option<Box<[u8]>>,
     pub(crate) path: Box<[Step]>,

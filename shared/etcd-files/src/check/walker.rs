@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Walks a bbolt subtree depth-first, checks each page, and passes the records to a [`Sink`].
+//!
+//! Damage does not end a walk. The walker records the fault and the key range that became
+//! unreachable, and continues with the next page.
+
 use super::branch::{MAX_BRANCH_BYTES, branch_keys};
 use super::claim::{OpenPage, PageFault, claim, reopen};
 use super::context::{LostRange, WalkContext, place};
@@ -41,6 +46,7 @@ pub(crate) struct Walker<'g, 'a> {
     pub(crate) nested: Vec<(Vec<u8>, Vec<u8>, Vec<Step>)>,
     bucket: String,
     bucket_order: u32,
+    /// The number of leading steps of the current path that are in the root bucket.
     root_steps: usize,
     tally: UnitTally,
     split: Option<Split>,
@@ -54,7 +60,7 @@ pub(crate) struct Split {
 
 /// The key range that a parent assigns to a page.
 #[derive(Clone, Copy)]
-struct Range<'k> {
+struct KeyRange<'k> {
     from: Option<&'k [u8]>,
     to: Option<&'k [u8]>,
 }
@@ -113,7 +119,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.root_steps = unit.root_steps;
         self.tally = UnitTally::default();
         let mut path = unit.path.to_vec();
-        let range = Range {
+        let range = KeyRange {
             from: unit.from.as_deref(),
             to: unit.to.as_deref(),
         };
@@ -126,7 +132,7 @@ impl<'g, 'a> Walker<'g, 'a> {
     fn walk_page(
         &mut self,
         id: u64,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &mut Vec<Step>,
         depth: usize,
         sink: &mut dyn Sink,
@@ -162,22 +168,22 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Opens a page and reports the faults of its header.
-    fn open(&mut self, id: u64, range: Range<'_>, path: &[Step]) -> Option<OpenPage> {
+    fn open(&mut self, id: u64, range: KeyRange<'_>, path: &[Step]) -> Option<OpenPage> {
         if self.mode == Mode::Reread {
             return reopen(self.context, &mut self.window, id);
         }
-        let mut found = Vec::new();
+        let mut page_faults = Vec::new();
         let root_steps = self.root_steps;
         let stack = || -> Vec<u64> {
             let pages = path.iter().skip(root_steps).map(|step| step.page);
             pages.chain(std::iter::once(id)).collect()
         };
-        let open_page = claim(self.context, &mut self.window, id, &stack, &mut found);
+        let open_page = claim(self.context, &mut self.window, id, &stack, &mut page_faults);
         for PageFault {
             kind,
             page,
             mut messages,
-        } in found
+        } in page_faults
         {
             if self.is_truncated(id) && matches!(kind, FaultKind::BeyondFile { .. }) {
                 messages =
@@ -201,7 +207,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         &mut self,
         id: u64,
         open_page: OpenPage,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &mut Vec<Step>,
         depth: usize,
         sink: &mut dyn Sink,
@@ -215,28 +221,28 @@ impl<'g, 'a> Walker<'g, 'a> {
             bytes: open_page.bytes.min(MAX_BRANCH_BYTES),
             ..open_page
         };
-        let wanted = usize::try_from(open_page.bytes).unwrap_or(0);
-        let page = match self.window.read(open_page.offset, wanted) {
+        let read_bytes = usize::try_from(open_page.bytes).unwrap_or(0);
+        let page = match self.window.read(open_page.offset, read_bytes) {
             Ok(bytes) => bytes.to_vec(),
             Err(error) => return self.report_unreadable(id, &error, range, path),
         };
-        let fits = self.elements_that_fit(id, open_page, BranchElement::BYTES, range, path);
-        if fits == 0 {
+        let element_count = self.elements_that_fit(id, open_page, BranchElement::BYTES, range, path);
+        if element_count == 0 {
             // Newer bbolt versions treat this as an empty tree.
             let messages = vec![EtcdMessage::old("index out of range [0] with length 0")];
             self.report_fault(FaultKind::EmptyBranch, id, messages, range, path, None);
             self.mark_lost(id, range);
         }
-        let keys = branch_keys(&page, fits);
-        if fits > 0
+        let keys = branch_keys(&page, element_count);
+        if element_count > 0
             && keys.iter().all(Option::is_some)
-            && let Some(index) = misplaced_element(&page, fits)
+            && let Some(index) = misplaced_element(&page, element_count)
         {
-            let kind = FaultKind::PageLayout { index, count: fits };
-            self.element_fault(kind, Vec::new(), id, range, path, index);
+            let kind = FaultKind::PageLayout { index, count: element_count };
+            self.report_element_fault(kind, Vec::new(), id, range, path, index);
         }
         let mut previous = None;
-        for (index, &key) in (0..fits).zip(&keys) {
+        for (index, &key) in (0..element_count).zip(&keys) {
             let Some(element) = BranchElement::parse(&page, index) else {
                 break;
             };
@@ -272,7 +278,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             });
             self.walk_page(
                 element.child,
-                Range {
+                KeyRange {
                     from: key,
                     to: next.map_or(range.to, |next| *next),
                 },
@@ -288,32 +294,32 @@ impl<'g, 'a> Walker<'g, 'a> {
         &mut self,
         id: u64,
         open_page: OpenPage,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &[Step],
         sink: &mut dyn Sink,
     ) {
-        let fits = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
-        let wanted = usize::try_from(open_page.bytes).unwrap_or(0);
-        let page = match self.window.read(open_page.offset, wanted) {
+        let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
+        let read_bytes = usize::try_from(open_page.bytes).unwrap_or(0);
+        let page = match self.window.read(open_page.offset, read_bytes) {
             Ok(page) => page,
             Err(error) => return self.report_unreadable(id, &error, range, path),
         };
         let verify = self.mode == Mode::Verify;
-        let found = leaf_records(
+        let findings = leaf_records(
             (id, page),
-            fits,
+            element_count,
             (range.from, range.to),
             verify,
             &mut self.tally,
             sink,
         );
-        for (index, name, value) in found.buckets {
+        for (index, name, value) in findings.buckets {
             if !self.add_nested_bucket((name, value), id, range, path, index) {
                 break;
             }
         }
-        for (index, kind, messages) in found.faults {
-            self.element_fault(kind, messages, id, range, path, index);
+        for (index, kind, messages) in findings.faults {
+            self.report_element_fault(kind, messages, id, range, path, index);
         }
     }
 
@@ -322,13 +328,13 @@ impl<'g, 'a> Walker<'g, 'a> {
         &mut self,
         (name, value): (Vec<u8>, Vec<u8>),
         id: u64,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &[Step],
         index: u16,
     ) -> bool {
         if self.nested.len() >= MAX_BUCKETS {
             let kind = FaultKind::TooManyBuckets;
-            self.element_fault(kind, Vec::new(), id, range, path, index);
+            self.report_element_fault(kind, Vec::new(), id, range, path, index);
             return false;
         }
         let step = Step {
@@ -354,23 +360,23 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.root_steps = bucket_path.len();
         self.tally = UnitTally::default();
         let id = bucket_path.last().map_or(0, |step| step.page);
-        let open = Range {
+        let unbounded = KeyRange {
             from: None,
             to: None,
         };
-        let mut broken = |why: &str| {
+        let mut report_broken = |why: &str| {
             let kind = FaultKind::InlineBucketBroken {
                 why: why.to_owned(),
             };
-            self.report_fault(kind, id, Vec::new(), open, bucket_path, None);
-            self.mark_lost(id, open);
+            self.report_fault(kind, id, Vec::new(), unbounded, bucket_path, None);
+            self.mark_lost(id, unbounded);
         };
         let Some(header) = PageHeader::parse(page) else {
-            broken("it ends within its page header");
+            report_broken("it ends within its page header");
             return self.tally;
         };
         if header.kind() != PageKind::Leaf || header.overflow != 0 {
-            broken(&format!(
+            report_broken(&format!(
                 "its page is of type {}, not leaf",
                 type_text(header.flags)
             ));
@@ -381,10 +387,10 @@ impl<'g, 'a> Walker<'g, 'a> {
             offset: self.context.offset(id),
             bytes: page.len() as u64,
         };
-        let fits = self.elements_that_fit(id, open_page, LeafElement::BYTES, open, bucket_path);
-        let found = leaf_records((id, page), fits, (None, None), true, &mut self.tally, sink);
-        for (index, kind, messages) in found.faults {
-            self.element_fault(kind, messages, id, open, bucket_path, index);
+        let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, unbounded, bucket_path);
+        let findings = leaf_records((id, page), element_count, (None, None), true, &mut self.tally, sink);
+        for (index, kind, messages) in findings.faults {
+            self.report_element_fault(kind, messages, id, unbounded, bucket_path, index);
         }
         self.tally
     }
@@ -394,19 +400,19 @@ impl<'g, 'a> Walker<'g, 'a> {
         &mut self,
         id: u64,
         open_page: OpenPage,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &[Step],
         sink: &mut dyn Sink,
     ) {
-        let fits = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
-        let table_bytes = PAGE_HEADER_BYTES + usize::from(fits) * LeafElement::BYTES;
+        let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
+        let table_bytes = PAGE_HEADER_BYTES + usize::from(element_count) * LeafElement::BYTES;
         let table = match self.window.read(open_page.offset, table_bytes) {
             Ok(bytes) => bytes.to_vec(),
             Err(error) => return self.report_unreadable(id, &error, range, path),
         };
-        let mut room = open_page.bytes.saturating_sub(table_bytes as u64);
+        let mut unclaimed_bytes = open_page.bytes.saturating_sub(table_bytes as u64);
         let mut previous: Option<Vec<u8>> = None;
-        for index in 0..fits {
+        for index in 0..element_count {
             let Some(element) = LeafElement::parse(&table, index) else {
                 break;
             };
@@ -415,7 +421,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 || element.key_bytes > MAX_KEY_BYTES;
             if outside {
                 let kind = out_of_bounds(index, element, open_page.bytes);
-                self.element_fault(
+                self.report_element_fault(
                     kind.clone(),
                     element_messages(&kind),
                     id,
@@ -425,14 +431,14 @@ impl<'g, 'a> Walker<'g, 'a> {
                 );
                 continue;
             }
-            let Some(left) = room.checked_sub(element.bytes()) else {
+            let Some(left) = unclaimed_bytes.checked_sub(element.bytes()) else {
                 let kind = out_of_bounds(index, element, open_page.bytes);
-                self.element_fault(kind, Vec::new(), id, range, path, index);
+                self.report_element_fault(kind, Vec::new(), id, range, path, index);
                 continue;
             };
-            room = left;
-            let key_at = open_page.offset + element.key_at;
-            let key = match self.window.read(key_at, element.key_bytes as usize) {
+            unclaimed_bytes = left;
+            let key_offset = open_page.offset + element.key_at;
+            let key = match self.window.read(key_offset, element.key_bytes as usize) {
                 Ok(bytes) => bytes.to_vec(),
                 Err(error) => return self.report_unreadable(id, &error, range, path),
             };
@@ -441,24 +447,24 @@ impl<'g, 'a> Walker<'g, 'a> {
                 if let Some(kind) = fault {
                     let messages = panic_messages::key_order(&kind, PageKind::Leaf, id, &key);
                     let messages = messages.into_iter().collect();
-                    self.element_fault(kind, messages, id, range, path, index);
+                    self.report_element_fault(kind, messages, id, range, path, index);
                 }
                 self.tally.crc = crc32c::crc32c_append(self.tally.crc, &key);
             }
             self.tally.records += 1;
             self.tally.key_bytes += u64::from(element.key_bytes);
             self.tally.value_bytes += u64::from(element.value_bytes);
-            let mut at = open_page.offset + element.value_at();
+            let mut piece_offset = open_page.offset + element.value_at();
             let mut left = element.value_bytes as usize;
             let mut piece_bytes = HEAD_BYTES.min(left);
             if element.is_bucket {
-                let head = match self.window.read(at, piece_bytes) {
+                let head = match self.window.read(piece_offset, piece_bytes) {
                     Ok(head) => head.to_vec(),
                     Err(error) => return self.report_unreadable(id, &error, range, path),
                 };
-                let found = (key.clone(), head);
+                let nested_bucket = (key.clone(), head);
                 if self.mode == Mode::Verify
-                    && !self.add_nested_bucket(found, id, range, path, index)
+                    && !self.add_nested_bucket(nested_bucket, id, range, path, index)
                 {
                     return;
                 }
@@ -467,7 +473,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             }
             let mut is_head = true;
             while is_head || left > 0 {
-                let piece = match self.window.read(at, piece_bytes) {
+                let piece = match self.window.read(piece_offset, piece_bytes) {
                     Ok(piece) => piece,
                     Err(error) => return self.report_unreadable(id, &error, range, path),
                 };
@@ -480,10 +486,10 @@ impl<'g, 'a> Walker<'g, 'a> {
                 }
                 if let Some(kind) = fault {
                     let messages = element_messages(&kind);
-                    self.element_fault(kind, messages, id, range, path, index);
+                    self.report_element_fault(kind, messages, id, range, path, index);
                 }
                 is_head = false;
-                at += piece_bytes as u64;
+                piece_offset += piece_bytes as u64;
                 left -= piece_bytes;
                 piece_bytes = PIECE_BYTES.min(left);
             }
@@ -493,14 +499,14 @@ impl<'g, 'a> Walker<'g, 'a> {
             );
             previous = Some(key);
         }
-        let misplaced = packed_end(&table, fits).map_or_else(Some, |end| {
+        let misplaced = packed_end(&table, element_count).map_or_else(Some, |end| {
             let bytes = open_page.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
             let padding = self.window.read(open_page.offset + end, bytes).ok()?;
-            (!is_blank(padding)).then_some(fits)
+            (!is_blank(padding)).then_some(element_count)
         });
         if let Some(index) = misplaced {
-            let kind = FaultKind::PageLayout { index, count: fits };
-            self.element_fault(kind, Vec::new(), id, range, path, index);
+            let kind = FaultKind::PageLayout { index, count: element_count };
+            self.report_element_fault(kind, Vec::new(), id, range, path, index);
         }
     }
 
@@ -510,12 +516,12 @@ impl<'g, 'a> Walker<'g, 'a> {
         id: u64,
         open_page: OpenPage,
         element_bytes: usize,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &[Step],
     ) -> u16 {
-        let room = open_page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
+        let capacity = open_page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
         let count = open_page.header.count;
-        let fits = u16::try_from(room).unwrap_or(u16::MAX).min(count);
+        let fits = u16::try_from(capacity).unwrap_or(u16::MAX).min(count);
         if fits < count {
             self.report_fault(
                 FaultKind::ElementsOutOfPage { count, fits },
@@ -529,12 +535,12 @@ impl<'g, 'a> Walker<'g, 'a> {
         fits
     }
 
-    fn element_fault(
+    fn report_element_fault(
         &mut self,
         kind: FaultKind,
         messages: Vec<EtcdMessage>,
         id: u64,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &[Step],
         index: u16,
     ) {
@@ -551,7 +557,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         &mut self,
         id: u64,
         error: &std::io::Error,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &[Step],
     ) {
         let kind = FaultKind::Unreadable {
@@ -561,11 +567,11 @@ impl<'g, 'a> Walker<'g, 'a> {
         self.mark_lost(id, range);
     }
 
-    fn mark_lost(&mut self, page: u64, range: Range<'_>) {
+    fn mark_lost(&mut self, page: u64, range: KeyRange<'_>) {
         // Record a page only once, even if many of its elements are damaged.
         let is_reported = self.lost.last().is_some_and(|lost| {
-            let held = (lost.from.as_deref(), lost.to.as_deref());
-            lost.page == page && lost.bucket == self.bucket && held == (range.from, range.to)
+            let lost_range = (lost.from.as_deref(), lost.to.as_deref());
+            lost.page == page && lost.bucket == self.bucket && lost_range == (range.from, range.to)
         });
         if self.mode == Mode::Verify && !is_reported && self.lost.len() < MAX_LOST_RANGES {
             self.lost.push(LostRange {
@@ -582,7 +588,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         kind: FaultKind,
         page: u64,
         messages: Vec<EtcdMessage>,
-        range: Range<'_>,
+        range: KeyRange<'_>,
         path: &[Step],
         element: Option<u16>,
     ) {

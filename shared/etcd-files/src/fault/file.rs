@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The faults outside the database, with their severities and descriptions.
+
 use serde::Serialize;
 
 use super::kind::Severity;
@@ -155,7 +157,7 @@ impl FileFaultKind {
         }
     }
 
-    fn words(&self) -> String {
+    fn description(&self) -> String {
         match self {
             Self::RecordCrc { .. } => "the checksum of a record does not match its data".to_owned(),
             Self::ChainCrc { .. } => {
@@ -260,7 +262,7 @@ impl FileFault {
     pub(crate) fn new(kind: FileFaultKind) -> Self {
         Self {
             severity: kind.severity(),
-            words: kind.words(),
+            words: kind.description(),
             kind,
             file: None,
             offset: None,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The kinds of database fault, with their severities, JSON names and descriptions.
+
 use serde::Serialize;
 
 use crate::layout::{MetaFault, type_text};

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A database fault with its location, and the capped list in which a walk collects faults.
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Predicts the panic that etcd prints when it starts on a damaged database.
+//!
+//! "Old" bbolt means versions before 1.3.7, and "new" bbolt means 1.3.7 and later.
 
 use serde::Serialize;
 
@@ -31,6 +33,7 @@ impl BboltVersions {
 /// A message that etcd is predicted to print for a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct EtcdMessage {
+    /// The bbolt versions that print this message.
     pub age: BboltVersions,
     /// The text in etcd's log or standard error.
     pub text: String,
@@ -56,7 +59,7 @@ impl EtcdMessage {
         }
     }
 
-    fn new(text: impl Into<String>) -> Self {
+    fn for_new_bbolt(text: impl Into<String>) -> Self {
         Self {
             age: BboltVersions::From137,
             text: text.into(),
@@ -66,7 +69,7 @@ impl EtcdMessage {
 
     /// Predicts the same message for all bbolt versions.
     pub(crate) fn both(text: &str) -> Vec<Self> {
-        vec![Self::old(text), Self::new(text)]
+        vec![Self::old(text), Self::for_new_bbolt(text)]
     }
 
     /// Predicts any of several messages for all bbolt versions, because reading garbage can fail in
@@ -83,10 +86,10 @@ impl EtcdMessage {
     /// Predicts the crash for a page beyond the end of the file. bbolt indexes an array of the
     /// maximum map size, so a still larger offset fails Go's bounds check instead.
     pub(crate) fn far_page(id: u64, page_bytes: u64) -> Vec<Self> {
-        let at = id.wrapping_mul(page_bytes);
-        if at >= MAX_MAP_BYTES {
+        let offset = id.wrapping_mul(page_bytes);
+        if offset >= MAX_MAP_BYTES {
             Self::both(&format!(
-                "index out of range [{at}] with length {MAX_MAP_BYTES}"
+                "index out of range [{offset}] with length {MAX_MAP_BYTES}"
             ))
         } else {
             Self::beyond_file()
@@ -95,29 +98,29 @@ impl EtcdMessage {
 }
 
 /// Predicts the messages of etcd's start-up walk (`db.freepages`) when it finds `header` at page
-/// `id`. `claimed` is whether another page uses the id in the header. `stack` lists the pages from
+/// `id`. `is_id_in_use` is whether another page uses the id in the header. `stack` lists the pages from
 /// the bucket's root to this one.
 pub(crate) fn of_header(
     id: u64,
     header: PageHeader,
     high_water: u64,
-    claimed: bool,
+    is_id_in_use: bool,
     stack: &[u64],
 ) -> Vec<EtcdMessage> {
-    let mut texts = Vec::new();
+    let mut messages = Vec::new();
     // Old bbolt versions trust the id in the header.
     if header.id > high_water {
-        texts.push(EtcdMessage::old(freepages_message(
+        messages.push(EtcdMessage::old(freepages_message(
             &format!("page {}: out of bounds: {high_water}", as_go_int(header.id)),
             None,
         )));
-    } else if claimed {
-        texts.push(EtcdMessage::old(freepages_message(
+    } else if is_id_in_use {
+        messages.push(EtcdMessage::old(freepages_message(
             &format!("page {}: multiple references", as_go_int(header.id)),
             None,
         )));
     } else if !header.has_tree_bit() {
-        texts.push(EtcdMessage::old(freepages_message(
+        messages.push(EtcdMessage::old(freepages_message(
             &format!(
                 "page {}: invalid type: {}",
                 as_go_int(header.id),
@@ -125,33 +128,33 @@ pub(crate) fn of_header(
             ),
             None,
         )));
-        texts.extend(crash_before_report());
+        messages.extend(crash_before_report());
     } else if header.kind() == PageKind::Unknown {
-        texts.extend(READ_AS_BRANCH.map(EtcdMessage::old));
+        messages.extend(READ_AS_BRANCH.map(EtcdMessage::old));
     }
     // Newer versions first compare that id with the page's position.
     if header.id != id {
-        texts.push(EtcdMessage::new(format!(
+        messages.push(EtcdMessage::for_new_bbolt(format!(
             "Page expected to be: {id}, but self identifies as {}",
             header.id
         )));
     } else if header.kind() == PageKind::Unknown {
-        texts.push(EtcdMessage::new(format!(
+        messages.push(EtcdMessage::for_new_bbolt(format!(
             "page {id}: has unexpected type/flags: {:x}",
             header.flags
         )));
     } else if header.id > high_water {
-        texts.push(EtcdMessage::new(freepages_message(
+        messages.push(EtcdMessage::for_new_bbolt(freepages_message(
             &format!("page {id}: out of bounds: {high_water}"),
             Some(stack),
         )));
     } else if !header.has_tree_bit() {
-        texts.push(EtcdMessage::new(freepages_message(
+        messages.push(EtcdMessage::for_new_bbolt(freepages_message(
             &format!("page {id}: invalid type: {}", type_text(header.flags)),
             Some(stack),
         )));
     }
-    texts
+    messages
 }
 
 /// Predicts the messages for a page that is referenced twice.
@@ -159,7 +162,7 @@ pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
     let text = format!("page {}: multiple references", as_go_int(id));
     vec![
         EtcdMessage::old(freepages_message(&text, None)),
-        EtcdMessage::new(freepages_message(&text, Some(stack))),
+        EtcdMessage::for_new_bbolt(freepages_message(&text, Some(stack))),
     ]
 }
 
@@ -215,29 +218,29 @@ pub(crate) fn key_order(
     if key.len() > MAX_KEY_SHOWN {
         hex.push('…');
     }
-    let at = |index: u16| format!("key[{index}]=(hex){hex} on {kind} page({page}) needs to be");
+    let key_prefix = |index: u16| format!("key[{index}]=(hex){hex} on {kind} page({page}) needs to be");
     let text = match *fault {
         FaultKind::KeyOrder { index } => {
-            format!("{} > (found <) than previous element", at(index))
+            format!("{} > (found <) than previous element", key_prefix(index))
         }
         FaultKind::DuplicateKey { index } => {
-            format!("{} > (found =) than previous element", at(index))
+            format!("{} > (found =) than previous element", key_prefix(index))
         }
         FaultKind::KeyOutOfRange {
             index,
             is_below: true,
         } => {
-            format!("the first {} >= the key in the ancestor", at(index))
+            format!("the first {} >= the key in the ancestor", key_prefix(index))
         }
         FaultKind::KeyOutOfRange {
             index,
             is_below: false,
         } => {
-            format!("{} < than key of the next element in ancestor", at(index))
+            format!("{} < than key of the next element in ancestor", key_prefix(index))
         }
         _ => return None,
     };
-    Some(EtcdMessage::new(format!(
+    Some(EtcdMessage::for_new_bbolt(format!(
         "freepages: failed to get all reachable pages ({text}"
     )))
 }

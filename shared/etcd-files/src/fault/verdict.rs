@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The overall result of a check.
+
 use serde::Serialize;
 
 use super::kind::Severity;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks that a member's database, WAL and raft snapshots are consistent with each other.
+
 use crate::fault::{FileFault, FileFaultKind};
 use crate::raft_snapshot::RaftSnapshot;
 use crate::report::DbReport;
@@ -18,11 +20,11 @@ pub(crate) struct CheckedFiles<'a> {
 }
 
 /// Compares database, log and raft snapshots as etcd does when it starts.
-pub(crate) fn disagreements(parts: &CheckedFiles<'_>) -> Vec<FileFault> {
+pub(crate) fn disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     let mut faults = Vec::new();
-    let newest = newest_usable(parts.snapshots);
-    let Some(database) = parts.database else {
-        if parts.wal.is_some_and(|wal| !wal.segments.is_empty()) {
+    let newest = newest_usable(files.snapshots);
+    let Some(database) = files.database else {
+        if files.wal.is_some_and(|wal| !wal.segments.is_empty()) {
             let fault = FileFault::new(FileFaultKind::DatabaseMissing);
             let messages = [
                 "of the backend is missing",
@@ -43,9 +45,9 @@ pub(crate) fn disagreements(parts: &CheckedFiles<'_>) -> Vec<FileFault> {
     let Some(consistent_index) = index else {
         return faults;
     };
-    if let Some(snapshot) = parts.start
+    if let Some(snapshot) = files.start
         && snapshot > consistent_index
-        && !parts.snapshot_databases.contains(&snapshot)
+        && !files.snapshot_databases.contains(&snapshot)
     {
         let kind = FileFaultKind::SnapshotDatabaseMissing {
             index: snapshot,
@@ -58,10 +60,10 @@ pub(crate) fn disagreements(parts: &CheckedFiles<'_>) -> Vec<FileFault> {
         ];
         faults.push(FileFault::new(kind).with_messages(&messages));
     }
-    if let Some(wal) = parts.wal {
+    if let Some(wal) = files.wal {
         faults.extend(check_database_against_wal(consistent_index, wal));
         if let Some(snapshot) = newest.filter(|_| !wal.is_damaged_from_start()) {
-            faults.extend(check_snapshot_is_in_wal(snapshot, parts.snapshots, wal));
+            faults.extend(check_snapshot_is_in_wal(snapshot, files.snapshots, wal));
         }
     }
     faults
@@ -93,15 +95,15 @@ fn check_snapshot_is_in_wal(
     snapshots: &[RaftSnapshot],
     wal: &WalReport,
 ) -> Option<FileFault> {
-    let is_known = |snapshot: &RaftSnapshot| {
-        let mut known = wal.snapshots.iter();
-        known.any(|held| Some(held.index) == snapshot.index && Some(held.term) == snapshot.term)
+    let is_in_wal = |snapshot: &RaftSnapshot| {
+        let mut recorded = wal.snapshots.iter();
+        recorded.any(|record| Some(record.index) == snapshot.index && Some(record.term) == snapshot.term)
     };
-    if is_known(newest) {
+    if is_in_wal(newest) {
         return None;
     }
-    let is_whole = wal.first_entry.is_some_and(|first| first.index <= 1);
-    let is_passed_over = is_whole || snapshots.iter().any(is_known);
+    let has_first_entry = wal.first_entry.is_some_and(|first| first.index <= 1);
+    let is_passed_over = has_first_entry || snapshots.iter().any(is_in_wal);
     let kind = FileFaultKind::SnapshotNotInWal {
         index: newest.index.unwrap_or(0),
         is_passed_over,

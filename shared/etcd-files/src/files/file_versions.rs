@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Records file sizes and modification times, to compare them before and after a check.
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::SystemTime;

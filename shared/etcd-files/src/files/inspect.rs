@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Runs every check that applies to the files at a path, and combines the results in one report.
+
 use std::path::{Path, PathBuf};
 
 use super::agreement::{CheckedFiles, disagreements, newest_usable};
@@ -148,9 +150,9 @@ fn check_all_files(
             fault.etcd_says.clear();
         }
     }
-    let mut newest = newest_usable(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
+    let mut snapshot_index = newest_usable(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
     if let Some(dir) = &files.wal_dir {
-        let start = (files.kind != FilesKind::Wal).then_some(newest.unwrap_or(0));
+        let start = (files.kind != FilesKind::Wal).then_some(snapshot_index.unwrap_or(0));
         progress(Progress::Begins {
             part: Part::Log,
             bytes: total_segment_bytes(dir),
@@ -164,7 +166,7 @@ fn check_all_files(
             && recorded != start
             && (recorded > start || wal.verdict != Verdict::Damaged)
         {
-            newest = recorded;
+            snapshot_index = recorded;
             wal = check(recorded.or(Some(0)))?;
         }
         if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
@@ -179,17 +181,17 @@ fn check_all_files(
             .push(FileFault::new(FileFaultKind::WalMissing));
     }
     if files.kind == FilesKind::DataDir {
-        if let (Some(dir), Some(index)) = (&files.snap_dir, newest)
+        if let (Some(dir), Some(index)) = (&files.snap_dir, snapshot_index)
             && snapshot_databases.contains(&index)
             && applied_index(report).is_none_or(|applied| applied < index)
         {
             let fault = check_snapshot_database(dir, index, options.check, progress);
             report.faults.extend(fault);
         }
-        let found = disagreements(&CheckedFiles {
+        let faults = disagreements(&CheckedFiles {
             database: report.database.as_ref(),
             wal: report.wal.as_ref(),
-            start: newest,
+            start: snapshot_index,
             snapshots: if reads_snapshot_files {
                 &report.raft_snapshots
             } else {
@@ -197,7 +199,7 @@ fn check_all_files(
             },
             snapshot_databases: &snapshot_databases,
         });
-        report.faults.extend(found);
+        report.faults.extend(faults);
     }
     Ok(())
 }
@@ -270,14 +272,14 @@ fn verdict(report: &FilesReport) -> Verdict {
     // Only the newest raft snapshot can make the verdict worse than a warning.
     let snapshots = newest.and_then(|snapshot| snapshot.fault.as_ref());
     let snapshots = snapshots.map(|fault| Verdict::of_worst(Some(fault.severity)));
-    let older = report
+    let any_snapshot = report
         .raft_snapshots
         .iter()
         .any(|snapshot| snapshot.fault.is_some());
-    let older = older.then_some(Verdict::Warning);
-    let between: Option<Severity> = report.faults.iter().map(|fault| fault.severity).max();
-    let between = between.map(|worst| Verdict::of_worst(Some(worst)));
-    let mut verdicts: Vec<Verdict> = [database, wal, snapshots, older, between]
+    let any_snapshot = any_snapshot.then_some(Verdict::Warning);
+    let cross_file: Option<Severity> = report.faults.iter().map(|fault| fault.severity).max();
+    let cross_file = cross_file.map(|worst| Verdict::of_worst(Some(worst)));
+    let mut verdicts: Vec<Verdict> = [database, wal, snapshots, any_snapshot, cross_file]
         .into_iter()
         .flatten()
         .collect();

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Finds out which of etcd's files a path holds.
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -103,8 +105,8 @@ pub fn names_in(dir: &Path) -> Result<Vec<String>, DbError> {
     Ok(names)
 }
 
-fn has_entry(dir: &Path, wanted: impl Fn(&str) -> bool) -> Result<bool, DbError> {
-    Ok(names_in(dir)?.iter().any(|name| wanted(name)))
+fn has_entry(dir: &Path, matches_name: impl Fn(&str) -> bool) -> Result<bool, DbError> {
+    Ok(names_in(dir)?.iter().any(|name| matches_name(name)))
 }
 
 /// Parses the index in `<16 hex digits>.snap.db`.
@@ -121,6 +123,6 @@ fn is_raft_snapshot(name: &str) -> bool {
 
 /// Parses exactly 16 hex digits.
 fn parse_hex(digits: &str) -> Option<u64> {
-    let is_whole = digits.len() == 16;
-    is_whole.then(|| u64::from_str_radix(digits, 16).ok())?
+    let has_full_length = digits.len() == 16;
+    has_full_length.then(|| u64::from_str_radix(digits, 16).ok())?
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks the database that a leader sent with a raft snapshot.
+
 use std::path::Path;
 
 use crate::Progress;
@@ -8,7 +10,7 @@ use crate::fault::{FileFault, FileFaultKind, Verdict};
 use crate::file::check_file;
 
 /// The number of etcd's predicted messages to keep.
-const MAX_TEXTS: usize = 6;
+const MAX_MESSAGES: usize = 6;
 
 /// Checks the `.snap.db` of the raft snapshot at `index`. etcd replaces an older database with it
 /// (`etcdserver.recoverSnapshotBackend`).
@@ -34,12 +36,12 @@ pub(super) fn check_snapshot_database(
     let messages = report.faults.iter().flat_map(|fault| &fault.etcd_says);
     // A message that is only possible must not displace one that is certain.
     let (possible, certain): (Vec<_>, Vec<_>) =
-        messages.partition(|messages| messages.is_uncertain);
+        messages.partition(|message| message.is_uncertain);
     let messages: Vec<&str> = certain
         .into_iter()
         .chain(possible)
-        .map(|messages| messages.text.as_str())
-        .take(MAX_TEXTS)
+        .map(|message| message.text.as_str())
+        .take(MAX_MESSAGES)
         .collect();
     let fault = FileFault::new(FileFaultKind::SnapshotDatabaseDamaged { index, why });
     Some(fault.of(&name).with_messages(&messages))

@@ -70,7 +70,7 @@ fn find_lost_write<S: Source>(
     let (entry, page) = match effective.filter(|_| is_unrestricted) {
         Some(entry) => (entry, None),
         None => entry_with_unlinked_record(&context, content, &tail)
-            .map(|(at, page)| (at, Some(page)))?,
+            .map(|(entry_index, page)| (entry_index, Some(page)))?,
     };
     // The tree does not end at the consistent index. If a later entry wrote its last record, the
     // disk has lost the page with the index instead of the records.
@@ -153,9 +153,9 @@ fn first_effective_entry(
     tail: &Tail,
 ) -> Option<u64> {
     let entries = tail.applied().iter();
-    let mut simple =
+    let mut simple_writes =
         entries.filter_map(|(entry, request)| Some((*entry, request.simple.as_ref()?)));
-    let keys = simple.clone().map(|(_, write)| (write.key.as_slice(), 0));
+    let keys = simple_writes.clone().map(|(_, write)| (write.key.as_slice(), 0));
     let mut revisions: BTreeMap<&[u8], i64> = keys.collect();
     let mut sink = CallbackSink(|revision: Revision, kv: KeyValue<'_>| {
         if let Some(latest) = revisions.get_mut(kv.key) {
@@ -167,11 +167,11 @@ fn first_effective_entry(
         }
     });
     bucket.walk(&mut Walker::new(context, Mode::Verify), &mut sink);
-    let found = simple.find(|(_, write)| {
+    let found = simple_writes.find(|(_, write)| {
         let latest = revisions.get(write.key.as_slice());
         write
             .if_revision
-            .is_none_or(|wanted| latest == Some(&wanted))
+            .is_none_or(|expected| latest == Some(&expected))
     });
     found.map(|(entry, _)| entry)
 }
@@ -186,28 +186,28 @@ fn entry_with_unlinked_record(
     tail: &Tail,
 ) -> Option<(u64, u64)> {
     let mut changes = BTreeMap::new();
-    let mut ranges = Vec::new();
+    let mut range_deletions = Vec::new();
     for (entry, request) in tail.applied() {
         for write in &request.writes {
             match Change::asked_by(write) {
                 Some(change) => drop(changes.insert(change, *entry)),
-                None if matches!(write, Write::Delete { .. }) => ranges.push((write, *entry)),
+                None if matches!(write, Write::Delete { .. }) => range_deletions.push((write, *entry)),
                 None => {}
             }
         }
     }
     // Each deletion is compared with all ranges, so their number is limited.
-    ranges.truncate(COMPARED_ENTRIES as usize);
+    range_deletions.truncate(COMPARED_ENTRIES as usize);
     let mut found = None;
-    let newer = content.current_revision.checked_add(1)?;
-    unlinked_records(context, newer, |page, revision, kv| {
+    let next_revision = content.current_revision.checked_add(1)?;
+    unlinked_records(context, next_revision, |page, revision, kv| {
         let change = Change::of(revision, &kv).filter(|change| !tail.may_replay(change));
         let Some(change) = change.filter(|_| found.is_none()) else {
             return;
         };
         let in_range = || {
-            let mut ranges = ranges.iter().filter(|_| revision.is_tombstone);
-            ranges.find_map(|(write, entry)| write.deletes(kv.key).then_some(entry))
+            let mut range_deletions = range_deletions.iter().filter(|_| revision.is_tombstone);
+            range_deletions.find_map(|(write, entry)| write.deletes(kv.key).then_some(entry))
         };
         found = changes
             .get(&change)

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Compares the records in a database with the requests in a WAL.
+
 use crate::layout::{KeyValue, Revision};
 use crate::wal::Write;
 

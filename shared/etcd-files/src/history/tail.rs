@@ -15,6 +15,8 @@ pub(super) enum LastWrite {
     Compacted,
 }
 
+/// The WAL entries that follow the tree's last write, split at the consistent index. etcd replays
+/// the entries after that index when it starts.
 pub(super) struct Tail {
     last_write: LastWrite,
     consistent_index: u64,
@@ -53,8 +55,8 @@ impl Tail {
             self.applied.clear();
         }
         // A new leader overwrites entries that were never committed.
-        let kept = self.applied.partition_point(|(entry, _)| *entry < index);
-        self.applied.truncate(kept);
+        let kept_count = self.applied.partition_point(|(entry, _)| *entry < index);
+        self.applied.truncate(kept_count);
         self.last_index = index;
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
@@ -70,11 +72,11 @@ impl Tail {
             if may_be_last && matches!(self.last_write, LastWrite::Record(_)) {
                 self.replays_last_write = Some(index);
             }
-            request.writes.iter().for_each(|write| self.replay(write));
+            request.writes.iter().for_each(|write| self.note_replayed_write(write));
         }
     }
 
-    fn replay(&mut self, write: &Write) {
+    fn note_replayed_write(&mut self, write: &Write) {
         match (Change::asked_by(write), write) {
             (Some(change), _) => drop(self.replayed.insert(change)),
             (None, Write::Put { .. }) => self.replays_any_put = true,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Decodes the alarms that a database stores.
+
 use prost::Message;
 use serde::{Deserialize, Serialize};
 

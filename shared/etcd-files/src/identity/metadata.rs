@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Decodes the members, versions and raft position from a database's metadata buckets.
+
 use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
@@ -89,11 +91,11 @@ pub(crate) fn read_identity<'a>(
         let bytes: [u8; 8] = meta(name)?.as_slice().try_into().ok()?;
         Some(u64::from_be_bytes(bytes))
     };
-    let text = |bytes: &Vec<u8>| {
+    let printable_text = |bytes: &Vec<u8>| {
         let text = String::from_utf8_lossy(bytes).into_owned();
         (!text.is_empty() && !text.chars().any(char::is_control)).then_some(text)
     };
-    let main = |name| {
+    let main_revision = |name| {
         meta(name)
             .and_then(|value| Revision::parse_main(value))
             .unwrap_or(0)
@@ -104,12 +106,12 @@ pub(crate) fn read_identity<'a>(
             .filter_map(|(_, value)| Member::parse(value))
             .collect(),
         removed_members: records("members_removed")
-            .filter_map(|(id, _)| text(id))
+            .filter_map(|(id, _)| printable_text(id))
             .collect(),
         cluster_version: bucket("cluster")
             .and_then(|cluster| cluster.get(b"clusterVersion".as_slice()))
-            .and_then(text),
-        storage_version: meta("storageVersion").and_then(text),
+            .and_then(printable_text),
+        storage_version: meta("storageVersion").and_then(printable_text),
         consistent_index: number("consistent_index"),
         term: number("term"),
         conf_state: meta("confState").and_then(|value| conf_state(value)),
@@ -122,8 +124,8 @@ pub(crate) fn read_identity<'a>(
         leases,
     };
     let compaction = Compaction {
-        finished: main("finishedCompactRev"),
-        scheduled: main("scheduledCompactRev"),
+        finished: main_revision("finishedCompactRev"),
+        scheduled: main_revision("scheduledCompactRev"),
     };
     (identity, compaction)
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads a metadata bucket, such as `meta` or `members`, into memory.
+
 use std::collections::BTreeMap;
 
 use crate::check::Sink;
@@ -32,11 +34,12 @@ impl SmallSink {
 impl Sink for SmallSink {
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let bytes = key.len() + head.len();
-        let is_whole = head.len() as u64 == value_bytes;
-        if is_whole && self.records.len() < MAX_RECORDS && self.bytes + bytes <= MAX_BYTES {
+        let has_whole_value = head.len() as u64 == value_bytes;
+        if has_whole_value && self.records.len() < MAX_RECORDS && self.bytes + bytes <= MAX_BYTES {
             self.bytes += bytes;
             self.records.insert(key.to_vec(), head.to_vec());
         }
+        // An index or a term is a `u64`, and an encoded revision has 17 bytes.
         let expected = match key {
             b"consistent_index" | b"term" => 8,
             b"finishedCompactRev" | b"scheduledCompactRev" => 17,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses the elements of bbolt's branch and leaf pages, and the header of a bucket.
+
 use serde::Serialize;
 
 use super::bytes::{u32_at, u64_at};
@@ -40,11 +42,11 @@ impl BranchElement {
 
     /// Reads element `index` of the branch page at the start of `page`.
     pub fn parse(page: &[u8], index: u16) -> Option<Self> {
-        let at = PAGE_HEADER_BYTES + usize::from(index) * Self::BYTES;
+        let offset = PAGE_HEADER_BYTES + usize::from(index) * Self::BYTES;
         Some(Self {
-            key_at: at as u64 + u64::from(u32_at(page, at)?),
-            key_bytes: u32_at(page, at + 4)?,
-            child: u64_at(page, at + 8)?,
+            key_at: offset as u64 + u64::from(u32_at(page, offset)?),
+            key_bytes: u32_at(page, offset + 4)?,
+            child: u64_at(page, offset + 8)?,
         })
     }
 
@@ -59,11 +61,11 @@ impl LeafElement {
 
     /// Reads element `index` of the leaf page at the start of `page`.
     pub fn parse(page: &[u8], index: u16) -> Option<Self> {
-        let at = PAGE_HEADER_BYTES + usize::from(index) * Self::BYTES;
-        let element = page.get(at..at + Self::BYTES)?;
+        let offset = PAGE_HEADER_BYTES + usize::from(index) * Self::BYTES;
+        let element = page.get(offset..offset + Self::BYTES)?;
         Some(Self {
             is_bucket: u32_at(element, 0)? & BUCKET_FLAG != 0,
-            key_at: at as u64 + u64::from(u32_at(element, 4)?),
+            key_at: offset as u64 + u64::from(u32_at(element, 4)?),
             key_bytes: u32_at(element, 8)?,
             value_bytes: u32_at(element, 12)?,
         })
@@ -109,7 +111,7 @@ impl BucketHeader {
     }
 }
 
-fn slice(page: &[u8], at: u64, bytes: u32) -> Option<&[u8]> {
-    let from = usize::try_from(at).ok()?;
+fn slice(page: &[u8], offset: u64, bytes: u32) -> Option<&[u8]> {
+    let from = usize::try_from(offset).ok()?;
     page.get(from..from.checked_add(usize::try_from(bytes).ok()?)?)
 }

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! Decodes the protobuf records of the bucket `key` without copying them.
+
 /// A `mvccpb.KeyValue` that is borrowed from a page. A large value may be incomplete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyValue<'a> {
@@ -21,14 +24,16 @@ impl<'a> KeyValue<'a> {
     /// Returns `None` if the record is invalid.
     pub fn parse(head: &'a [u8], total_bytes: u64) -> Option<Self> {
         let mut kv = Self::default();
-        let mut at = 0usize;
+        let mut offset = 0usize;
         let whole = head.len() as u64 == total_bytes;
-        while at < head.len() {
-            let tag = varint(head, &mut at)?;
+        while offset < head.len() {
+            let tag = varint(head, &mut offset)?;
+            // A tag holds the field number and the wire type: 0 for a varint, 2 for bytes with a
+            // length, and 1 and 5 for 64 and 32 fixed bits.
             match (tag >> 3, tag & 7) {
                 (0, _) => return None,
                 (field, 0) => {
-                    let number = varint(head, &mut at)?.cast_signed();
+                    let number = varint(head, &mut offset)?.cast_signed();
                     match field {
                         2 => kv.create_revision = number,
                         3 => kv.mod_revision = number,
@@ -38,19 +43,19 @@ impl<'a> KeyValue<'a> {
                     }
                 }
                 (field, 2) => {
-                    let bytes = varint(head, &mut at)?;
-                    let end = (at as u64).checked_add(bytes)?;
+                    let bytes = varint(head, &mut offset)?;
+                    let end = (offset as u64).checked_add(bytes)?;
                     if end > total_bytes {
                         return None;
                     }
                     if field == 5 {
-                        let rest = head.get(at..).unwrap_or_default();
+                        let rest = head.get(offset..).unwrap_or_default();
                         let whole = usize::try_from(bytes).ok().and_then(|to| rest.get(..to));
                         kv.value = whole.unwrap_or(rest);
                         kv.value_bytes = bytes;
                     }
                     let Some(field_bytes) =
-                        usize::try_from(end).ok().and_then(|end| head.get(at..end))
+                        usize::try_from(end).ok().and_then(|end| head.get(offset..end))
                     else {
                         // `head` omits the rest of a very large value.
                         return (!whole).then_some(kv);
@@ -58,10 +63,10 @@ impl<'a> KeyValue<'a> {
                     if field == 1 {
                         kv.key = field_bytes;
                     }
-                    at += field_bytes.len();
+                    offset += field_bytes.len();
                 }
-                (_, 1) => at = at.checked_add(8).filter(|&at| at <= head.len())?,
-                (_, 5) => at = at.checked_add(4).filter(|&at| at <= head.len())?,
+                (_, 1) => offset = offset.checked_add(8).filter(|&offset| offset <= head.len())?,
+                (_, 5) => offset = offset.checked_add(4).filter(|&offset| offset <= head.len())?,
                 _ => return None,
             }
         }
@@ -69,11 +74,11 @@ impl<'a> KeyValue<'a> {
     }
 }
 
-fn varint(bytes: &[u8], at: &mut usize) -> Option<u64> {
+fn varint(bytes: &[u8], offset: &mut usize) -> Option<u64> {
     let mut number = 0u64;
     for shift in (0..64).step_by(7) {
-        let byte = *bytes.get(*at)?;
-        *at += 1;
+        let byte = *bytes.get(*offset)?;
+        *offset += 1;
         number |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             return Some(number);
@@ -87,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_decoded_and_a_cut_one_is_not() {
+    fn a_record_is_decoded_unless_truncated() {
         let bytes = [10, 1, b'k', 16, 2, 24, 3, 32, 1, 42, 2, b'v', b'w'];
         let kv = KeyValue::parse(&bytes, 13).unwrap();
         assert_eq!(
@@ -106,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_no_record() {
+    fn garbage_is_rejected() {
         assert_eq!(KeyValue::parse(&[0xff; 32], 32), None);
         assert_eq!(KeyValue::parse(&[0x00, 0x01], 2), None);
         assert_eq!(KeyValue::parse(&[0x0b], 1), None);

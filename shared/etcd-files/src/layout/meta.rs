@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses and encodes bbolt's meta pages.
+
 use std::hash::Hasher as _;
 
 use serde::Serialize;
@@ -14,7 +16,7 @@ pub const NO_FREELIST: u64 = u64::MAX;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
-const CHECKED_BYTES: usize = 56;
+const CHECKSUMMED_BYTES: usize = 56;
 
 /// The content of meta page 0 or 1. A commit writes page `txid % 2`, so the other page describes
 /// the previous state.
@@ -55,10 +57,10 @@ pub enum MetaFault {
 impl Meta {
     /// The bytes that follow the header of a meta page.
     pub fn encode(&self) -> Vec<u8> {
-        let words = [MAGIC, VERSION, self.page_size, 0].map(u32::to_le_bytes);
+        let u32_fields = [MAGIC, VERSION, self.page_size, 0].map(u32::to_le_bytes);
         let BucketHeader { root, sequence } = self.root;
-        let longs = [root, sequence, self.freelist, self.high_water, self.txid];
-        let mut bytes = [words.concat(), longs.map(u64::to_le_bytes).concat()].concat();
+        let u64_fields = [root, sequence, self.freelist, self.high_water, self.txid];
+        let mut bytes = [u32_fields.concat(), u64_fields.map(u64::to_le_bytes).concat()].concat();
         let mut fnv = fnv::FnvHasher::default();
         fnv.write(&bytes);
         bytes.extend(fnv.finish().to_le_bytes());
@@ -68,15 +70,15 @@ impl Meta {
     /// Reads and validates the meta page at the start of `page` (its page header included).
     pub fn parse(page: &[u8]) -> Result<Self, MetaFault> {
         let body = page.get(PAGE_HEADER_BYTES..).ok_or(MetaFault::Missing)?;
-        let word = |at| u32_at(body, at).ok_or(MetaFault::Missing);
-        let long = |at| u64_at(body, at).ok_or(MetaFault::Missing);
-        let stored = long(CHECKED_BYTES)?;
-        let checked = body.get(..CHECKED_BYTES).ok_or(MetaFault::Missing)?;
-        let found = word(0)?;
+        let read_u32 = |offset| u32_at(body, offset).ok_or(MetaFault::Missing);
+        let read_u64 = |offset| u64_at(body, offset).ok_or(MetaFault::Missing);
+        let stored = read_u64(CHECKSUMMED_BYTES)?;
+        let checked = body.get(..CHECKSUMMED_BYTES).ok_or(MetaFault::Missing)?;
+        let found = read_u32(0)?;
         if found != MAGIC {
             return Err(MetaFault::Magic { found });
         }
-        let found = word(4)?;
+        let found = read_u32(4)?;
         if found != VERSION {
             return Err(MetaFault::Version { found });
         }
@@ -86,19 +88,19 @@ impl Meta {
         if stored != computed {
             return Err(MetaFault::Checksum { stored, computed });
         }
-        let page_size = word(8)?;
+        let page_size = read_u32(8)?;
         if !page_size.is_power_of_two() || !(512..=65536).contains(&page_size) {
             return Err(MetaFault::PageSize { found: page_size });
         }
         Ok(Self {
             page_size,
             root: BucketHeader {
-                root: long(16)?,
-                sequence: long(24)?,
+                root: read_u64(16)?,
+                sequence: read_u64(24)?,
             },
-            freelist: long(32)?,
-            high_water: long(40)?,
-            txid: long(48)?,
+            freelist: read_u64(32)?,
+            high_water: read_u64(40)?,
+            txid: read_u64(48)?,
         })
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses and encodes the header of a bbolt page.
+
 use super::bytes::{u16_at, u32_at, u64_at};
 
 pub const PAGE_HEADER_BYTES: usize = 16;
@@ -119,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn two_type_bits_are_no_type() {
+    fn two_type_bits_give_an_unknown_kind() {
         let header = PageHeader {
             id: 1,
             flags: 3,

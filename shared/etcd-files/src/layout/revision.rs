@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses and encodes revisions, which etcd uses as the keys of the bucket `key`.
+
 use std::fmt;
 
 /// A key of the bucket `key`: the main revision, `_`, the sub revision and, for a deletion, `t`.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Collects the records that a search finds in damaged or unlinked pages, in bounded memory.
+
 use std::collections::HashMap;
 
 use crate::layout::Revision;

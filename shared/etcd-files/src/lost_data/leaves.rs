@@ -11,11 +11,11 @@ use crate::window::Window;
 /// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.
 const MAX_SEARCHED_PAGES: u64 = 1 << 26;
 /// The most overflow pages that are read with one page, whose header may be wrong.
-const MAX_PAGES: u64 = 1024;
+const MAX_OVERFLOW_PAGES: u64 = 1024;
 /// The bytes of a record that are enough for its key and the start of its value.
 const HEAD_BYTES: u64 = 4096;
 /// The pages between two progress reports.
-const STEP_PAGES: u64 = 4096;
+const PROGRESS_PAGES: u64 = 4096;
 
 /// The pages that can hold records. Reports progress while it is consumed.
 pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterator<Item = u64> + 'g {
@@ -24,8 +24,8 @@ pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterato
         .min(context.file_pages)
         .min(MAX_SEARCHED_PAGES);
     (2..end).inspect(|page| {
-        if page % STEP_PAGES == 0 {
-            (context.progress)(Progress::Bytes(STEP_PAGES * context.page_bytes));
+        if page % PROGRESS_PAGES == 0 {
+            (context.progress)(Progress::Bytes(PROGRESS_PAGES * context.page_bytes));
         }
     })
 }
@@ -78,21 +78,21 @@ impl<'g, 'a> LeafReader<'g, 'a> {
 
     /// The bytes and the element count of a leaf that may hold a wanted revision.
     fn leaf(&mut self, page: u64, is_wanted: impl Fn(&[u8]) -> bool) -> Option<(&[u8], u16)> {
-        let first = self.read(page, 0)?;
-        let header = PageHeader::parse(first)?;
-        let elements = revision_elements(first, header.count);
+        let first_page = self.read(page, 0)?;
+        let header = PageHeader::parse(first_page)?;
+        let elements = revision_elements(first_page, header.count);
         // A key that lies in an overflow page cannot be ruled out yet.
-        let may_be_wanted = |element: LeafElement| element.key(first).is_none_or(&is_wanted);
+        let may_be_wanted = |element: LeafElement| element.key(first_page).is_none_or(&is_wanted);
         if !elements.clone().any(may_be_wanted) {
             return None;
         }
         let ends = elements.map(|element| element.end().min(element.value_at() + HEAD_BYTES));
-        let reach = ends.max()?;
+        let needed_bytes = ends.max()?;
         let page_bytes = self.context.page_bytes;
         let pages = (u64::from(header.overflow) + 1)
             .min(self.context.file_pages - page)
-            .min(MAX_PAGES);
-        let overflow_bytes = reach.min(pages * page_bytes).saturating_sub(page_bytes);
+            .min(MAX_OVERFLOW_PAGES);
+        let overflow_bytes = needed_bytes.min(pages * page_bytes).saturating_sub(page_bytes);
         let overflow_bytes = if overflow_bytes <= self.overflow_bytes_left {
             overflow_bytes
         } else {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reports which keys and Kubernetes objects a damaged database has lost.
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::found_records::{FoundRecords, Record};
@@ -24,14 +26,14 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
         .filter(|lost| lost.bucket == "key")
         .collect();
     ranges.sort_by(|a, b| a.from.cmp(&b.from));
-    let others: BTreeSet<&str> = walk
+    let other_buckets: BTreeSet<&str> = walk
         .lost
         .iter()
         .map(|lost| lost.bucket.as_str())
         .filter(|name| *name != "key")
         .collect();
     data.lost_ranges = ranges.len() as u64;
-    data.other_buckets = others
+    data.other_buckets = other_buckets
         .into_iter()
         .map(|name| {
             if name.is_empty() {
@@ -54,16 +56,16 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
             found.forget(*revision_id);
         }
     }
-    name_keys(&found, &readable, &mut data);
+    classify_lost_keys(&found, &readable, &mut data);
     data
 }
 
 /// Names the keys whose newest revision is gone, and counts those that lost only older ones.
-fn name_keys(found: &FoundRecords, readable: &ReadableRecords, data: &mut LostData) {
+fn classify_lost_keys(found: &FoundRecords, readable: &ReadableRecords, data: &mut LostData) {
     let mut newest = HashMap::new();
     for (&revision_id, &Record { key, is_deletion }) in found.records() {
-        let held = newest.entry(key).or_insert((revision_id, is_deletion));
-        *held = (revision_id, is_deletion).max(*held);
+        let latest = newest.entry(key).or_insert((revision_id, is_deletion));
+        *latest = (revision_id, is_deletion).max(*latest);
     }
     data.found_revisions = found.records().len() as u64;
     data.found_keys = newest.len() as u64;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks which of the records from damaged or unlinked pages are still reachable through the tree.
+
 use std::collections::{HashMap, HashSet};
 
 use super::found_records::{FoundRecords, RevisionId};
@@ -18,7 +20,7 @@ pub(super) struct ReadableRecords {
 }
 
 impl ReadableRecords {
-    fn note(&mut self, key: usize, revision_id: RevisionId) {
+    fn update_newest(&mut self, key: usize, revision_id: RevisionId) {
         let newest = self.newest.entry(key).or_insert(revision_id);
         *newest = revision_id.max(*newest);
     }
@@ -26,7 +28,7 @@ impl ReadableRecords {
     fn merge(&mut self, other: Self) {
         self.records.extend(other.records);
         for (key, revision_id) in other.newest {
-            self.note(key, revision_id);
+            self.update_newest(key, revision_id);
         }
     }
 }
@@ -41,7 +43,7 @@ impl Sink for ReadableSink<'_> {
         let (revision, kv) = Revision::parse(key).zip(KeyValue::parse(head, value_bytes))?;
         let revision_id = (revision.main, revision.sub);
         if let Some(key) = self.found.number_of(kv.key) {
-            self.readable.note(key, revision_id);
+            self.readable.update_newest(key, revision_id);
             if self.found.has(revision_id) {
                 self.readable.records.insert(revision_id);
             }
@@ -57,7 +59,7 @@ pub(super) fn find_readable(
     found: &FoundRecords,
     threads: usize,
 ) -> ReadableRecords {
-    let make = || ReadableSink {
+    let make_sink = || ReadableSink {
         found,
         readable: ReadableRecords::default(),
     };
@@ -69,7 +71,7 @@ pub(super) fn find_readable(
     let mut walker = Walker::new(context, Mode::Reread);
     let name = (bucket.name.as_str(), bucket.order);
     let sinks = if bucket.root == 0 {
-        let mut sink = make();
+        let mut sink = make_sink();
         bucket.walk(&mut walker, &mut sink);
         vec![sink]
     } else {
@@ -79,7 +81,7 @@ pub(super) fn find_readable(
             0
         };
         let (units, _) = walker.split(name.0, name.1, &bucket.root_unit(), depth);
-        run_units(context, Mode::Reread, name, &units, threads, |_| true, make).sinks
+        run_units(context, Mode::Reread, name, &units, threads, |_| true, make_sink).sinks
     };
     let mut readable = ReadableRecords::default();
     for sink in sinks {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Searches for copies of the records that damage has made unreachable.
+
 use std::collections::BTreeSet;
 
 use super::found_records::FoundRecords;

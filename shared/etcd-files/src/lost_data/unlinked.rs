@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the records in unlinked leaves, which are those that the current tree does not reference.
+
 use super::leaves::{LeafReader, searchable_pages};
 use crate::check::WalkContext;
 use crate::layout::{KeyValue, PageKind, Revision};
 use crate::{Part, Progress};
 
-/// Visits the records from revision `first` on in the leaves that no walk has reached, each with
+/// Visits the records from `first_revision` on in the leaves that no walk has reached, each with
 /// the number of its page.
 pub(crate) fn unlinked_records(
     context: &WalkContext<'_>,
-    first: i64,
+    first_revision: i64,
     mut visit: impl FnMut(u64, Revision, KeyValue<'_>),
 ) {
     (context.progress)(Progress::Begins {
@@ -17,7 +19,7 @@ pub(crate) fn unlinked_records(
         bytes: context.source.len(),
     });
     let mut reader = LeafReader::new(context);
-    let is_wanted = |key: &[u8]| Revision::parse(key).is_some_and(|at| at.main >= first);
+    let is_wanted = |key: &[u8]| Revision::parse(key).is_some_and(|revision| revision.main >= first_revision);
     for page in searchable_pages(context).filter(|page| !context.visited.get(*page)) {
         // An overflow page holds a client's value, which may look like anything.
         let header = reader.header(page);

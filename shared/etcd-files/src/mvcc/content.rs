@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Checks, counts and hashes the records of the bucket `key`, in as few passes as possible.
+//!
+//! Threads walk separate subtrees, called units. The first pass computes each unit's CRC. etcd's
+//! hash omits some compacted records, so that pass also saves checkpoints of the running CRC, from
+//! which the hash can usually be derived without a second read.
 
 use std::ops::RangeInclusive;
 
@@ -17,8 +21,9 @@ use crate::fault::{FaultKind, FaultLog};
 use crate::layout::{KeyValue, Revision};
 use crate::{Part, Progress};
 
-/// Limits the [`Span::marks`] of all threads, at 8 bytes each. Units without marks are read twice.
-const MAX_MARKS: usize = 1_000_000;
+/// Limits the [`UnitSpan::checkpoints`] of all threads, at 8 bytes each. Units without checkpoints
+/// are read twice.
+const MAX_CHECKPOINTS: usize = 1_000_000;
 /// The number of prefixes that a report lists.
 const TOP_PREFIXES: usize = 15;
 
@@ -91,9 +96,9 @@ pub(crate) fn scan_keys(
     // The hash treats revisions up to this one as compacted.
     let hash_compacted = hash_options.compacted_at.unwrap_or(0).max(compact);
     // Keys cannot be counted at a compacted revision.
-    let at = hash_options.at.filter(|&at| at >= hash_compacted);
-    let limits = Limits {
-        up_to: at.unwrap_or(i64::MAX),
+    let count_revision = hash_options.at.filter(|&count_revision| count_revision >= hash_compacted);
+    let limits = RevisionLimits {
+        up_to: count_revision.unwrap_or(i64::MAX),
         hash_compacted,
         complete_after: compact,
     };
@@ -105,17 +110,17 @@ pub(crate) fn scan_keys(
         .for_each(|next| sequence.append(next));
     let revision = scan.last.map_or(1, |last| last.main).max(compact).max(1);
     let is_sound = !scan.faults.is_damaged();
-    let wanted = hash_options.at.unwrap_or(revision);
+    let hash_revision = hash_options.at.unwrap_or(revision);
     let hash = if !is_sound {
         HashOutcome::NotComputed
-    } else if wanted < hash_compacted || wanted > revision {
+    } else if hash_revision < hash_compacted || hash_revision > revision {
         HashOutcome::NotComparable {
-            revision: wanted,
+            revision: hash_revision,
             compact_revision: hash_compacted,
             current_revision: revision,
         }
     } else {
-        HashOutcome::Computed(scan.hash(hash_compacted, wanted))
+        HashOutcome::Computed(scan.hash(hash_compacted, hash_revision))
     };
     // A revision bump writes an empty key, which no range request returns.
     let bump_keys = u64::from(scan.is_bumped);
@@ -127,7 +132,7 @@ pub(crate) fn scan_keys(
             .then_with(|| a.prefix.cmp(&b.prefix))
     });
     let content = KeyContent {
-        keys_revision: at.map_or(revision, |at| at.min(revision)),
+        keys_revision: count_revision.map_or(revision, |count_revision| count_revision.min(revision)),
         live_keys: scan.count.live.saturating_sub(bump_keys),
         distinct_keys: scan.count.distinct.saturating_sub(bump_keys),
         revisions: scan.tally.records,
@@ -153,7 +158,7 @@ pub(crate) fn scan_keys(
 
 /// The revisions at which a scan treats records differently.
 #[derive(Clone, Copy)]
-struct Limits {
+struct RevisionLimits {
     /// Keys are counted at this revision.
     up_to: i64,
     /// The hash treats records up to this revision as compacted.
@@ -169,7 +174,7 @@ struct Scan<'s, 'a> {
     threads: usize,
     units: Vec<Unit>,
     tallies: Vec<UnitTally>,
-    spans: Vec<Option<Span>>,
+    spans: Vec<Option<UnitSpan>>,
     superseded: Superseded,
     count: KeyCount,
     prefixes: PrefixTally,
@@ -188,11 +193,11 @@ impl<'s, 'a> Scan<'s, 'a> {
     fn begin(
         context: &'s WalkContext<'a>,
         bucket: &'s BucketTree,
-        limits: Limits,
+        limits: RevisionLimits,
         threads: usize,
     ) -> Self {
         let mut splitter = Walker::new(context, Mode::Verify);
-        let (units, above) = if bucket.root == 0 {
+        let (units, upper_pages) = if bucket.root == 0 {
             (Vec::new(), UnitTally::default())
         } else {
             // With one thread, use a single unit so that the order matches etcd's walk.
@@ -205,8 +210,8 @@ impl<'s, 'a> Scan<'s, 'a> {
         };
         let superseded = Superseded::new(units.len().max(1));
         let mut latest = LatestRecords::new();
-        let max_marks = MAX_MARKS / threads.max(1);
-        let make = || KeySink::new(&latest, &superseded, limits, max_marks);
+        let max_checkpoints = MAX_CHECKPOINTS / threads.max(1);
+        let make_sink = || KeySink::new(&latest, &superseded, limits, max_checkpoints);
         let mut walked = run_units(
             context,
             Mode::Verify,
@@ -214,10 +219,10 @@ impl<'s, 'a> Scan<'s, 'a> {
             &units,
             threads,
             |_| true,
-            make,
+            make_sink,
         );
         if bucket.root == 0 {
-            let mut sink = make();
+            let mut sink = make_sink();
             sink.unit(0);
             let page = &bucket.inline;
             let path = &bucket.path;
@@ -238,7 +243,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             is_bumped: false,
             first: None,
             last: None,
-            tally: above,
+            tally: upper_pages,
             faults: splitter.faults,
             lost: splitter.lost,
             nested: walked.nested,
@@ -288,13 +293,13 @@ impl<'s, 'a> Scan<'s, 'a> {
 
     /// Computes the hash. Rereads only the units whose CRC cannot be derived from the first pass.
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
-        let keeps_any = self.count.live > 0;
+        let has_live_keys = self.count.live > 0;
         let known: Vec<Option<(u32, u64)>> = (0..self.tallies.len())
-            .map(|unit| self.known_crc(unit, compact_revision, revision, keeps_any))
+            .map(|unit| self.known_crc(unit, compact_revision, revision, has_live_keys))
             .collect();
-        let make = || HashSink::new(&self.superseded, compact_revision, revision, keeps_any);
+        let make_sink = || HashSink::new(&self.superseded, compact_revision, revision, has_live_keys);
         let mut sinks = if self.bucket.root == 0 {
-            let mut sink = make();
+            let mut sink = make_sink();
             sink.unit(0);
             let mut walker = Walker::new(self.context, Mode::Reread);
             let (page, path) = (&self.bucket.inline, &self.bucket.path);
@@ -317,7 +322,7 @@ impl<'s, 'a> Scan<'s, 'a> {
                 &self.units,
                 self.threads,
                 needs_reread,
-                make,
+                make_sink,
             )
             .sinks
         };
@@ -344,7 +349,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         unit: usize,
         compact_revision: i64,
         revision: i64,
-        keeps_any: bool,
+        has_live_keys: bool,
     ) -> Option<(u32, u64)> {
         let tally = self.tallies.get(unit)?;
         let end = (tally.crc, tally.key_bytes + tally.value_bytes);
@@ -360,48 +365,48 @@ impl<'s, 'a> Scan<'s, 'a> {
         if span.has_deletions || span.is_incomplete {
             return None;
         }
-        if !keeps_any {
+        if !has_live_keys {
             return Some(end);
         }
-        Some(crc_without(&span.marks, &self.superseded.bits(unit), end))
+        Some(crc_without(&span.checkpoints, &self.superseded.bits(unit), end))
     }
 }
 
-/// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `marks` has
+/// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `checkpoints` has
 /// the running values after each leading record, and `end` has the final values.
-fn crc_without(marks: &[(u32, u32)], left_out: &[u64], end: (u32, u64)) -> (u32, u64) {
+fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: (u32, u64)) -> (u32, u64) {
     let mut kept = (0, 0);
-    let mut take = |from: (u32, u64), to: (u32, u64)| {
+    let mut append_range = |from: (u32, u64), to: (u32, u64)| {
         let bytes = to.1.saturating_sub(from.1);
-        // Derive the CRC of the bytes between two marks, and append it.
+        // Derive the CRC of the bytes between two checkpoints, and append it.
         let crc = append_crc(from.0, to.0, bytes);
         kept = (append_crc(kept.0, crc, bytes), kept.1 + bytes);
     };
     let mut from = (0, 0);
     let mut before = (0, 0);
-    for (record, &(crc, bytes)) in marks.iter().enumerate() {
+    for (record, &(crc, bytes)) in checkpoints.iter().enumerate() {
         let after = (crc, u64::from(bytes));
         let word = left_out.get(record / 64).copied().unwrap_or(0);
         if word & 1 << (record % 64) != 0 {
-            take(from, before);
+            append_range(from, before);
             from = after;
         }
         before = after;
     }
-    take(from, end);
+    append_range(from, end);
     kept
 }
 
 /// The revisions of a unit.
 #[derive(Clone)]
-struct Span {
+struct UnitSpan {
     unit: usize,
     from: i64,
     to: i64,
     has_deletions: bool,
     /// The running CRC and byte count after each compacted record, as far as memory allows.
-    marks: Vec<(u32, u32)>,
-    /// Whether `marks` lacks a compacted record.
+    checkpoints: Vec<(u32, u32)>,
+    /// Whether `checkpoints` lacks a compacted record.
     is_incomplete: bool,
     /// The unit's records after the file's compact revision.
     sequence: Option<Sequence>,
@@ -427,7 +432,7 @@ impl<'a> LatestSink<'a> {
         }
     }
 
-    fn note(&mut self, revision: Revision, key: &[u8]) {
+    fn track_newest(&mut self, revision: Revision, key: &[u8]) {
         if revision.main <= self.up_to {
             let place = RecordPlace::new(self.unit, self.record, revision.is_tombstone);
             if let Some(older) = self.latest.put(key, place) {
@@ -445,7 +450,7 @@ impl Sink for LatestSink<'_> {
 
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         if let Some((revision, kv)) = Revision::parse(key).zip(KeyValue::parse(head, value_bytes)) {
-            self.note(revision, kv.key);
+            self.track_newest(revision, kv.key);
         }
         self.record = self.record.saturating_add(1);
         None
@@ -461,26 +466,26 @@ struct KeySink<'a> {
     is_bumped: bool,
     first: Option<Revision>,
     last: Option<Revision>,
-    spans: Vec<Span>,
-    limits: Limits,
+    spans: Vec<UnitSpan>,
+    limits: RevisionLimits,
     /// Whether the hash treats the current record as compacted.
     is_compacted: bool,
-    marks: usize,
-    max_marks: usize,
+    checkpoints: usize,
+    max_checkpoints: usize,
 }
 
 impl<'a> KeySink<'a> {
     fn new(
         latest: &'a LatestRecords,
         superseded: &'a Superseded,
-        limits: Limits,
-        max_marks: usize,
+        limits: RevisionLimits,
+        max_checkpoints: usize,
     ) -> Self {
         Self {
             limits,
             is_compacted: false,
-            marks: 0,
-            max_marks,
+            checkpoints: 0,
+            max_checkpoints,
             latest: LatestSink::new(latest, superseded, limits.up_to),
             prefixes: PrefixTally::default(),
             deletions: 0,
@@ -510,12 +515,12 @@ impl<'a> KeySink<'a> {
                 span.to = span.to.max(to);
                 span.has_deletions |= has_deletions;
             }
-            None => self.spans.push(Span {
+            None => self.spans.push(UnitSpan {
                 unit,
                 from,
                 to,
                 has_deletions,
-                marks: Vec::new(),
+                checkpoints: Vec::new(),
                 is_incomplete: false,
                 sequence: None,
             }),
@@ -533,7 +538,7 @@ impl<'a> KeySink<'a> {
         let Some(kv) = KeyValue::parse(head, value_bytes) else {
             return Some(FaultKind::NotAKeyValue);
         };
-        self.latest.note(revision, kv.key);
+        self.latest.track_newest(revision, kv.key);
         // `snapshot restore --bump-revision` (etcd 3.4.27, 3.5.10, 3.6) writes an empty record at
         // the new revision (`modifyLatestRevision` in etcdutl/snapshot/v3_snapshot.go). etcd treats
         // it as a key with an empty name, so it survives compaction and is hashed.
@@ -568,9 +573,9 @@ impl Sink for KeySink<'_> {
         };
         self.is_compacted = false;
         match u32::try_from(bytes) {
-            Ok(bytes) if self.marks < self.max_marks && !span.is_incomplete => {
-                self.marks += 1;
-                span.marks.push((crc, bytes));
+            Ok(bytes) if self.checkpoints < self.max_checkpoints && !span.is_incomplete => {
+                self.checkpoints += 1;
+                span.checkpoints.push((crc, bytes));
             }
             _ => span.is_incomplete = true,
         }

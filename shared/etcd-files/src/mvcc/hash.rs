@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Computes the hash of `etcdctl endpoint hashkv` from a database file.
+
 use serde::Serialize;
 
 use super::latest::RecordPlace;
@@ -47,7 +49,7 @@ pub enum HashOutcome {
     NotComputed,
 }
 
-/// A bitmap for each unit that marks the records whose key has a later record.
+/// A bitmap for each unit (subtree) that marks the records whose key has a later record.
 pub(crate) struct Superseded {
     units: Vec<Mutex<Vec<u64>>>,
 }
@@ -89,7 +91,7 @@ pub(crate) struct HashSink<'a> {
     pub(crate) superseded: &'a Superseded,
     pub(crate) compact_revision: i64,
     pub(crate) revision: i64,
-    pub(crate) keeps_any: bool,
+    pub(crate) has_live_keys: bool,
     /// The index, CRC and byte count of each unit.
     pub(crate) hashes: Vec<(usize, u32, u64)>,
     bits: Vec<u64>,
@@ -102,13 +104,13 @@ impl<'a> HashSink<'a> {
         superseded: &'a Superseded,
         compact_revision: i64,
         revision: i64,
-        keeps_any: bool,
+        has_live_keys: bool,
     ) -> Self {
         Self {
             superseded,
             compact_revision,
             revision,
-            keeps_any,
+            has_live_keys,
             hashes: Vec::new(),
             bits: Vec::new(),
             record: 0,
@@ -123,7 +125,7 @@ impl<'a> HashSink<'a> {
         if revision.main == self.compact_revision && revision.is_tombstone {
             return false;
         }
-        if revision.main > self.compact_revision || !self.keeps_any {
+        if revision.main > self.compact_revision || !self.has_live_keys {
             return true;
         }
         let word = self

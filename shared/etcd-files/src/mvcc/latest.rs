@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A concurrent hash table that finds the newest record of each key in bounded memory.
+
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,10 +37,10 @@ struct Shard {
 #[derive(Clone, Copy)]
 struct Slot {
     hash: u64,
-    place: u64,
+    position: u64,
 }
 
-/// A record's unit, its index within the unit, and whether it is a deletion.
+/// A record's unit (subtree), its index within the unit, and whether it is a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RecordPlace(u64);
 
@@ -99,22 +101,23 @@ impl LatestRecords {
     }
 
     /// Adds a record of `key`. If the key already has one, returns the older of the two.
-    pub(crate) fn put(&self, key: &[u8], place: RecordPlace) -> Option<RecordPlace> {
+    pub(crate) fn put(&self, key: &[u8], position: RecordPlace) -> Option<RecordPlace> {
         let hash = self.hasher.hash_one(key);
+        // The top 8 bits select one of the 256 shards.
         let shard = usize::try_from(hash >> 56).unwrap_or(0);
         if shard < self.from || shard >= self.to.load(Ordering::Relaxed) {
             return None;
         }
-        let mut part = self.lock(shard)?;
+        let mut guard = self.lock(shard)?;
         // The shard may have been deferred while this thread waited for the lock.
         if shard >= self.to.load(Ordering::Relaxed) {
             return None;
         }
-        let held = part.slots.len();
-        let older = part.put(hash, place);
-        let grown = part.slots.len() - held;
-        drop(part);
-        if grown > 0 && self.slots.fetch_add(grown, Ordering::Relaxed) + grown > self.max_slots {
+        let previous = guard.slots.len();
+        let older = guard.put(hash, position);
+        let added_slots = guard.slots.len() - previous;
+        drop(guard);
+        if added_slots > 0 && self.slots.fetch_add(added_slots, Ordering::Relaxed) + added_slots > self.max_slots {
             self.defer_shards();
         }
         older
@@ -125,12 +128,12 @@ impl LatestRecords {
         let to = self.to.load(Ordering::Relaxed);
         let mut count = KeyCount::default();
         for shard in self.from..to {
-            let Some(part) = self.lock(shard) else {
+            let Some(guard) = self.lock(shard) else {
                 continue;
             };
-            for slot in part.slots.iter().filter(|slot| slot.place != EMPTY) {
+            for slot in guard.slots.iter().filter(|slot| slot.position != EMPTY) {
                 count.distinct += 1;
-                count.live += u64::from(!RecordPlace(slot.place).is_tombstone());
+                count.live += u64::from(!RecordPlace(slot.position).is_tombstone());
             }
         }
         count
@@ -150,9 +153,9 @@ impl LatestRecords {
             .is_ok()
         {
             for shard in keep..to {
-                if let Some(mut part) = self.lock(shard) {
-                    self.slots.fetch_sub(part.slots.len(), Ordering::Relaxed);
-                    *part = Shard::default();
+                if let Some(mut guard) = self.lock(shard) {
+                    self.slots.fetch_sub(guard.slots.len(), Ordering::Relaxed);
+                    *guard = Shard::default();
                 }
             }
         }
@@ -170,23 +173,24 @@ impl LatestRecords {
 
 impl Shard {
     /// Keeps the newer of two positions, and returns the older.
-    fn put(&mut self, hash: u64, place: RecordPlace) -> Option<RecordPlace> {
+    fn put(&mut self, hash: u64, position: RecordPlace) -> Option<RecordPlace> {
+        // Keep the table at most 7/8 full.
         if (self.used + 1) * 8 > self.slots.len() * 7 {
             self.grow();
         }
-        let at = self.find(hash);
-        let slot = self.slots.get_mut(at)?;
-        if slot.place == EMPTY {
+        let index = self.find(hash);
+        let slot = self.slots.get_mut(index)?;
+        if slot.position == EMPTY {
             *slot = Slot {
                 hash,
-                place: place.0,
+                position: position.0,
             };
             self.used += 1;
             return None;
         }
-        let held = RecordPlace(slot.place);
-        slot.place = held.max(place).0;
-        Some(held.min(place))
+        let previous = RecordPlace(slot.position);
+        slot.position = previous.max(position).0;
+        Some(previous.min(position))
     }
 
     /// The slot of `hash`, or the empty one where it belongs.
@@ -197,12 +201,12 @@ impl Shard {
         }
         // The upper bits selected the shard, so use the lower 32 for the slot.
         let start = ((hash & 0xffff_ffff) * slots) >> 32;
-        let mut at = usize::try_from(start).unwrap_or(0);
+        let mut index = usize::try_from(start).unwrap_or(0);
         loop {
-            match self.slots.get(at) {
-                Some(slot) if slot.place == EMPTY || slot.hash == hash => return at,
-                Some(_) => at += 1,
-                None => at = 0,
+            match self.slots.get(index) {
+                Some(slot) if slot.position == EMPTY || slot.hash == hash => return index,
+                Some(_) => index += 1,
+                None => index = 0,
             }
         }
     }
@@ -211,12 +215,12 @@ impl Shard {
         let slots = (self.slots.len() + self.slots.len() / 2).max(64);
         let empty = Slot {
             hash: 0,
-            place: EMPTY,
+            position: EMPTY,
         };
         let old = std::mem::replace(&mut self.slots, vec![empty; slots]);
-        for slot in old.into_iter().filter(|slot| slot.place != EMPTY) {
-            let at = self.find(slot.hash);
-            if let Some(free) = self.slots.get_mut(at) {
+        for slot in old.into_iter().filter(|slot| slot.position != EMPTY) {
+            let index = self.find(slot.hash);
+            if let Some(free) = self.slots.get_mut(index) {
                 *free = slot;
             }
         }
@@ -228,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_record_stays_and_the_older_comes_back() {
+    fn put_keeps_the_newer_record_and_returns_the_older() {
         let latest = LatestRecords::new();
         let (a, b) = (RecordPlace::new(1, 5, false), RecordPlace::new(2, 0, true));
         assert_eq!(latest.put(b"k", b), None);

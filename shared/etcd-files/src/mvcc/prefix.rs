@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Sums the space used by each key prefix, and maps keys to Kubernetes resources.
+
 use std::collections::HashMap;
 
 use serde::Serialize;
@@ -37,6 +39,7 @@ pub struct Resource {
 /// Sums the usage of each prefix in bounded memory.
 #[derive(Debug, Default)]
 pub(crate) struct PrefixTally {
+    /// The bytes and the number of revisions of each prefix.
     uses: HashMap<Box<[u8]>, (u64, u64)>,
 }
 
@@ -91,7 +94,7 @@ fn prefix_of(key: &[u8]) -> &[u8] {
         .iter()
         .enumerate()
         .filter(|&(_, &byte)| byte == b'/')
-        .map(|(at, _)| at);
+        .map(|(index, _)| index);
     let first = slashes.next();
     let Some(first) = first else { return b"" };
     let Some(second) = slashes.next() else {
@@ -212,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_without_end_are_counted_together() {
+    fn prefixes_beyond_the_limit_are_counted_together() {
         let mut tally = PrefixTally::default();
         for n in 0..10_000 {
             tally.add(format!("/p{n}/x").as_bytes(), 1, 1);

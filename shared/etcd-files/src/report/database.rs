@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The report on one database or snapshot.
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -142,7 +144,7 @@ pub struct LostData {
     pub lost_ranges: u64,
     /// Other buckets with lost parts.
     pub other_buckets: Vec<String>,
-    /// The number of their revisions that were found in damaged or unlinked pages.
+    /// The number of revisions in the lost ranges that were found in damaged or unlinked pages.
     pub found_revisions: u64,
     /// The number of distinct keys among those revisions, up to a limit.
     pub found_keys: u64,

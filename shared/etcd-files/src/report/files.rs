@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The combined report on a database, a WAL and raft snapshots.
+
 use serde::Serialize;
 
 use super::database::DbReport;

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks the records of WAL segments, and distinguishes damage from a torn record, which is a last
+//! write that a crash left incomplete.
+
 use prost::Message as _;
 
 use super::frame::{Frame, LENGTH_BYTES, frame_at, is_torn};
@@ -20,9 +23,9 @@ const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
 /// The record size limit of etcd 3.4. Later releases accept any record that fits the file.
 const USUAL_RECORD_BYTES: u64 = 10 * 1024 * 1024;
 /// How far after the end of the log to look for non-zero bytes.
-const BEHIND_BYTES: u64 = 4096;
+const TRAILING_SEARCH_BYTES: u64 = 4096;
 /// How far after the end to look for complete records. etcd writes only a few requests at once.
-const RECORDS_BEHIND_BYTES: u64 = 4 * 1024 * 1024;
+const RECORD_SEARCH_BYTES: u64 = 4 * 1024 * 1024;
 
 /// Checks consecutive segments and their running checksum, as etcd's decoder does.
 #[derive(Debug, Default)]
@@ -123,7 +126,7 @@ impl WalChecker {
             self.faults
                 .push(FileFault::new(FileFaultKind::LastSegmentFull).of(&name));
         }
-        let newest = self
+        let snapshot_index = self
             .snapshots
             .iter()
             .map(|snapshot| snapshot.index)
@@ -131,7 +134,7 @@ impl WalChecker {
             .unwrap_or(0);
         for (after, found, name, offset) in std::mem::take(&mut self.gaps) {
             // A gap is normal if a snapshot from the leader covers it.
-            if found > newest.saturating_add(1) {
+            if found > snapshot_index.saturating_add(1) {
                 let fault = FileFault::new(FileFaultKind::EntryGap { after, found });
                 let messages = [
                     "slice bounds out of range",
@@ -141,7 +144,7 @@ impl WalChecker {
                     .push(fault.of(&name).at(offset).with_messages(&messages));
             }
         }
-        let last = self.last.map_or(newest, |last| last.index.max(newest));
+        let last = self.last.map_or(snapshot_index, |last| last.index.max(snapshot_index));
         if let Some(state) = self
             .state
             .filter(|state| state.commit > last && !self.is_broken)
@@ -271,15 +274,15 @@ impl WalChecker {
         if is_last && offset >= SEGMENT_BYTES {
             self.full_last_segment = Some(name.to_owned());
         }
-        let behind = bytes.saturating_sub(offset).min(BEHIND_BYTES);
-        let has_bytes = window
-            .read(offset, usize::try_from(behind).unwrap_or(0))
+        let trailing_bytes = bytes.saturating_sub(offset).min(TRAILING_SEARCH_BYTES);
+        let has_trailing_data = window
+            .read(offset, usize::try_from(trailing_bytes).unwrap_or(0))
             .is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
-        let records_end = offset.saturating_add(RECORDS_BEHIND_BYTES);
+        let records_end = offset.saturating_add(RECORD_SEARCH_BYTES);
         if is_last && let Some(follows_at) = record_within(window, offset, records_end) {
             let kind = FileFaultKind::RecordsBehindEnd { follows_at };
             self.faults.push(FileFault::new(kind).of(name).at(offset));
-        } else if has_bytes {
+        } else if has_trailing_data {
             self.faults.push(
                 FileFault::new(FileFaultKind::BytesBehindEnd)
                     .of(name)
@@ -293,6 +296,7 @@ impl WalChecker {
     fn report_torn_record(&mut self, name: &str, window: &mut Window<'_>, offset: u64) {
         let length = window.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());
+        // The top byte of the length field encodes the padding.
         let claimed = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
         let body = offset + LENGTH_BYTES;
         let end = body.saturating_add(claimed);
@@ -301,7 +305,7 @@ impl WalChecker {
             self.stop_with_fault(kind, name, offset, &[]);
             return;
         }
-        let kind = match record_within(window, end, end.saturating_add(RECORDS_BEHIND_BYTES)) {
+        let kind = match record_within(window, end, end.saturating_add(RECORD_SEARCH_BYTES)) {
             Some(follows_at) => FileFaultKind::RecordsBehindEnd { follows_at },
             None => FileFaultKind::TornTail,
         };

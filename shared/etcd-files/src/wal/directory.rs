@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Checks all segments of a WAL in order, and reports missing ones.
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -64,10 +66,10 @@ fn check_segments<S: Source>(
             .push(FileFault::new(kind).with_messages(&["wal: file not found"]));
     }
     let holds_start = |segment: &Segment| start.is_some_and(|start| segment.first_index <= start);
-    let first_read = segments.iter().rposition(holds_start).unwrap_or(0);
+    let start_segment = segments.iter().rposition(holds_start).unwrap_or(0);
     let mut expected = segments.first().map(|segment| segment.sequence);
     let last = segments.len().saturating_sub(1);
-    for (number, segment) in segments.iter().enumerate() {
+    for (position, segment) in segments.iter().enumerate() {
         if let Some(expected) = expected.filter(|&expected| expected != segment.sequence) {
             let kind = FileFaultKind::SequenceGap {
                 expected,
@@ -84,12 +86,12 @@ fn check_segments<S: Source>(
             checker.is_broken = true;
         }
         expected = segment.sequence.checked_add(1);
-        if number > 0 && number == first_read {
+        if position > 0 && position == start_segment {
             checker.begin();
         }
         match open(&segment.name) {
             Ok(file) => {
-                reports.push(checker.read(&segment.name, &file, number == last));
+                reports.push(checker.read(&segment.name, &file, position == last));
                 progress(Progress::Bytes(file.len()));
             }
             Err(error) => {
@@ -104,8 +106,8 @@ fn check_segments<S: Source>(
     checker.finish();
     let mut report = checker.into_report(reports);
     report.starts_in = segments
-        .get(first_read)
-        .filter(|_| first_read > 0)
+        .get(start_segment)
+        .filter(|_| start_segment > 0)
         .map(|segment| segment.name.clone());
     report
 }

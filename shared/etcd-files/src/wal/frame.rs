@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Decodes and encodes the frames in which a WAL segment stores its records.
+
 use std::io;
 
 use prost::Message as _;
@@ -46,16 +48,16 @@ pub fn frame_at(window: &mut Window<'_>, offset: u64) -> Frame {
     if left < LENGTH_BYTES {
         return Frame::Short;
     }
-    let field = match window.read(offset, 8) {
+    let length_field = match window.read(offset, 8) {
         Ok(bytes) => bytes.try_into().map_or(0, u64::from_le_bytes),
         Err(error) => return Frame::Unreadable(error),
     };
-    if field == 0 {
+    if length_field == 0 {
         return Frame::End;
     }
-    let bytes = field & 0x00ff_ffff_ffff_ffff;
-    let padding = if field >> 63 == 1 {
-        field >> 56 & 0x7
+    let bytes = length_field & 0x00ff_ffff_ffff_ffff;
+    let padding = if length_field >> 63 == 1 {
+        length_field >> 56 & 0x7
     } else {
         0
     };
@@ -64,8 +66,8 @@ pub fn frame_at(window: &mut Window<'_>, offset: u64) -> Frame {
         return Frame::TooLong { bytes, left };
     }
     let start = offset + LENGTH_BYTES;
-    let whole = usize::try_from(bytes + padding).unwrap_or(usize::MAX);
-    match window.read(start, whole) {
+    let padded_bytes = usize::try_from(bytes + padding).unwrap_or(usize::MAX);
+    match window.read(start, padded_bytes) {
         Err(error) => Frame::Unreadable(error),
         Ok(data) => {
             let body = data

@@ -15,7 +15,7 @@ pub const BOOTSTRAP_TERM: u64 = 1;
 /// The entries of a log that raft would load, without their contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WalHistory {
-    /// The index before the first of `entries`.
+    /// The raft index before the first of `entries`.
     offset: u64,
     entries: Vec<LogEntry>,
     /// The latest snapshot that a leader sent in place of entries.
@@ -25,7 +25,8 @@ pub struct WalHistory {
     member_changes: Vec<MemberChange>,
     /// The term in which each member first announced itself.
     started: BTreeMap<u64, u64>,
-    arrival: Arrival,
+    arrival: FirstDataArrival,
+    /// The terms in which the member voted for another while it had no data.
     blank_votes: BTreeSet<u64>,
 }
 
@@ -94,7 +95,7 @@ pub enum ChangeKind {
 
 /// When the member first received data from a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-enum Arrival {
+enum FirstDataArrival {
     /// The start of the log was purged.
     #[default]
     Unknown,
@@ -108,22 +109,22 @@ impl WalHistory {
     /// A history that is read from the member's first segment, so that it shows how the log began.
     pub fn from_first_segment() -> Self {
         Self {
-            arrival: Arrival::NotYet,
+            arrival: FirstDataArrival::NotYet,
             ..Self::default()
         }
     }
 
     /// Adds an entry. One that is already held is overwritten, together with all later ones.
     pub fn add_entry(&mut self, index: u64, entry: LogEntry) {
-        let kept = index.checked_sub(self.offset.saturating_add(1));
-        match kept.filter(|kept| *kept <= self.entries.len() as u64) {
-            Some(kept) => self.entries.truncate(kept as usize),
+        let kept_count = index.checked_sub(self.offset.saturating_add(1));
+        match kept_count.filter(|kept_count| *kept_count <= self.entries.len() as u64) {
+            Some(kept_count) => self.entries.truncate(kept_count as usize),
             None => self.restart_after(index.saturating_sub(1)),
         }
         let changes = &mut self.member_changes;
         changes.truncate(changes.partition_point(|change| change.position.index < index));
-        if self.arrival == Arrival::NotYet && entry.term > BOOTSTRAP_TERM {
-            self.arrival = Arrival::BeforeNextState;
+        if self.arrival == FirstDataArrival::NotYet && entry.term > BOOTSTRAP_TERM {
+            self.arrival = FirstDataArrival::BeforeNextState;
             if !self.entries.is_empty() {
                 // No member had any data before the first election that was won.
                 self.blank_votes.retain(|term| *term > entry.term);
@@ -152,8 +153,8 @@ impl WalHistory {
             };
         }
         match self.arrival {
-            Arrival::NotYet if has_voted_for_another => drop(self.blank_votes.insert(term)),
-            Arrival::BeforeNextState => self.arrival = Arrival::InTerm(term),
+            FirstDataArrival::NotYet if has_voted_for_another => drop(self.blank_votes.insert(term)),
+            FirstDataArrival::BeforeNextState => self.arrival = FirstDataArrival::InTerm(term),
             _ => {}
         }
     }
@@ -161,15 +162,15 @@ impl WalHistory {
     /// Adds a record of a raft snapshot. A member's own snapshot changes nothing. One from a leader
     /// replaces the log, whose uncommitted entries may be outdated.
     pub fn add_snapshot(&mut self, snapshot: EntryPosition) {
-        let is_own = snapshot.index <= self.offset
+        let is_local_snapshot = snapshot.index <= self.offset
             || self.entry(snapshot.index).map(|entry| entry.term) == Some(snapshot.term);
-        if is_own {
+        if is_local_snapshot {
             return;
         }
         self.restart_after(snapshot.index);
         self.received = Some(snapshot);
-        if self.arrival == Arrival::NotYet {
-            self.arrival = Arrival::BeforeNextState;
+        if self.arrival == FirstDataArrival::NotYet {
+            self.arrival = FirstDataArrival::BeforeNextState;
         }
     }
 
@@ -227,10 +228,10 @@ impl WalHistory {
     pub fn has_caught_up(&self) -> bool {
         let end = self.end().term;
         match self.arrival {
-            Arrival::Unknown => end > BOOTSTRAP_TERM,
-            Arrival::NotYet => false,
-            Arrival::BeforeNextState => end >= self.term,
-            Arrival::InTerm(term) => end >= term,
+            FirstDataArrival::Unknown => end > BOOTSTRAP_TERM,
+            FirstDataArrival::NotYet => false,
+            FirstDataArrival::BeforeNextState => end >= self.term,
+            FirstDataArrival::InTerm(term) => end >= term,
         }
     }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the member and cluster ids from a WAL.
+
 use std::path::{Path, PathBuf};
 
 use prost::Message as _;
@@ -47,15 +49,15 @@ pub fn wal_identity(dir: &Path) -> Result<WalIdentity, WalIdentityError> {
     })?;
     let path = dir.join(&newest.name);
     let file = FileSource::open(&path).map_err(io(&path))?;
-    identity_in(&file).ok_or(WalIdentityError::NotASegment)
+    read_identity(&file).ok_or(WalIdentityError::NotASegment)
 }
 
 /// Reads the member and cluster ids from a segment. Its first few hundred bytes are enough.
 pub fn wal_identity_of(segment: &[u8]) -> Result<WalIdentity, WalIdentityError> {
-    identity_in(&segment).ok_or(WalIdentityError::NotASegment)
+    read_identity(&segment).ok_or(WalIdentityError::NotASegment)
 }
 
-fn identity_in(source: &dyn Source) -> Option<WalIdentity> {
+fn read_identity(source: &dyn Source) -> Option<WalIdentity> {
     let mut window = Window::new(source);
     let mut offset = 0;
     // A checksum comes first, then the metadata.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The protobuf messages that a WAL stores.
+
 use prost::Message;
 
 /// `walpb.Record`.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Searches for intact WAL records after the point at which normal decoding stopped.
+
 use prost::Message as _;
 
 use super::frame::{Frame, LENGTH_BYTES, frame_at};
@@ -17,38 +19,38 @@ const MAX_TRIED_BYTES: u64 = 64 * 1024 * 1024;
 /// encoding, so that a payload is not mistaken for a record.
 pub(super) fn record_within(window: &mut Window<'_>, from: u64, to: u64) -> Option<u64> {
     let to = to.min(window.source().len());
-    let mut at = from.next_multiple_of(ALIGNMENT);
-    let mut left = MAX_TRIED_BYTES;
-    while at.checked_add(2 * LENGTH_BYTES)? <= to {
+    let mut offset = from.next_multiple_of(ALIGNMENT);
+    let mut budget_bytes = MAX_TRIED_BYTES;
+    while offset.checked_add(2 * LENGTH_BYTES)? <= to {
         // An unreadable sector ends the search. Reading the record itself reports it.
-        let head: [u8; 16] = window.read(at, 16).ok()?.try_into().ok()?;
-        if let Some(bytes) = begins_record(head, to - at) {
-            left = left.checked_sub(bytes)?;
-            if let Frame::Record(record, _) = frame_at(window, at)
-                && is_whole(&record)
+        let head: [u8; 16] = window.read(offset, 16).ok()?.try_into().ok()?;
+        if let Some(bytes) = plausible_record_length(head, to - offset) {
+            budget_bytes = budget_bytes.checked_sub(bytes)?;
+            if let Frame::Record(record, _) = frame_at(window, offset)
+                && is_decodable(&record)
             {
-                return Some(at);
+                return Some(offset);
             }
         }
-        at += ALIGNMENT;
+        offset += ALIGNMENT;
     }
     None
 }
 
 /// Returns the record's length if `head` looks like its start: a length with matching padding, and
 /// then the `type` and `crc` fields, which etcd always writes first.
-fn begins_record(head: [u8; 16], left: u64) -> Option<u64> {
+fn plausible_record_length(head: [u8; 16], left: u64) -> Option<u64> {
     let (length, body) = head.split_at(8);
     let field = length.try_into().map_or(0, u64::from_le_bytes);
     let bytes = field & 0x00ff_ffff_ffff_ffff;
     let padding = bytes.next_multiple_of(ALIGNMENT) - bytes;
     let flags = if padding == 0 { 0 } else { 0x80 | padding };
     let fits = (4..=MAX_BYTES).contains(&bytes) && LENGTH_BYTES + bytes + padding <= left;
-    let begins = fits && field >> 56 == flags && matches!(body, [0x08, 1..=5, 0x10, ..]);
-    begins.then_some(bytes)
+    let is_plausible = fits && field >> 56 == flags && matches!(body, [0x08, 1..=5, 0x10, ..]);
+    is_plausible.then_some(bytes)
 }
 
-fn is_whole(record: &Record) -> bool {
+fn is_decodable(record: &Record) -> bool {
     let data = record.data();
     match record.known_kind() {
         Some(RecordKind::Entry) => Entry::decode(data).is_ok_and(|entry| entry.index > 0),
@@ -68,13 +70,13 @@ mod tests {
     use crate::source::Source;
 
     /// A source that counts its reads.
-    struct Counting {
+    struct CountingSource {
         bytes: Vec<u8>,
         calls: AtomicU64,
         read: AtomicU64,
     }
 
-    impl Source for Counting {
+    impl Source for CountingSource {
         fn len(&self) -> u64 {
             self.bytes.len() as u64
         }
@@ -88,7 +90,7 @@ mod tests {
 
     /// Returns the number of reads, and the bytes read, in a search of `bytes`.
     fn cost(bytes: Vec<u8>) -> (u64, u64) {
-        let source = Counting {
+        let source = CountingSource {
             bytes,
             calls: AtomicU64::new(0),
             read: AtomicU64::new(0),
@@ -99,13 +101,13 @@ mod tests {
     }
 
     #[test]
-    fn reserved_space_is_looked_through_in_large_pieces() {
+    fn preallocated_space_is_searched_with_few_reads() {
         let (calls, _) = cost(vec![0; 4 << 20]);
         assert!(calls < 100, "{calls} reads");
     }
 
     #[test]
-    fn a_file_full_of_beginnings_is_not_read_for_each() {
+    fn false_record_headers_cause_bounded_reads() {
         // Each header claims 8 MiB, but starts no valid record.
         let mut begin = (8u64 << 20).to_le_bytes().to_vec();
         begin.extend([0x08, 1, 0x10, 0xff, 0xff, 0xff, 0xff, 0xff]);

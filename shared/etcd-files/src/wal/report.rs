@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The report on a WAL.
+
 use serde::{Deserialize, Serialize};
 
 use super::identity::WalIdentity;

@@ -19,7 +19,7 @@ pub(crate) struct Request {
     /// Includes both branches of a transaction.
     pub(crate) writes: Vec<Write>,
     pub(crate) simple: Option<SimpleWrite>,
-    /// Whether it disarms an alarm or disables authentication.
+    /// Whether the request disarms an alarm or disables authentication.
     pub(crate) lifts_restriction: bool,
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct SimpleWrite {
 }
 
 impl Write {
-    /// Whether it deletes a range that contains `key`.
+    /// Returns whether this write deletes a range that contains `key`.
     pub(crate) fn deletes(&self, key: &[u8]) -> bool {
         let Self::Delete {
             key: start,

@@ -50,14 +50,14 @@ impl WalScan {
             last_hashed_password: None,
             first_segment,
         };
-        let owner = report.identity.map_or(0, |identity| identity.member_id);
+        let own_member_id = report.identity.map_or(0, |identity| identity.member_id);
         for segment in report.segments.iter().skip(first_segment) {
-            scan.read_segment(&directory.join(&segment.name), segment.used_bytes, owner)?;
+            scan.read_segment(&directory.join(&segment.name), segment.used_bytes, own_member_id)?;
         }
         Ok(scan)
     }
 
-    fn read_segment(&mut self, path: &Path, used_bytes: u64, owner: u64) -> io::Result<()> {
+    fn read_segment(&mut self, path: &Path, used_bytes: u64, own_member_id: u64) -> io::Result<()> {
         let file = FileSource::open(path)?;
         let mut window = Window::new(&file);
         let mut offset = 0;
@@ -70,7 +70,7 @@ impl WalScan {
                 Some(RecordKind::Entry) => self.add_entry(&FullEntry::decode(record.data())?)?,
                 Some(RecordKind::State) => {
                     let State { term, vote, commit } = State::decode(record.data())?;
-                    let is_for_another = vote != 0 && vote != owner;
+                    let is_for_another = vote != 0 && vote != own_member_id;
                     self.history.add_state(term, is_for_another, commit);
                 }
                 Some(RecordKind::Snapshot) => {
@@ -139,6 +139,7 @@ impl ConfChange {
         MemberChange {
             position,
             member_id: self.member_id,
+            // The first number is a `raftpb.ConfChangeType`.
             kind: match (self.kind, self.request_id) {
                 // Every removal that went through the API has a request id.
                 (1, 0) => ChangeKind::ForcedRemove,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Lists the segment files of a WAL and parses their names.
+
 use std::io;
 use std::path::Path;
 

@@ -39,7 +39,7 @@ fn the_real_files_are_sound() {
 }
 
 #[test]
-fn no_broken_variant_panics_or_runs_away() {
+fn mutated_files_give_bounded_reports_without_panics() {
     let dir = tempfile::tempdir().unwrap();
     for path in fixtures() {
         let sound = fs::read(&path).unwrap();

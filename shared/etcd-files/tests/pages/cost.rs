@@ -10,12 +10,12 @@ use etcd_files::{CheckOptions, Source, Verdict, check_source};
 use crate::writer::{database_of, key_value, revision};
 
 /// A source that counts the bytes read.
-struct Counted {
+struct CountingSource {
     bytes: Vec<u8>,
     read: AtomicU64,
 }
 
-impl Source for Counted {
+impl Source for CountingSource {
     fn len(&self) -> u64 {
         self.bytes.len() as u64
     }
@@ -27,13 +27,13 @@ impl Source for Counted {
 }
 
 #[test]
-fn what_one_thread_reads_ahead_the_other_does_not_read_again() {
+fn two_threads_read_little_more_than_the_file_size() {
     // Two thousand leaves below twenty branches, as in a database of some dozen MB.
     let records = (0..4000).map(|n| {
         let value = key_value(format!("key-{n}").as_bytes(), n + 2, &[b'v'; 1500]);
         (revision(n + 2, 0, false), value)
     });
-    let source = Counted {
+    let source = CountingSource {
         bytes: database_of(&[("key", records.collect()), ("meta", Vec::new())], 100),
         read: AtomicU64::new(0),
     };
@@ -43,6 +43,6 @@ fn what_one_thread_reads_ahead_the_other_does_not_read_again() {
     };
     let report = check_source(&source, options, &|_| ());
     assert_eq!(report.verdict, Verdict::Sound, "{:?}", report.faults);
-    let (read, whole) = (source.read.into_inner(), source.bytes.len() as u64);
-    assert!(read < whole / 10 * 13, "{read} of {whole} bytes");
+    let (read, file_bytes) = (source.read.into_inner(), source.bytes.len() as u64);
+    assert!(read < file_bytes / 10 * 13, "{read} of {file_bytes} bytes");
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::member::{Member, database_at};
 use crate::writer::{database, key_value, revision};
 
-fn look(member: &Member) -> FilesReport {
+fn inspect_member(member: &Member) -> FilesReport {
     inspect(member.path(), &InspectOptions::default(), &|_| ()).unwrap()
 }
 
@@ -33,16 +33,16 @@ fn faults(report: &FilesReport) -> Vec<(String, String)> {
         .collect()
 }
 
-fn found(kind: &str, severity: &str) -> Vec<(String, String)> {
+fn single_fault(kind: &str, severity: &str) -> Vec<(String, String)> {
     vec![(kind.to_owned(), severity.to_owned())]
 }
 
 #[test]
 fn a_member_without_its_log_is_not_sound_unless_the_log_is_elsewhere() {
     let mut member = Member::new(18);
-    let report = look(&member);
+    let report = inspect_member(&member);
     assert_eq!(report.verdict, Verdict::Damaged);
-    assert_eq!(faults(&report), found("wal_missing", "damage"));
+    assert_eq!(faults(&report), single_fault("wal_missing", "damage"));
 
     member.segment(0, (1, 20), None);
     let elsewhere = tempfile::tempdir().unwrap();
@@ -57,88 +57,88 @@ fn a_member_without_its_log_is_not_sound_unless_the_log_is_elsewhere() {
 }
 
 #[test]
-fn a_wrong_length_in_the_middle_of_the_log_is_no_torn_end() {
+fn a_wrong_length_in_the_middle_of_the_log_is_damage() {
     let mut member = Member::new(3);
-    let (path, starts) = member.segment(0, (1, 20), None);
+    let (path, record_offsets) = member.segment(0, (1, 20), None);
     // Make the length exceed the rest of the file, as a torn record's does.
-    edit(&path, |bytes| bytes[starts[10] + 2] ^= 1);
-    let report = look(&member);
+    edit(&path, |bytes| bytes[record_offsets[10] + 2] ^= 1);
+    let report = inspect_member(&member);
     assert_eq!(report.verdict, Verdict::Damaged);
-    assert_eq!(faults(&report), found("broken_length", "damage"));
+    assert_eq!(faults(&report), single_fault("broken_length", "damage"));
 }
 
 #[test]
-fn a_record_that_was_begun_last_is_a_torn_end() {
+fn an_incomplete_last_record_is_a_torn_tail() {
     let mut member = Member::new(3);
-    let (path, starts) = member.segment(0, (1, 20), None);
-    edit(&path, |bytes| bytes.truncate(starts[10] + 12));
-    let report = look(&member);
+    let (path, record_offsets) = member.segment(0, (1, 20), None);
+    edit(&path, |bytes| bytes.truncate(record_offsets[10] + 12));
+    let report = inspect_member(&member);
     assert_eq!(report.verdict, Verdict::Warning);
-    assert_eq!(faults(&report), found("torn_tail", "warning"));
+    assert_eq!(faults(&report), single_fault("torn_tail", "warning"));
 }
 
 #[test]
-fn whole_records_behind_a_torn_one_are_told() {
+fn complete_records_after_a_torn_one_are_reported() {
     let mut member = Member::new(3);
-    let (path, starts) = member.segment(0, (1, 20), None);
+    let (path, record_offsets) = member.segment(0, (1, 20), None);
     // The part of a record that lies in the next sector was never written.
-    let torn = starts.windows(2).find_map(|record| {
+    let torn = record_offsets.windows(2).find_map(|record| {
         let sector = (record[0] + 24).next_multiple_of(512);
         (sector + 4 < record[1]).then_some(sector..record[1])
     });
     edit(&path, |bytes| bytes[torn.unwrap()].fill(0));
-    let report = look(&member);
-    assert_eq!(faults(&report), found("records_behind_end", "warning"));
+    let report = inspect_member(&member);
+    assert_eq!(faults(&report), single_fault("records_behind_end", "warning"));
 }
 
 #[test]
-fn records_behind_zeros_are_told() {
+fn records_after_zeros_are_reported() {
     let mut member = Member::new(3);
-    let (path, starts) = member.segment(0, (1, 20), None);
-    edit(&path, |bytes| bytes[starts[10]..starts[11]].fill(0));
-    let report = look(&member);
+    let (path, record_offsets) = member.segment(0, (1, 20), None);
+    edit(&path, |bytes| bytes[record_offsets[10]..record_offsets[11]].fill(0));
+    let report = inspect_member(&member);
     assert_eq!(report.verdict, Verdict::Warning);
-    assert_eq!(faults(&report), found("records_behind_end", "warning"));
+    assert_eq!(faults(&report), single_fault("records_behind_end", "warning"));
 }
 
 #[test]
-fn what_is_broken_before_the_start_is_damage_that_costs_no_entry() {
+fn damage_before_the_start_segment_loses_no_needed_entry() {
     let mut member = Member::new(18);
-    let (old, starts) = member.segment(0, (1, 10), None);
+    let (old, record_offsets) = member.segment(0, (1, 10), None);
     let (new, _) = member.segment(1, (11, 20), Some(15));
     member.raft_snapshot(15);
-    assert_eq!(look(&member).verdict, Verdict::Sound);
-    let at = starts[5] + 30;
-    edit(&old, |bytes| bytes[at] ^= 1);
-    let report = look(&member);
+    assert_eq!(inspect_member(&member).verdict, Verdict::Sound);
+    let offset = record_offsets[5] + 30;
+    edit(&old, |bytes| bytes[offset] ^= 1);
+    let report = inspect_member(&member);
     // etcd reads it, too, and does not start.
-    assert_eq!(faults(&report), found("record_crc", "damage"));
+    assert_eq!(faults(&report), single_fault("record_crc", "damage"));
     let wal = report.wal.unwrap();
     assert!(!wal.is_damaged_from_start());
     assert_eq!(wal.starts_in.as_deref(), new.file_name().unwrap().to_str());
-    edit(&new, |bytes| bytes[at] ^= 1);
-    assert!(look(&member).wal.unwrap().is_damaged_from_start());
+    edit(&new, |bytes| bytes[offset] ^= 1);
+    assert!(inspect_member(&member).wal.unwrap().is_damaged_from_start());
 }
 
 #[test]
-fn a_raft_snapshot_that_a_crash_kept_from_the_log_is_passed_over() {
+fn an_unrecorded_raft_snapshot_is_a_warning_if_an_older_start_exists() {
     let mut member = Member::new(10);
-    let (whole, _) = member.segment(0, (1, 10), None);
+    let (first_segment, _) = member.segment(0, (1, 10), None);
     member.raft_snapshot(9);
     // There is no older one, but the log has every entry.
-    let report = look(&member);
-    assert_eq!(faults(&report), found("snapshot_not_in_wal", "warning"));
+    let report = inspect_member(&member);
+    assert_eq!(faults(&report), single_fault("snapshot_not_in_wal", "warning"));
     fs::write(member.snap("db"), database_at(18)).unwrap();
     member.segment(1, (11, 20), Some(15));
     member.raft_snapshot(15);
     member.raft_snapshot(18);
-    let report = look(&member);
-    assert_eq!(faults(&report), found("snapshot_not_in_wal", "warning"));
+    let report = inspect_member(&member);
+    assert_eq!(faults(&report), single_fault("snapshot_not_in_wal", "warning"));
     // Without the recorded snapshot, the member has nothing to start from.
-    fs::remove_file(whole).unwrap();
+    fs::remove_file(first_segment).unwrap();
     fs::remove_file(member.snap("0000000000000002-000000000000000f.snap")).unwrap();
-    let report = look(&member);
-    assert_eq!(faults(&report), found("snapshot_not_in_wal", "damage"));
+    let report = inspect_member(&member);
+    assert_eq!(faults(&report), single_fault("snapshot_not_in_wal", "damage"));
 }
 
 #[test]
@@ -146,18 +146,18 @@ fn the_database_that_came_with_a_snapshot_is_checked_when_etcd_would_take_it() {
     let mut member = Member::new(3);
     member.segment(0, (1, 20), Some(15));
     member.raft_snapshot(15);
-    let came = member.snap("000000000000000f.snap.db");
-    fs::write(&came, database_at(15)).unwrap();
-    assert_eq!(look(&member).verdict, Verdict::Sound);
-    edit(&came, |bytes| bytes[2 * 4096..3 * 4096].fill(0));
-    let report = look(&member);
+    let received_database = member.snap("000000000000000f.snap.db");
+    fs::write(&received_database, database_at(15)).unwrap();
+    assert_eq!(inspect_member(&member).verdict, Verdict::Sound);
+    edit(&received_database, |bytes| bytes[2 * 4096..3 * 4096].fill(0));
+    let report = inspect_member(&member);
     assert_eq!(
         faults(&report),
-        found("snapshot_database_damaged", "damage")
+        single_fault("snapshot_database_damaged", "damage")
     );
     // etcd keeps a newer database, and does not read the `.snap.db`.
     fs::write(member.snap("db"), database_at(18)).unwrap();
-    assert_eq!(look(&member).verdict, Verdict::Sound);
+    assert_eq!(inspect_member(&member).verdict, Verdict::Sound);
 }
 
 #[test]
@@ -201,13 +201,13 @@ fn etcd_3_7_starts_without_its_raft_snapshot_files() {
         )
         .unwrap();
         member.segment(1, (11, 20), Some(15));
-        assert_eq!(look(&member).verdict, if_missing, "{version}");
+        assert_eq!(inspect_member(&member).verdict, if_missing, "{version}");
         fs::write(
             member.snap("0000000000000002-000000000000000f.snap"),
             "broken",
         )
         .unwrap();
-        assert_eq!(look(&member).verdict, if_broken, "{version}");
+        assert_eq!(inspect_member(&member).verdict, if_broken, "{version}");
     }
 }
 
@@ -216,7 +216,7 @@ fn predicted_messages_cover_every_release() {
     let mut member = Member::new(3);
     member.segment(0, (1, 10), None);
     member.segment(2, (21, 30), None);
-    let messages = look(&member).wal.unwrap().faults[0].etcd_says.join("\n");
+    let messages = inspect_member(&member).wal.unwrap().faults[0].etcd_says.join("\n");
     assert!(
         messages.contains("do not increase continuously"),
         "{messages}"

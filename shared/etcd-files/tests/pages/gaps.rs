@@ -12,7 +12,7 @@ fn puts(revisions: impl IntoIterator<Item = (i64, i64)>) -> Records {
 }
 
 /// The first and last missing revision, which must not depend on the number of threads.
-fn missing(records: Records, compacted: i64) -> Option<(i64, i64)> {
+fn missing_revisions(records: Records, compacted: i64) -> Option<(i64, i64)> {
     let meta = (
         b"scheduledCompactRev".to_vec(),
         revision(compacted, 0, false),
@@ -38,24 +38,24 @@ fn a_record_may_be_missing_only_up_to_the_compact_revision() {
         .flat_map(|main| [(main, 0), (main, 1), (main, 2)])
         .collect();
     for lost in &all {
-        let records = puts(all.iter().copied().filter(|at| at != lost));
+        let records = puts(all.iter().copied().filter(|id| id != lost));
         // Nothing shows how many records a transaction had after its last one.
         let expected = (lost.0 > 10 && lost.1 < 2).then_some((lost.0, lost.0));
-        assert_eq!(missing(records, 10), expected, "{lost:?}");
+        assert_eq!(missing_revisions(records, 10), expected, "{lost:?}");
     }
 }
 
 #[test]
 fn the_fault_spans_all_gaps() {
-    assert_eq!(missing(puts([(4, 0), (5, 0), (9, 0)]), 0), Some((2, 8)));
-    assert_eq!(missing(puts([(i64::MAX, 0)]), 0), Some((2, i64::MAX - 1)));
+    assert_eq!(missing_revisions(puts([(4, 0), (5, 0), (9, 0)]), 0), Some((2, 8)));
+    assert_eq!(missing_revisions(puts([(i64::MAX, 0)]), 0), Some((2, i64::MAX - 1)));
 }
 
 #[test]
 fn a_bump_without_a_compaction_explains_only_its_own_gap() {
     let bumped = |next| {
         let bump = vec![(revision(1000, 0, false), Vec::new())];
-        missing([puts([(2, 0)]), bump, puts([(next, 0)])].concat(), 0)
+        missing_revisions([puts([(2, 0)]), bump, puts([(next, 0)])].concat(), 0)
     };
     assert_eq!(bumped(1001), None);
     assert_eq!(bumped(1002), Some((1001, 1001)));

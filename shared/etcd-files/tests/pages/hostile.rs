@@ -28,7 +28,7 @@ fn assert_small(report: &DbReport) {
 }
 
 #[test]
-fn elements_that_share_one_huge_key_are_not_read_for_each() {
+fn leaf_elements_that_share_a_huge_key_use_bounded_memory() {
     let count = 65_535u32;
     let key = vec![b'k'; 32_768];
     let mut content = Vec::new();
@@ -46,7 +46,7 @@ fn elements_that_share_one_huge_key_are_not_read_for_each() {
 }
 
 #[test]
-fn children_that_share_one_huge_key_are_not_remembered_with_it() {
+fn branch_elements_that_share_a_huge_key_use_bounded_memory() {
     let count = 12_000u32;
     let key = vec![b'k'; 32_768];
     let mut content = Vec::new();
@@ -63,7 +63,7 @@ fn children_that_share_one_huge_key_are_not_remembered_with_it() {
 }
 
 #[test]
-fn a_log_of_ten_thousand_owners_is_told_once() {
+fn conflicting_wal_metadata_is_reported_once() {
     let (mut bytes, mut crc) = (Vec::new(), 0);
     for owner in 0..10_000u32 {
         crc = record(&mut bytes, METADATA, &[0x08, owner as u8 & 1, 0x10, 9], crc);
@@ -77,7 +77,7 @@ fn a_log_of_ten_thousand_owners_is_told_once() {
 }
 
 #[test]
-fn pages_that_all_claim_the_rest_of_the_file_are_told_once_each() {
+fn overlapping_overflow_pages_give_a_linear_number_of_faults() {
     let records = (0..12_000i64)
         .map(|n| {
             let name = format!("/registry/pods/default/pod-{n}");
@@ -90,14 +90,14 @@ fn pages_that_all_claim_the_rest_of_the_file_are_told_once_each() {
     let mut bytes = etcd_database(records);
     let pages = bytes.len() / PAGE_BYTES;
     for page in 2..pages {
-        let at = page * PAGE_BYTES;
-        if bytes[at + 8] == 2 {
+        let offset = page * PAGE_BYTES;
+        if bytes[offset + 8] == 2 {
             let rest = (pages - page - 1) as u32;
-            bytes[at + 12..at + 16].copy_from_slice(&rest.to_le_bytes());
+            bytes[offset + 12..offset + 16].copy_from_slice(&rest.to_le_bytes());
         }
     }
     let report = check(&bytes);
-    let told = report.fault_counts["multiple_references"];
-    assert!(told <= 2 * pages as u64, "{told} of {pages} pages");
+    let reported = report.fault_counts["multiple_references"];
+    assert!(reported <= 2 * pages as u64, "{reported} of {pages} pages");
     assert_small(&report);
 }

@@ -7,7 +7,7 @@ use etcd_files::{CheckOptions, DbReport, check_source};
 
 use crate::writer::{PAGE_BYTES, database, key_value, revision};
 
-fn compacted(records: i64, value_bytes: usize) -> Vec<u8> {
+fn compacted_database(records: i64, value_bytes: usize) -> Vec<u8> {
     let value = vec![b'v'; value_bytes];
     let put = |main| (revision(main, 1, false), key_value(b"a", main, &value));
     let mark = (b"scheduledCompactRev".to_vec(), revision(99, 0, false));
@@ -23,7 +23,7 @@ fn check(bytes: &[u8]) -> DbReport {
 
 #[test]
 fn every_flipped_bit_in_a_count_position_or_size_is_found() {
-    let mut bytes = compacted(12, 900);
+    let mut bytes = compacted_database(12, 900);
     assert_eq!(check(&bytes).faults, []);
     // The bucket `key` has three leaves and a branch.
     for start in (2..6).map(|page| page * PAGE_BYTES) {
@@ -33,12 +33,12 @@ fn every_flipped_bit_in_a_count_position_or_size_is_found() {
             _ => 4..16,
         };
         let table =
-            (16..16 + 16 * usize::from(header.count)).filter(|at| fields.contains(&(at % 16)));
-        for at in (10..16).chain(table).map(|at| start + at) {
+            (16..16 + 16 * usize::from(header.count)).filter(|offset| fields.contains(&(offset % 16)));
+        for offset in (10..16).chain(table).map(|offset| start + offset) {
             for bit in 0..8 {
-                bytes[at] ^= 1 << bit;
-                assert!(!check(&bytes).can_be_restored_from, "byte {at}, bit {bit}");
-                bytes[at] ^= 1 << bit;
+                bytes[offset] ^= 1 << bit;
+                assert!(!check(&bytes).can_be_restored_from, "byte {offset}, bit {bit}");
+                bytes[offset] ^= 1 << bit;
             }
         }
     }
@@ -46,7 +46,7 @@ fn every_flipped_bit_in_a_count_position_or_size_is_found() {
 
 #[test]
 fn a_leaf_that_is_read_in_pieces_is_checked_too() {
-    let mut bytes = compacted(1, 3 << 20);
+    let mut bytes = compacted_database(1, 3 << 20);
     assert_eq!(check(&bytes).faults, []);
     bytes[2 * PAGE_BYTES + 10] = 0;
     assert_eq!(check(&bytes).fault_counts["page_layout"], 1);

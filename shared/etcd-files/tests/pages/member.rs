@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Writes a small member's database, log and raft snapshots.
+//!
+//! The hex literals are protobuf tags: the field number times 8, plus the wire type.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -42,12 +44,12 @@ impl Member {
     /// Writes a raft snapshot of entry `index`.
     pub fn raft_snapshot(&self, index: u64) {
         let mut metadata = vec![0x0a, 0];
-        numbers(&mut metadata, &[(0x10, index), (0x18, TERM)]);
+        push_varint_fields(&mut metadata, &[(0x10, index), (0x18, TERM)]);
         let mut inner = Vec::new();
-        field(&mut inner, 0x12, &metadata);
+        push_bytes_field(&mut inner, 0x12, &metadata);
         let mut outer = Vec::new();
-        numbers(&mut outer, &[(0x08, u64::from(crc32c::crc32c(&inner)))]);
-        field(&mut outer, 0x12, &inner);
+        push_varint_fields(&mut outer, &[(0x08, u64::from(crc32c::crc32c(&inner)))]);
+        push_bytes_field(&mut outer, 0x12, &inner);
         fs::write(self.snap(&format!("{TERM:016x}-{index:016x}.snap")), outer).unwrap();
     }
 
@@ -60,25 +62,25 @@ impl Member {
         snapshot: Option<u64>,
     ) -> (PathBuf, Vec<usize>) {
         let mut bytes = Vec::new();
-        let mut starts = Vec::new();
+        let mut record_offsets = Vec::new();
         let mut write = |kind, data: &[u8]| {
-            starts.push(bytes.len());
+            record_offsets.push(bytes.len());
             self.crc = record(&mut bytes, kind, data, self.crc);
         };
         write(CRC, &[]);
         write(METADATA, &[0x08, 7, 0x10, 9]);
         for index in from..=to {
             let mut entry = vec![0x08, 0];
-            numbers(&mut entry, &[(0x10, TERM), (0x18, index)]);
-            field(&mut entry, 0x22, &[b'd'; 50]);
+            push_varint_fields(&mut entry, &[(0x10, TERM), (0x18, index)]);
+            push_bytes_field(&mut entry, 0x22, &[b'd'; 50]);
             write(ENTRY, &entry);
         }
         let mut state = Vec::new();
-        numbers(&mut state, &[(0x08, TERM), (0x10, 7), (0x18, to)]);
+        push_varint_fields(&mut state, &[(0x08, TERM), (0x10, 7), (0x18, to)]);
         write(STATE, &state);
         if let Some(index) = snapshot {
             let mut data = Vec::new();
-            numbers(&mut data, &[(0x08, index), (0x10, TERM)]);
+            push_varint_fields(&mut data, &[(0x08, index), (0x10, TERM)]);
             write(SNAPSHOT, &data);
         }
         // The space that etcd reserves ahead.
@@ -88,7 +90,7 @@ impl Member {
         let first = if sequence == 0 { 0 } else { from };
         let path = dir.join(format!("{sequence:016x}-{first:016x}.wal"));
         fs::write(&path, bytes).unwrap();
-        (path, starts)
+        (path, record_offsets)
     }
 }
 
@@ -104,9 +106,9 @@ pub fn database_at(applied: u64) -> Vec<u8> {
 pub fn record(bytes: &mut Vec<u8>, kind: u8, data: &[u8], crc: u32) -> u32 {
     let crc = crc32c::crc32c_append(crc, data);
     let mut body = vec![0x08, kind];
-    numbers(&mut body, &[(0x10, u64::from(crc))]);
+    push_varint_fields(&mut body, &[(0x10, u64::from(crc))]);
     if !data.is_empty() {
-        field(&mut body, 0x1a, data);
+        push_bytes_field(&mut body, 0x1a, data);
     }
     let padding = (8 - body.len() % 8) % 8;
     let mut length = body.len() as u64;
@@ -119,14 +121,14 @@ pub fn record(bytes: &mut Vec<u8>, kind: u8, data: &[u8], crc: u32) -> u32 {
     crc
 }
 
-fn numbers(bytes: &mut Vec<u8>, fields: &[(u8, u64)]) {
+fn push_varint_fields(bytes: &mut Vec<u8>, fields: &[(u8, u64)]) {
     for (tag, number) in fields {
         bytes.push(*tag);
         varint(bytes, *number);
     }
 }
 
-fn field(bytes: &mut Vec<u8>, tag: u8, content: &[u8]) {
-    numbers(bytes, &[(tag, content.len() as u64)]);
+fn push_bytes_field(bytes: &mut Vec<u8>, tag: u8, content: &[u8]) {
+    push_varint_fields(bytes, &[(tag, content.len() as u64)]);
     bytes.extend(content);
 }

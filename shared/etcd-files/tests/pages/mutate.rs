@@ -32,36 +32,36 @@ impl Random {
 /// Changes `bytes` in one to eight places.
 pub fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
     for _ in 0..=random.below(8) {
-        once(bytes, random);
+        mutate_once(bytes, random);
     }
     // Usually repair the meta checksums, because most checks would otherwise end there.
     if random.below(4) > 0 {
-        seal(bytes);
+        repair_meta_checksums(bytes);
     }
 }
 
-fn once(bytes: &mut Vec<u8>, random: &mut Random) {
+fn mutate_once(bytes: &mut Vec<u8>, random: &mut Random) {
     let page_bytes = 4096;
     let pages = bytes.len() / page_bytes;
     let page = random.below(pages) * page_bytes;
     match random.below(12) {
         // Flip a bit.
         0 | 1 => {
-            let at = random.below(bytes.len());
-            if let Some(byte) = bytes.get_mut(at) {
+            let offset = random.below(bytes.len());
+            if let Some(byte) = bytes.get_mut(offset) {
                 *byte ^= 1 << random.below(8);
             }
         }
         // Overwrite a field of a page header or an early element.
         2..=6 => {
             let field = [8, 10, 12, 16, 20, 24, 28, 32, 36, 40, 48, 56, 64][random.below(13)];
-            write(bytes, page + field, random);
+            write_number(bytes, page + field, random);
         }
         // Write a page id into a header, child or root field.
         7 => {
-            let at = page + 8 * random.below(16);
+            let offset = page + 8 * random.below(16);
             let id = (random.below(pages + 2) as u64).to_le_bytes();
-            if let Some(field) = bytes.get_mut(at..at + 8) {
+            if let Some(field) = bytes.get_mut(offset..offset + 8) {
                 field.copy_from_slice(&id);
             }
         }
@@ -84,14 +84,14 @@ fn once(bytes: &mut Vec<u8>, random: &mut Random) {
             bytes.truncate(keep);
         }
         _ => {
-            let at = random.below(bytes.len());
-            write(bytes, at, random);
+            let offset = random.below(bytes.len());
+            write_number(bytes, offset, random);
         }
     }
 }
 
 /// Writes a boundary or random value of one to eight bytes.
-fn write(bytes: &mut [u8], at: usize, random: &mut Random) {
+fn write_number(bytes: &mut [u8], offset: usize, random: &mut Random) {
     let number: u64 = match random.below(8) {
         0 => 0,
         1 => u64::MAX,
@@ -103,12 +103,12 @@ fn write(bytes: &mut [u8], at: usize, random: &mut Random) {
         _ => random.next(),
     };
     let width = [1, 2, 4, 8][random.below(4)];
-    if let Some(field) = bytes.get_mut(at..at + width) {
+    if let Some(field) = bytes.get_mut(offset..offset + width) {
         field.copy_from_slice(&number.to_le_bytes()[..width]);
     }
 }
 
-fn seal(bytes: &mut [u8]) {
+fn repair_meta_checksums(bytes: &mut [u8]) {
     for meta in [0, 4096] {
         if let Some(page) = bytes.get_mut(meta..meta + 80) {
             let mut hash = fnv::FnvHasher::default();

@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::member::database_at;
 
-fn look(path: &Path) -> Result<FilesReport, DbError> {
+fn inspect_path(path: &Path) -> Result<FilesReport, DbError> {
     inspect(path, &InspectOptions::default(), &|_| ())
 }
 
@@ -32,19 +32,19 @@ fn a_snapshot_may_be_called_snap() {
     ] {
         let path = dir.path().join(name);
         fs::write(&path, snapshot()).unwrap();
-        let report = look(&path).unwrap();
+        let report = inspect_path(&path).unwrap();
         let found = (report.files, report.verdict);
         assert_eq!(found, (FilesKind::Snapshot, Verdict::Sound), "{name}");
     }
     // A directory of backups is not a data directory.
-    assert!(matches!(look(dir.path()), Err(DbError::NotADataDir { .. })));
+    assert!(matches!(inspect_path(dir.path()), Err(DbError::NotADataDir { .. })));
 }
 
 #[test]
-fn what_is_packed_wants_to_be_unpacked() {
+fn the_error_for_another_format_names_that_format() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("snapshot");
-    for (head, says) in [
+    for (head, expected) in [
         (*b"PK\x03\x04", "is a zip archive; unpack it first"),
         (
             [0x1f, 0x8b, 8, 0],
@@ -56,26 +56,26 @@ fn what_is_packed_wants_to_be_unpacked() {
             let mut bytes = head.to_vec();
             bytes.resize(length, b'x');
             fs::write(&path, bytes).unwrap();
-            let error = look(&path).unwrap_err().to_string();
-            assert!(error.contains(says), "{length}: {error}");
+            let error = inspect_path(&path).unwrap_err().to_string();
+            assert!(error.contains(expected), "{length}: {error}");
         }
     }
 }
 
 #[test]
-fn a_database_cut_within_its_first_page_is_one() {
+fn a_database_truncated_in_its_first_page_is_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
     fs::write(&path, &database_at(18)[..700]).unwrap();
-    assert_eq!(look(&path).unwrap().verdict, Verdict::Damaged);
+    assert_eq!(inspect_path(&path).unwrap().verdict, Verdict::Damaged);
 }
 
 #[cfg(unix)]
 #[test]
-fn nobody_waits_for_a_pipe() {
+fn a_fifo_is_rejected_without_blocking() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
-    let made = std::process::Command::new("mkfifo").arg(&path).status();
-    assert!(made.unwrap().success());
-    assert!(matches!(look(&path), Err(DbError::Io { .. })));
+    let mkfifo_status = std::process::Command::new("mkfifo").arg(&path).status();
+    assert!(mkfifo_status.unwrap().success());
+    assert!(matches!(inspect_path(&path), Err(DbError::Io { .. })));
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Tests the database check on generated histories, both intact and with damaged pages.
+
 use etcd_files::{CheckOptions, DbReport, HashOutcome, Verdict, check_source};
 use proptest::prelude::*;
 
@@ -84,8 +86,8 @@ proptest! {
         let mut broken = bytes;
         // Skip overflow pages. They hold only values, whose damage cannot be detected without
         // checksums.
-        let own = u64::from_le_bytes(broken[lost * PAGE_BYTES..][..8].try_into().unwrap());
-        prop_assume!(own == lost as u64);
+        let header_id = u64::from_le_bytes(broken[lost * PAGE_BYTES..][..8].try_into().unwrap());
+        prop_assume!(header_id == lost as u64);
         broken[lost * PAGE_BYTES..(lost + 1) * PAGE_BYTES].fill(0);
         let report = check(&broken, 2);
         prop_assert_eq!(report.verdict, Verdict::Damaged);
@@ -142,7 +144,7 @@ fn keys_behind_a_lost_branch_are_named() {
 }
 
 #[test]
-fn the_state_before_the_last_commit_is_looked_at() {
+fn the_previous_commit_is_checked_if_the_last_is_damaged() {
     let (records, _) = records_of(&[(1, false, 10), (2, false, 10)]);
     let mut bytes = etcd_database(records);
     // Point the newest meta page past the high-water mark, and leave the older one intact.
@@ -157,7 +159,7 @@ fn the_state_before_the_last_commit_is_looked_at() {
 }
 
 #[test]
-fn faults_without_end_are_counted_but_not_all_told() {
+fn all_faults_are_counted_and_the_list_is_bounded() {
     let changes: Vec<_> = (0..8000).map(|n| ((n % 250) as u8, false, 300)).collect();
     let mut bytes = etcd_database(records_of(&changes).0);
     let mut broken = 0;
@@ -175,7 +177,7 @@ fn faults_without_end_are_counted_but_not_all_told() {
 }
 
 #[test]
-fn a_database_of_another_program_is_not_etcd_s() {
+fn another_programs_database_lacks_the_etcd_buckets() {
     let report = check(
         &database(&[("things", vec![(b"a".to_vec(), b"b".to_vec())])]),
         2,

@@ -22,7 +22,7 @@ fn history() -> Vec<u8> {
 fn leaves(bytes: &[u8]) -> Vec<usize> {
     (2..bytes.len() / PAGE_BYTES)
         .map(|page| page * PAGE_BYTES)
-        .take_while(|at| bytes[at + 8] == 2)
+        .take_while(|offset| bytes[offset + 8] == 2)
         .collect()
 }
 
@@ -43,7 +43,7 @@ fn lost(bytes: &[u8]) -> LostData {
 fn objects_that_were_written_again_are_not_lost() {
     let mut bytes = history();
     let leaves = leaves(&bytes);
-    // Its type is gone, its records are still there.
+    // Give the leaf an invalid page type, and leave its records intact.
     bytes[leaves[leaves.len() / 2] + 8] = 0x40;
     let lost = lost(&bytes);
     assert_eq!(lost.lost_ranges, 1);
@@ -54,7 +54,7 @@ fn objects_that_were_written_again_are_not_lost() {
 }
 
 #[test]
-fn objects_whose_newest_revision_is_gone_are() {
+fn objects_whose_newest_revision_is_unreachable_are_lost() {
     let mut bytes = history();
     let last = *leaves(&bytes).last().unwrap();
     bytes[last + 8] = 0x40;
@@ -65,7 +65,7 @@ fn objects_whose_newest_revision_is_gone_are() {
 }
 
 #[test]
-fn records_that_a_broken_page_still_gives_are_not_lost() {
+fn readable_records_of_a_damaged_page_are_not_lost() {
     let mut bytes = history();
     let last = *leaves(&bytes).last().unwrap();
     // The length of the second value.

@@ -11,9 +11,9 @@ use crate::member::Member;
 /// The summary as the workstation receives it.
 fn received(member: &Member) -> MemberSummary {
     let directory = member.path().join("member");
-    let made = MemberSummary::read(&directory.join("snap"), &directory.join("wal")).unwrap();
-    let received = serde_json::from_slice(&serde_json::to_vec(&made).unwrap()).unwrap();
-    assert_eq!(made, received);
+    let sent = MemberSummary::read(&directory.join("snap"), &directory.join("wal")).unwrap();
+    let received = serde_json::from_slice(&serde_json::to_vec(&sent).unwrap()).unwrap();
+    assert_eq!(sent, received);
     received
 }
 

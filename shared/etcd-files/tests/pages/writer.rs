@@ -14,7 +14,7 @@ pub type Records = Vec<(Vec<u8>, Vec<u8>)>;
 /// A file being written, page by page.
 pub struct Writer {
     pages: Vec<u8>,
-    /// Children of a branch page.
+    /// The most children that a branch page gets.
     children: usize,
 }
 
@@ -119,13 +119,13 @@ impl Writer {
         let mut leaf: Vec<&(Vec<u8>, Vec<u8>)> = Vec::new();
         let mut bytes = 16;
         for record in records {
-            let more = 16 + record.0.len() + record.1.len();
-            if !leaf.is_empty() && bytes + more > PAGE_BYTES {
+            let record_bytes = 16 + record.0.len() + record.1.len();
+            if !leaf.is_empty() && bytes + record_bytes > PAGE_BYTES {
                 level.push(self.leaf(&leaf, flags));
                 leaf.clear();
                 bytes = 16;
             }
-            bytes += more;
+            bytes += record_bytes;
             leaf.push(record);
         }
         if !leaf.is_empty() || level.is_empty() {
@@ -144,8 +144,8 @@ impl Writer {
         let mut table = Vec::new();
         let mut data: Vec<u8> = Vec::new();
         for (index, (key, value)) in records.iter().enumerate() {
-            let at = (records.len() - index) * 16 + data.len();
-            for field in [flags, at as u32, key.len() as u32, value.len() as u32] {
+            let offset = (records.len() - index) * 16 + data.len();
+            for field in [flags, offset as u32, key.len() as u32, value.len() as u32] {
                 table.extend(field.to_le_bytes());
             }
             data.extend(key);
@@ -164,8 +164,8 @@ impl Writer {
         let mut table = Vec::new();
         let mut data: Vec<u8> = Vec::new();
         for (index, (key, child)) in children.iter().enumerate() {
-            let at = (children.len() - index) * 16 + data.len();
-            table.extend((at as u32).to_le_bytes());
+            let offset = (children.len() - index) * 16 + data.len();
+            table.extend((offset as u32).to_le_bytes());
             table.extend((key.len() as u32).to_le_bytes());
             table.extend(child);
             data.extend(key);
@@ -199,8 +199,8 @@ impl Writer {
             for field in [root, 0, u64::MAX, high_water, 10 + number, 0] {
                 meta.extend(field.to_le_bytes());
             }
-            let at = number as usize * PAGE_BYTES;
-            self.pages[at..at + meta.len()].copy_from_slice(&meta);
+            let offset = number as usize * PAGE_BYTES;
+            self.pages[offset..offset + meta.len()].copy_from_slice(&meta);
         }
         seal(&mut self.pages);
         self.pages

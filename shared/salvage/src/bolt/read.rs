@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the buckets of a bbolt file. Unlike the page scan, these reads fail at the first damage.
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -47,7 +49,7 @@ impl Bolt {
 
     /// The buckets of the last transaction by name, each with the value that describes it.
     pub fn buckets(&self) -> io::Result<Pairs> {
-        let meta = self.meta.ok_or_else(|| damaged(0))?;
+        let meta = self.meta.ok_or_else(|| damaged_page_error(0))?;
         self.buckets_at(meta.root.root)
     }
 
@@ -56,6 +58,7 @@ impl Bolt {
         self.pairs(&[page.to_le_bytes(), [0; 8]].concat())
     }
 
+    /// Reads a whole bucket into memory. `bucket` is its value in the list of buckets.
     pub fn pairs(&self, bucket: &[u8]) -> io::Result<Pairs> {
         let mut pairs = Pairs::new();
         self.visit(bucket, &mut |key, value| {
@@ -74,7 +77,7 @@ impl Bolt {
             last_key: Vec::new(),
             visit,
         };
-        match BucketHeader::parse(bucket).ok_or_else(|| damaged(0))?.root {
+        match BucketHeader::parse(bucket).ok_or_else(|| damaged_page_error(0))?.root {
             0 => {
                 let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
                 visit_leaf(0, inline, &mut walk.last_key, walk.visit)
@@ -86,7 +89,7 @@ impl Bolt {
 
 /// The page size at which the most pages carry their own number.
 fn likely_page_bytes(source: &FileSource) -> u64 {
-    let headers = |page_bytes: &u64| {
+    let count_headers = |page_bytes: &u64| {
         let pages = source.len() / page_bytes;
         let sample = (2..pages).step_by((pages / SAMPLED_PAGES) as usize | 1);
         let has_header = |page: &u64| {
@@ -97,10 +100,11 @@ fn likely_page_bytes(source: &FileSource) -> u64 {
         sample.filter(has_header).count()
     };
     let usual = u64::from(USUAL_PAGE_BYTES);
+    // Try the sizes from 64 KiB down to 4 KiB. The smallest wins a tie.
     (0..=4)
         .rev()
         .map(|shift| usual << shift)
-        .max_by_key(headers)
+        .max_by_key(count_headers)
         .unwrap_or(usual)
 }
 
@@ -118,10 +122,10 @@ impl Walk<'_> {
         let offset = page.saturating_mul(self.page_bytes);
         let header = PageHeader::parse(self.window.read(offset, self.page_bytes as usize)?);
         let header = header.filter(|header| header.id == page && depth < MAX_DEPTH);
-        let header = header.ok_or_else(|| damaged(page))?;
+        let header = header.ok_or_else(|| damaged_page_error(page))?;
         let bytes = (u64::from(header.overflow) + 1) * self.page_bytes;
         if bytes > self.bytes_left.min(MAX_NODE_BYTES) {
-            return Err(damaged(page));
+            return Err(damaged_page_error(page));
         }
         self.bytes_left -= bytes;
         let node = self.window.read(offset, bytes as usize)?;
@@ -129,11 +133,11 @@ impl Walk<'_> {
             return visit_leaf(page, node, &mut self.last_key, self.visit);
         }
         if misplaced_element(node, header.count).is_some() {
-            return Err(damaged(page));
+            return Err(damaged_page_error(page));
         }
         let children = (0..header.count).map(|index| BranchElement::parse(node, index));
         let children: Option<Vec<_>> = children.collect();
-        for element in children.ok_or_else(|| damaged(page))? {
+        for element in children.ok_or_else(|| damaged_page_error(page))? {
             self.page(element.child, depth + 1)?;
         }
         Ok(())
@@ -144,12 +148,12 @@ fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) 
     let header = PageHeader::parse(node).filter(|header| {
         header.kind() == PageKind::Leaf && misplaced_element(node, header.count).is_none()
     });
-    for index in 0..header.ok_or_else(|| damaged(page))?.count {
-        let element = LeafElement::parse(node, index).ok_or_else(|| damaged(page))?;
-        let record = element.record(node).ok_or_else(|| damaged(page))?;
+    for index in 0..header.ok_or_else(|| damaged_page_error(page))?.count {
+        let element = LeafElement::parse(node, index).ok_or_else(|| damaged_page_error(page))?;
+        let record = element.record(node).ok_or_else(|| damaged_page_error(page))?;
         let (key, value) = record.split_at(element.key_bytes as usize);
         if key <= last_key.as_slice() {
-            return Err(damaged(page));
+            return Err(damaged_page_error(page));
         }
         key.clone_into(last_key);
         visit(key, value)?;
@@ -157,7 +161,7 @@ fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) 
     Ok(())
 }
 
-fn damaged(page: u64) -> io::Error {
+fn damaged_page_error(page: u64) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
         format!("page {page} is damaged"),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds a new bbolt file from sorted records, writing each tree from its leaves up.
+
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
 
@@ -66,7 +68,7 @@ impl<'a> BoltWriter<'a> {
             let page = bucket.leaf.encode(0, PageKind::Leaf, false)?;
             [&[0; BucketHeader::BYTES][..], &page].concat()
         } else {
-            [bucket.root()?.to_le_bytes(), [0; 8]].concat()
+            [bucket.finish_tree()?.to_le_bytes(), [0; 8]].concat()
         };
         self.buckets.insert(name.to_vec(), value);
         Ok(())
@@ -81,7 +83,7 @@ impl<'a> BoltWriter<'a> {
         let buckets = std::mem::take(&mut self.buckets);
         let mut list = BucketWriter::new(&mut self, true);
         list.put_all(&buckets)?;
-        let root = list.root()?;
+        let root = list.finish_tree()?;
         self.out.seek(SeekFrom::Start(0))?;
         for page in 0..2 {
             let meta = Meta {
@@ -148,7 +150,7 @@ impl<'w, 'a> BucketWriter<'w, 'a> {
     }
 
     /// Writes the last leaf and all branches, and returns the root page.
-    fn root(mut self) -> io::Result<u64> {
+    fn finish_tree(mut self) -> io::Result<u64> {
         self.write_leaf()?;
         let mut level = self.children;
         loop {
@@ -175,32 +177,32 @@ impl Node {
 
     /// Whether an element with this much data would need a further page.
     fn is_full(&self, data_bytes: usize) -> bool {
-        let room = self.bytes().next_multiple_of(PAGE_BYTES) - self.bytes();
-        self.elements.len() >= MIN_ELEMENTS && LeafElement::BYTES + data_bytes > room
+        let free_bytes = self.bytes().next_multiple_of(PAGE_BYTES) - self.bytes();
+        self.elements.len() >= MIN_ELEMENTS && LeafElement::BYTES + data_bytes > free_bytes
     }
 
-    fn push(&mut self, key: &[u8], value: &[u8], last_field: u64) {
-        self.elements.push((self.data.len(), key.len(), last_field));
+    fn push(&mut self, key: &[u8], value: &[u8], value_bytes_or_child: u64) {
+        self.elements.push((self.data.len(), key.len(), value_bytes_or_child));
         self.data.extend_from_slice(key);
         self.data.extend_from_slice(value);
     }
 
     fn encode(&self, page: u64, kind: PageKind, holds_buckets: bool) -> io::Result<Vec<u8>> {
-        let word = |number: usize| u32::try_from(number).map_err(io::Error::other);
+        let to_u32 = |number: usize| u32::try_from(number).map_err(io::Error::other);
         let count = u16::try_from(self.elements.len()).map_err(io::Error::other)?;
-        let overflow = word(self.bytes().div_ceil(PAGE_BYTES) - 1)?;
+        let overflow = to_u32(self.bytes().div_ceil(PAGE_BYTES) - 1)?;
         let mut bytes = PageHeader::encode(page, kind, count, overflow);
         bytes.reserve(self.bytes().next_multiple_of(PAGE_BYTES));
-        for (index, &(at, key_bytes, last_field)) in self.elements.iter().enumerate() {
-            let distance = word((self.elements.len() - index) * LeafElement::BYTES + at)?;
+        for (index, &(data_offset, key_bytes, value_bytes_or_child)) in self.elements.iter().enumerate() {
+            let distance = to_u32((self.elements.len() - index) * LeafElement::BYTES + data_offset)?;
             if kind == PageKind::Leaf {
-                let (flags, value_bytes) = (holds_buckets.into(), word(last_field as usize)?);
-                let fields = [flags, distance, word(key_bytes)?, value_bytes];
+                let (flags, value_bytes) = (holds_buckets.into(), to_u32(value_bytes_or_child as usize)?);
+                let fields = [flags, distance, to_u32(key_bytes)?, value_bytes];
                 bytes.extend_from_slice(fields.map(u32::to_le_bytes).as_flattened());
             } else {
-                let fields = [distance, word(key_bytes)?];
+                let fields = [distance, to_u32(key_bytes)?];
                 bytes.extend_from_slice(fields.map(u32::to_le_bytes).as_flattened());
-                bytes.extend_from_slice(&last_field.to_le_bytes());
+                bytes.extend_from_slice(&value_bytes_or_child.to_le_bytes());
             }
         }
         bytes.extend_from_slice(&self.data);

@@ -1,20 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The assertions that every report must pass, whatever the input.
+
 use cli::output::Style;
 use db_report::{DbReport, FilesKind, FilesReport, Severity, Verdict, render, render_json};
 
-/// Faults told in full are capped.
-const MOST_FAULTS: usize = 1100;
+/// A report lists up to 1,000 faults of the walk, and can add a few afterwards.
+const MAX_FAULTS: usize = 1100;
 
-/// Holds a report on any files against what a user relies on.
-pub fn of_files(report: &FilesReport) {
+/// Asserts that a report is consistent and renders as printable text and valid JSON.
+pub fn assert_valid_report(report: &FilesReport) {
     if let Some(database) = &report.database {
-        of_verdict(database);
+        assert_verdict_matches_faults(database);
     }
     let text = render(report);
     assert!(text.contains(report.verdict.word()));
     assert_printable(&text);
-    // It is long and takes most of the time, so not of each.
+    // Rendering JSON takes most of the time, so check only about one report in eight.
     if text.len().is_multiple_of(8) {
         let json = render_json(report);
         assert_printable(&json);
@@ -22,9 +24,9 @@ pub fn of_files(report: &FilesReport) {
     }
 }
 
-/// The same for a database alone.
-pub fn of_database(report: DbReport) {
-    of_files(&FilesReport {
+/// Applies [`assert_valid_report`] to the report on a single database.
+pub fn assert_valid_database_report(report: DbReport) {
+    assert_valid_report(&FilesReport {
         path: "db".to_owned(),
         changed: Vec::new(),
         files: FilesKind::Database,
@@ -36,8 +38,8 @@ pub fn of_database(report: DbReport) {
     });
 }
 
-fn of_verdict(report: &DbReport) {
-    assert!(report.faults.len() <= MOST_FAULTS);
+fn assert_verdict_matches_faults(report: &DbReport) {
+    assert!(report.faults.len() <= MAX_FAULTS);
     let is_damaged = report
         .faults
         .iter()
@@ -48,16 +50,17 @@ fn of_verdict(report: &DbReport) {
     }
 }
 
-/// Fails when a text could steer a terminal by anything but our own styles.
+/// Asserts that `text` has no control or bidirectional characters, apart from newlines and our
+/// styles.
 pub fn assert_printable(text: &str) {
-    let found = unstyled(text).chars().find(|&c| {
+    let found = strip_styles(text).chars().find(|&c| {
         (c.is_control() && c != '\n')
             || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
     });
     assert_eq!(found, None, "{text:?}");
 }
 
-fn unstyled(text: &str) -> String {
+fn strip_styles(text: &str) -> String {
     let styles = [
         Style::Good,
         Style::Warning,

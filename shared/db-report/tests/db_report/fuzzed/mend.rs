@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Makes checksums fit again, for a mutation that breaks one ends at it and never gets deeper.
+//! Recomputes the checksums of mutated input, which the readers would otherwise reject at once.
 
 use std::hash::Hasher as _;
 
@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 const PAGE_BYTES: usize = 4096;
 
-/// Both meta pages of a database.
+/// Repairs the checksums of both meta pages.
 pub fn database(bytes: &[u8]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for meta in [0, PAGE_BYTES] {
@@ -21,7 +21,7 @@ pub fn database(bytes: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The sha256 behind the pages of a snapshot.
+/// Repairs the meta pages, and appends the SHA-256 trailer.
 pub fn snapshot(bytes: &[u8]) -> Vec<u8> {
     let whole = bytes.len() / 512 * 512;
     let mut bytes = database(&bytes[..whole]);
@@ -30,37 +30,37 @@ pub fn snapshot(bytes: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The checksum of a raft snapshot (`snappb.Snapshot`).
+/// Repairs the checksum of a raft snapshot (`snappb.Snapshot`).
 pub fn raft_snapshot(bytes: &[u8]) -> Vec<u8> {
     let data = fields(bytes)
         .and_then(|fields| fields.data)
         .unwrap_or_else(|| bytes.to_vec());
-    let mut mended = vec![8];
-    varint(&mut mended, u64::from(crc32c::crc32c(&data)));
-    mended.push(18);
-    varint(&mut mended, data.len() as u64);
-    mended.extend(data);
-    mended
+    let mut repaired = vec![8];
+    push_varint(&mut repaired, u64::from(crc32c::crc32c(&data)));
+    repaired.push(18);
+    push_varint(&mut repaired, data.len() as u64);
+    repaired.extend(data);
+    repaired
 }
 
-/// The chain of checksums through the records of a segment; `crc` is what the one before ended
-/// with, and becomes what this one ends with. From the first frame on that is none, all is left.
+/// Repairs the running checksum of a WAL segment. `crc` carries it from one segment to the next.
+/// The bytes from the first invalid frame on are copied unchanged.
 pub fn segment(bytes: &[u8], crc: &mut u32) -> Vec<u8> {
-    let mut mended = Vec::new();
+    let mut repaired = Vec::new();
     let mut rest = bytes;
-    while let Some((record, next)) = frame(rest) {
+    while let Some((record, next)) = parse_frame(rest) {
         rest = next;
-        // A record of kind 4 tells the checksum so far.
+        // A record of kind 4 only states the running checksum.
         if record.number != 4 {
             *crc = crc32c::crc32c_append(*crc, record.data.as_deref().unwrap_or_default());
         }
         let mut body = vec![8];
-        varint(&mut body, record.number);
+        push_varint(&mut body, record.number);
         body.push(16);
-        varint(&mut body, u64::from(*crc));
+        push_varint(&mut body, u64::from(*crc));
         if let Some(data) = record.data {
             body.push(26);
-            varint(&mut body, data.len() as u64);
+            push_varint(&mut body, data.len() as u64);
             body.extend(data);
         }
         let padding = (8 - body.len() % 8) % 8;
@@ -68,21 +68,21 @@ pub fn segment(bytes: &[u8], crc: &mut u32) -> Vec<u8> {
         if padding > 0 {
             length |= (0x80 | padding as u64) << 56;
         }
-        mended.extend(length.to_le_bytes());
-        mended.extend(body);
-        mended.resize(mended.len() + padding, 0);
+        repaired.extend(length.to_le_bytes());
+        repaired.extend(body);
+        repaired.resize(repaired.len() + padding, 0);
     }
-    mended.extend(rest);
-    mended
+    repaired.extend(rest);
+    repaired
 }
 
-/// What `walpb.Record` and `snappb.Snapshot` are made of.
+/// The first field and the data of a `walpb.Record` or `snappb.Snapshot`.
 struct Fields {
     number: u64,
     data: Option<Vec<u8>>,
 }
 
-fn frame(bytes: &[u8]) -> Option<(Fields, &[u8])> {
+fn parse_frame(bytes: &[u8]) -> Option<(Fields, &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<8>()?;
     let length = u64::from_le_bytes(*length);
     if length == 0 {
@@ -133,7 +133,7 @@ fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
-fn varint(bytes: &mut Vec<u8>, mut number: u64) {
+fn push_varint(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number as u8 | 0x80);
         number >>= 7;

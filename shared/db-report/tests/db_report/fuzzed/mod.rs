@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the fuzzer throws at the readers and what it demands of them. The fuzzer (`fuzz/`) and
-//! the tests that replay its corpus run this same code.
+//! The fuzz targets and their assertions. The fuzzer (`fuzz/`) and the tests that replay its corpus
+//! share this code.
 
 mod demands;
 mod mend;

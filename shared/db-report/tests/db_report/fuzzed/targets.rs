@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The fuzz targets. Each reads its input both unchanged and with repaired checksums.
+
 use std::fs;
 use std::path::Path;
 
@@ -11,16 +13,16 @@ use salvage::{Options, Replay, STAGED_DATABASE, Salvage};
 
 use super::{demands, mend};
 
-/// A name and what is done with any bytes.
+/// A target's name, and the function that receives the fuzzer's bytes.
 pub type Target = (&'static str, fn(&[u8]));
 
-/// All of them; `fuzz/fuzz_targets` has one file for each.
+/// All targets. `fuzz/fuzz_targets` has one file for each.
 pub const TARGETS: [Target; 6] = [
     ("db", database),
     ("snapshot", snapshot),
     ("wal", wal),
     ("raftsnap", raft_snapshot),
-    ("datadir", |bytes| data_dir(bytes, |path| drop(look(path)))),
+    ("datadir", |bytes| data_dir(bytes, |path| drop(inspect_path(path)))),
     ("salvage", |bytes| data_dir(bytes, rebuild)),
 ];
 
@@ -35,27 +37,27 @@ fn options(threads: usize) -> CheckOptions {
     }
 }
 
-/// Pages in memory, as they are and with heads that count as valid.
+/// Checks the bytes as a database in memory.
 fn database(bytes: &[u8]) {
     let mended = &mend::database(bytes)[..];
-    demands::of_database(check_source(&bytes, options(1), &|_| ()));
+    demands::assert_valid_database_report(check_source(&bytes, options(1), &|_| ()));
     if mended == bytes {
         return;
     }
     let report = check_source(&mended, options(1), &|_| ());
-    // Now and then with two threads, which must come to the same.
+    // For about one input in 16, check that two threads give the same report.
     if mended.iter().fold(0u8, |sum, byte| sum.wrapping_add(*byte)) < 16 {
         assert_eq!(report, check_source(&mended, options(2), &|_| ()));
     }
-    demands::of_database(report);
+    demands::assert_valid_database_report(report);
 }
 
-/// A file with a sha256 at its end, which streams in and is then looked at.
+/// Checks that the streaming verifier and the file check compute the same SHA-256.
 fn snapshot(bytes: &[u8]) {
     for bytes in [bytes.to_vec(), mend::snapshot(bytes)] {
         let mut verifier = SnapshotVerifier::default();
         bytes.chunks(1000).for_each(|chunk| verifier.push(chunk));
-        let report = look_at("snapshot.db", &bytes);
+        let report = inspect_as_file("snapshot.db", &bytes);
         let trailer = report.and_then(|report| report.database?.trailer);
         if let (Some(trailer), Ok(sum)) = (trailer, verifier.finish()) {
             assert_eq!(sum.trailer, trailer);
@@ -66,18 +68,18 @@ fn snapshot(bytes: &[u8]) {
 /// One segment of a log.
 fn wal(bytes: &[u8]) {
     for bytes in [bytes.to_vec(), mend::segment(bytes, &mut 0)] {
-        look_at(SEGMENT, &bytes);
+        inspect_as_file(SEGMENT, &bytes);
         let _ = wal_identity_of(&bytes);
     }
 }
 
 /// One raft snapshot.
 fn raft_snapshot(bytes: &[u8]) {
-    look_at(RAFT_SNAPSHOT, bytes);
-    look_at(RAFT_SNAPSHOT, &mend::raft_snapshot(bytes));
+    inspect_as_file(RAFT_SNAPSHOT, bytes);
+    inspect_as_file(RAFT_SNAPSHOT, &mend::raft_snapshot(bytes));
 }
 
-/// A whole data dir, of pieces `[kind, length of two bytes, content]`.
+/// Builds a data directory from pieces of the form `[kind, two-byte length, content]`.
 fn data_dir(bytes: &[u8], visit: fn(&Path)) {
     for is_mended in [false, true] {
         let dir = tempfile::tempdir().unwrap();
@@ -114,7 +116,7 @@ fn data_dir(bytes: &[u8], visit: fn(&Path)) {
                 4 => (snap.join("0000000000000015.snap.db"), content.to_vec()),
                 _ => (snap.join(name(content)), content.to_vec()),
             };
-            // Not every name is one.
+            // A generated file name may be invalid.
             let _ = fs::write(path, content);
         }
         visit(dir.path());
@@ -129,12 +131,12 @@ fn rebuild(path: &Path) {
     };
     let output = tempfile::tempdir().unwrap();
     for replay in [Replay::Possible, Replay::Impossible] {
-        let choices = Options {
+        let salvage_options = Options {
             replay,
             auth_was_off: true,
         };
-        // A refusal is an answer too.
-        let Ok(mut salvage) = Salvage::read(&[path.to_owned()], choices, &|_| ()) else {
+        // Refusing the input is acceptable.
+        let Ok(mut salvage) = Salvage::read(&[path.to_owned()], salvage_options, &|_| ()) else {
             continue;
         };
         if salvage.needs_replay() {
@@ -149,27 +151,27 @@ fn rebuild(path: &Path) {
     }
 }
 
-/// A name of a file made of any bytes, with an end that is looked at.
+/// Derives a file name from arbitrary bytes, usually with a suffix that the check recognizes.
 fn name(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes.get(..40).unwrap_or(bytes));
     let end = [".snap", ".broken", ".snap.db", ""][bytes.len() % 4];
     format!("{}{end}", text.replace(['/', '\0'], "_"))
 }
 
-fn look_at(name: &str, bytes: &[u8]) -> Option<FilesReport> {
+fn inspect_as_file(name: &str, bytes: &[u8]) -> Option<FilesReport> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join(name);
     fs::write(&path, bytes).unwrap();
-    look(&path)
+    inspect_path(&path)
 }
 
-fn look(path: &Path) -> Option<FilesReport> {
-    let looked = InspectOptions {
+fn inspect_path(path: &Path) -> Option<FilesReport> {
+    let inspect_options = InspectOptions {
         check: options(1),
         wal_dir: None,
     };
-    // An error is an answer too; a panic is none.
-    let report = inspect(path, &looked, &|_| ()).ok()?;
-    demands::of_files(&report);
+    // An error is acceptable, but a panic is not.
+    let report = inspect(path, &inspect_options, &|_| ()).ok()?;
+    demands::assert_valid_report(&report);
     Some(report)
 }
