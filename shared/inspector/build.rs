@@ -32,7 +32,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut embedded = String::from("&[\n");
     for (architecture, triples) in helper::TARGETS {
         // The musl target is listed last. Its binary is smaller and needs no C toolchain.
-        let mut installed = triples.iter().rev().filter(|it| helper::is_installed(it));
+        let mut installed = triples.iter().rev().filter(|triple| helper::is_installed(triple));
         let built = installed.find_map(|triple| {
             let warn = |error: &String| {
                 println!("{error}");
@@ -59,9 +59,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 fn build(triple: &str, target_dir: &Path) -> Result<PathBuf, String> {
-    let outer = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    let outer_flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     // A release is only reproducible without the paths of the machine that built it.
-    let mut flags: Vec<_> = (outer.split('\u{1f}'))
+    let mut flags: Vec<_> = (outer_flags.split('\u{1f}'))
         .filter(|flag| flag.starts_with("--remap-path-prefix="))
         .collect();
     flags.extend([

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The node helper binaries that `build.rs` embeds, one for each architecture.
+
 const EMBEDDED: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
 
 /// A node's processor architecture.
@@ -56,18 +58,18 @@ mod tests {
 
     #[test]
     fn the_program_is_embedded_for_the_machine_that_builds_and_stays_small() {
-        let here = Architecture::from_name(std::env::consts::ARCH).unwrap();
-        let bytes = binary(here).unwrap();
+        let architecture = Architecture::from_name(std::env::consts::ARCH).unwrap();
+        let bytes = binary(architecture).unwrap();
         assert_eq!(&bytes[..4], b"\x7fELF");
         // A ConfigMap holds at most 1 MiB, and binary data is sent as base64.
         assert!(bytes.len() < 800_000, "{} bytes", bytes.len());
     }
 
     #[test]
-    fn it_needs_no_loader_and_no_library() {
+    fn the_helper_is_statically_linked() {
         let bytes = binary(Architecture::from_name(std::env::consts::ARCH).unwrap()).unwrap();
-        let number = |at: usize, length: usize| {
-            bytes[at..at + length]
+        let number = |start: usize, length: usize| {
+            bytes[start..start + length]
                 .iter()
                 .rev()
                 .fold(0_usize, |sum, byte| sum << 8 | usize::from(*byte))

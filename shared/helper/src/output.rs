@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses the node helper's output. Each line is a JSON object whose `did` field gives its type,
+//! which is usually the name of the command.
+
 use std::io::{self, ErrorKind};
 
 use serde::Deserialize;
@@ -194,6 +197,7 @@ pub enum Outcome {
 #[error("the helper binary printed an unexpected line: {0:?}")]
 pub struct UnexpectedLine(pub String);
 
+/// The fields that tell a success from a failure, and describe the failure.
 #[derive(Deserialize)]
 struct Envelope {
     did: String,
@@ -223,8 +227,8 @@ pub fn parse(text: &str) -> Result<Vec<Outcome>, UnexpectedLine> {
 }
 
 fn parse_line(line: &str) -> Result<Outcome, UnexpectedLine> {
-    let bad = || UnexpectedLine(line.chars().take(200).collect());
-    let envelope: Envelope = serde_json::from_str(line).map_err(|_| bad())?;
+    let unexpected = || UnexpectedLine(line.chars().take(200).collect());
+    let envelope: Envelope = serde_json::from_str(line).map_err(|_| unexpected())?;
     if envelope.did == "usage" {
         return Ok(Outcome::Usage);
     }
@@ -241,7 +245,7 @@ fn parse_line(line: &str) -> Result<Outcome, UnexpectedLine> {
             held_by_another: envelope.held_by_another,
         });
     }
-    serde_json::from_str(line).map_err(|_| bad())
+    serde_json::from_str(line).map_err(|_| unexpected())
 }
 
 /// Joins the chunks that `read` or `head` printed for `path`. Returns `None` if the file is absent
@@ -250,7 +254,7 @@ pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     for outcome in outcomes {
         match outcome {
-            Outcome::Part { path: of, hex } if of == path => {
+            Outcome::Part { path: chunk_path, hex } if chunk_path == path => {
                 let digits = hex.as_bytes();
                 for pair in digits.chunks(2) {
                     let text = std::str::from_utf8(pair).ok()?;
@@ -258,15 +262,15 @@ pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
                 }
             }
             Outcome::Read {
-                path: of,
+                path: chunk_path,
                 bytes,
                 absent: false,
             }
             | Outcome::Head {
-                path: of,
+                path: chunk_path,
                 bytes,
                 absent: false,
-            } if of == path => {
+            } if chunk_path == path => {
                 return (u64::try_from(content.len()) == Ok(*bytes)).then_some(content);
             }
             _ => {}

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Encodes a command for the node helper's agent. [`crate::frames`] describes the protocol.
+
 use crate::frames::{MAX_ARGUMENTS, MAX_PAYLOAD};
 
 /// Encodes the arguments of a start frame. Returns `None` if there are too many or one contains a NUL.

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Chooses between the embedded node helper and one that the user supplies.
+
 use std::path::PathBuf;
 
 use crate::embedded::{Architecture, binary};
 
-/// Selects the helper binary.
 #[derive(Clone, Debug, Default)]
 pub struct HelperSource {
     /// `--helper-binary`, which overrides the embedded helper.

@@ -14,7 +14,7 @@ pub const HEADER_BYTES: u64 = 20;
 
 /// The inspector for the architecture of the program that starts with `header`, if this build has one.
 pub fn binary_like(header: &[u8]) -> Option<Vec<u8>> {
-    // The field `e_machine`.
+    // Bytes 18 and 19 are the little-endian field `e_machine`: EM_X86_64 is 62, EM_AARCH64 is 183.
     let architecture = match header.get(18..20)? {
         [62, 0] => "x86_64",
         [183, 0] => "aarch64",
@@ -35,8 +35,8 @@ mod tests {
     #[test]
     fn only_a_known_architecture_has_an_inspector() {
         let mut header = [0; HEADER_BYTES as usize];
-        let mut own = std::fs::File::open("/proc/self/exe").unwrap();
-        own.read_exact(&mut header).unwrap();
+        let mut executable = std::fs::File::open("/proc/self/exe").unwrap();
+        executable.read_exact(&mut header).unwrap();
         assert_eq!(binary_like(&header).unwrap()[18..20], header[18..]);
 
         assert_eq!(binary_like(&header[..19]), None);

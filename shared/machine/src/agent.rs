@@ -27,7 +27,7 @@ pub(super) struct RemoteProcess {
 
 struct Channels {
     /// One permit for each unused channel. Closed when the connection is lost.
-    free: Semaphore,
+    free_slots: Semaphore,
     open: Mutex<BTreeMap<u8, Channel>>,
 }
 
@@ -51,7 +51,7 @@ impl Agent {
     ) -> Self {
         let (outgoing, mut queue) = mpsc::unbounded_channel::<Vec<u8>>();
         let channels = Arc::new(Channels {
-            free: Semaphore::new(CHANNELS),
+            free_slots: Semaphore::new(CHANNELS),
             open: Mutex::default(),
         });
         let shared = Arc::clone(&channels);
@@ -69,19 +69,19 @@ impl Agent {
                 _ = send => {}
                 _ = shared.receive(reader) => {}
             }
-            shared.free.close();
+            shared.free_slots.close();
             shared.open().clear();
         });
         Self { outgoing, channels }
     }
 
     pub fn is_connected(&self) -> bool {
-        !self.channels.free.is_closed()
+        !self.channels.free_slots.is_closed()
     }
 
     /// Starts the node helper with encoded arguments. Returns `None` if the connection is lost.
     pub async fn start(&self, arguments: &[u8]) -> Option<RemoteProcess> {
-        self.channels.free.acquire().await.ok()?.forget();
+        self.channels.free_slots.acquire().await.ok()?.forget();
         let (incoming, mut received) = mpsc::unbounded_channel();
         let window = Arc::new(Semaphore::new(INPUT_WINDOW));
         let mut open = self.channels.open();
@@ -136,7 +136,7 @@ impl Agent {
             };
             let code = tokio::select! { code = input => code, code = output => code };
             channels.open().remove(&id);
-            channels.free.add_permits(1);
+            channels.free_slots.add_permits(1);
             code
         });
         Some(RemoteProcess {

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The [`Machine`] trait, which gives the same access to a local and a remote node. The *node helper*
+//! that it runs is the static binary in `shared/helper`.
+
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -72,7 +75,7 @@ impl dyn Machine + '_ {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// The helper has no resolver, so the node's own is asked.
+    /// Resolves a host name on the machine with `getent`, because the helper has no resolver.
     pub async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
@@ -139,17 +142,17 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Whether it is a regular file.
+    /// Whether the file type (`S_IFMT`) is that of a regular file (`S_IFREG`).
     pub fn is_file(&self) -> bool {
         self.mode & 0o170_000 == 0o100_000
     }
 
-    /// When it was last written, by the machine's clock.
+    /// When the file was last written, by the machine's clock.
     pub fn modified(&self) -> Timestamp {
         Timestamp::new(self.modified_seconds, self.modified_nanoseconds).unwrap_or_default()
     }
 
-    /// When it was last created, written or renamed, rounded down to the second.
+    /// When the file was last created, written or renamed, rounded down to the second.
     pub fn changed(&self) -> Timestamp {
         Timestamp::from_second(self.changed_seconds).unwrap_or_default()
     }
@@ -158,7 +161,7 @@ impl Metadata {
 /// The result of a finished process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandOutput {
-    /// `None` if it was killed, in which case the output may be incomplete.
+    /// `None` if the process was killed, in which case the output may be incomplete.
     pub code: Option<i32>,
     pub stdout: Vec<u8>,
     pub stderr: Vec<u8>,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`Machine`] for the local host.
+
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::fd::AsRawFd as _;
@@ -48,7 +50,7 @@ impl LocalMachine {
     }
 
     /// Prepares to run the helper from memory, because every directory may be read-only or `noexec`.
-    async fn helper(&self, arguments: &[&str]) -> io::Result<Command> {
+    async fn helper_command(&self, arguments: &[&str]) -> io::Result<Command> {
         let load = async || {
             let binary = self.source.program(std::env::consts::ARCH);
             // Kernels before 6.3 reject EXEC. Later ones can require it (vm.memfd_noexec).
@@ -145,11 +147,11 @@ impl Machine for LocalMachine {
         let mut stdin = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
         stdin.write_all(input)?;
         stdin.rewind()?;
-        output(self.helper(arguments).await?.stdin(stdin)).await
+        output(self.helper_command(arguments).await?.stdin(stdin)).await
     }
 
     async fn detach_helper(&self, arguments: &[&str]) -> io::Result<String> {
-        let mut command = self.helper(arguments).await?;
+        let mut command = self.helper_command(arguments).await?;
         // A process group of its own keeps Ctrl-C away from it.
         command.process_group(0);
         command.stdin(Stdio::null()).stderr(Stdio::null());

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`Machine`] for a remote node. Each call becomes a command of the node helper, which
+//! runs there as an *agent*: a process that serves many commands over one stream.
+
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -38,14 +41,14 @@ impl RemoteMachine {
         }
     }
 
-    fn lost(&self) -> io::Error {
+    fn connection_lost_error(&self) -> io::Error {
         let message = format!("the connection to {} was lost", self.name);
         io::Error::new(ErrorKind::ConnectionAborted, message)
     }
 
     async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
         let encoded = node_helper::arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
-        self.agent.start(&encoded).await.ok_or_else(|| self.lost())
+        self.agent.start(&encoded).await.ok_or_else(|| self.connection_lost_error())
     }
 
     async fn output(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
@@ -57,7 +60,7 @@ impl RemoteMachine {
         while let Some(bytes) = process.stderr.recv().await {
             output.stderr.extend(bytes);
         }
-        let code = process.exit.await?.ok_or_else(|| self.lost())?;
+        let code = process.exit.await?.ok_or_else(|| self.connection_lost_error())?;
         output.code = i32::try_from(code).ok().filter(|_| code != frames::KILLED);
         Ok(output)
     }
@@ -75,7 +78,7 @@ impl RemoteMachine {
             "the node helper cannot execute itself, which it must do to lock the database: {}. \
              Check whether a policy on the node forbids it, for example with \
              `systemctl status fapolicyd`",
-            failure(&output.stderr)
+            parse_failure(&output.stderr)
         )))
     }
 
@@ -83,11 +86,11 @@ impl RemoteMachine {
         let output = self.output(arguments, &[]).await?;
         match output.code {
             Some(0) => Ok(output.stdout),
-            _ => Err(failure(&output.stderr)),
+            _ => Err(parse_failure(&output.stderr)),
         }
     }
 
-    async fn names(&self, arguments: &[&str]) -> io::Result<Vec<String>> {
+    async fn query_names(&self, arguments: &[&str]) -> io::Result<Vec<String>> {
         let bytes = self.query(arguments).await?;
         let text = String::from_utf8_lossy(&bytes);
         Ok(text.split_terminator('\0').map(str::to_owned).collect())
@@ -99,7 +102,7 @@ impl RemoteMachine {
         self.check_connection()?;
         match node_helper::parse(&String::from_utf8_lossy(&line)).as_deref() {
             Ok([Outcome::Connect { .. }]) => Ok(Box::new(process.stdio)),
-            _ => Err(failure(&line)),
+            _ => Err(parse_failure(&line)),
         }
     }
 }
@@ -117,7 +120,7 @@ impl Machine for RemoteMachine {
     fn check_connection(&self) -> io::Result<()> {
         match self.agent.is_connected() {
             true => Ok(()),
-            false => Err(self.lost()),
+            false => Err(self.connection_lost_error()),
         }
     }
 
@@ -132,7 +135,7 @@ impl Machine for RemoteMachine {
     }
 
     async fn list(&self, directory: &str) -> io::Result<Vec<String>> {
-        let mut names = self.names(&["list", directory]).await?;
+        let mut names = self.query_names(&["list", directory]).await?;
         names.sort();
         Ok(names)
     }
@@ -142,7 +145,7 @@ impl Machine for RemoteMachine {
     }
 
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
-        let names = self.names(&[&["processes"], programs].concat()).await?;
+        let names = self.query_names(&[&["processes"], programs].concat()).await?;
         let mut ids: Vec<u32> = names.iter().filter_map(|id| id.parse().ok()).collect();
         ids.sort_unstable();
         Ok(ids)
@@ -160,14 +163,14 @@ impl Machine for RemoteMachine {
             Socket::Tcp(host, port) => (host, port.to_string()),
         };
         // The standard library's wording, by which callers recognize a DNS failure.
-        let mut last = io::Error::other(format!("failed to lookup address on {}", self.name));
+        let mut last_error = io::Error::other(format!("failed to lookup address on {}", self.name));
         for address in <dyn Machine>::resolve(self, host).await? {
             match self.dial(&["connect", &address.to_string(), &port]).await {
                 Ok(stream) => return Ok(stream),
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 
     async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
@@ -189,7 +192,7 @@ impl Machine for RemoteMachine {
 }
 
 /// Parses the error that the helper reported on stderr.
-fn failure(stderr: &[u8]) -> io::Error {
+fn parse_failure(stderr: &[u8]) -> io::Error {
     match node_helper::parse(&String::from_utf8_lossy(stderr)).as_deref() {
         Ok([Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
         _ => io::Error::other("the node helper was killed"),

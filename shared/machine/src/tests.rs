@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Both implementations must give the same answers. The agent runs as a child process here;
-//! `tests/etcd_ssh` covers ssh and sudo.
+//! Tests that the local and the remote [`Machine`] give the same answers. The agent runs as a child
+//! process here; `tests/etcd_ssh` covers ssh and sudo.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
@@ -44,7 +44,7 @@ async fn machines() -> [Box<dyn Machine>; 2] {
 }
 
 /// Larger than both flow-control windows.
-fn large() -> Vec<u8> {
+fn large_payload() -> Vec<u8> {
     (0..=250).collect::<Vec<u8>>().repeat(20_000)
 }
 
@@ -60,8 +60,8 @@ async fn files_are_written_listed_and_read() {
             ErrorKind::NotFound
         );
         let write = ["write", &file, "--from", HELPER_INPUT];
-        machine.run_helper(&write, &large()).await.unwrap();
-        assert!(machine.read_range(&link, 0, u64::MAX).await.unwrap() == large());
+        machine.run_helper(&write, &large_payload()).await.unwrap();
+        assert!(machine.read_range(&link, 0, u64::MAX).await.unwrap() == large_payload());
         assert_eq!(machine.list(&root).await.unwrap(), ["a file", "link"]);
         assert_eq!(machine.real_path(&link).await.unwrap(), file);
         let metadata = machine.metadata(&link).await.unwrap();
@@ -100,14 +100,14 @@ async fn a_connection_that_is_not_read_does_not_block_the_others() {
         let socket = Socket::Tcp("localhost", tcp.local_addr().unwrap().port());
         let mut stalled = machine.connect(socket).await.unwrap();
         let (mut server, _) = tcp.accept().await.unwrap();
-        tokio::spawn(async move { server.write_all(&large()).await });
+        tokio::spawn(async move { server.write_all(&large_payload()).await });
 
         let directory = tempfile::tempdir().unwrap();
         let path = format!("{}/socket", directory.path().display());
         let unix = UnixListener::bind(&path).unwrap();
         let mut client = machine.connect(Socket::Unix(&path)).await.unwrap();
         let (mut server, _) = unix.accept().await.unwrap();
-        let (sent, mut received) = (large(), vec![0; large().len()]);
+        let (sent, mut received) = (large_payload(), vec![0; large_payload().len()]);
         tokio::try_join!(client.write_all(&sent), server.read_exact(&mut received)).unwrap();
         assert!(received == sent);
 

@@ -8,9 +8,9 @@ use diagnosis::model::EtcdConfig;
 
 use super::NewStart;
 
-/// Settings that must be removed for a new start. `force-new-cluster` would create a single-member
+/// Settings that must be removed before a member joins. `force-new-cluster` would create a single-member
 /// cluster at the next restart, and discovery would bootstrap again.
-const FORBIDDEN: [&str; 8] = [
+const FORBIDDEN_FLAGS: [&str; 8] = [
     "force-new-cluster",
     "discovery",
     "discovery-config",
@@ -40,11 +40,11 @@ pub struct CommandLine {
 impl CommandLine {
     fn check_editable(&self) -> Result<(), ShellCommand> {
         let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
-        let of_shell = script(&all);
+        let inline_script = shell_script(&all);
         let mut scripts = all
             .iter()
             .filter(|word| word.contains(" --") || word.contains("etcd -"))
-            .chain(&of_shell);
+            .chain(&inline_script);
         if let Some(word) = scripts.next() {
             return Err(ShellCommand {
                 word: word.chars().take(40).collect(),
@@ -60,25 +60,25 @@ impl CommandLine {
     }
 
     /// Applies the new settings. Fails if etcd is started by a shell script.
-    pub fn change(&mut self, new: &NewStart) -> Result<(), ShellCommand> {
+    pub fn change(&mut self, join: &NewStart) -> Result<(), ShellCommand> {
         self.check_editable()?;
-        for flag in &new.removed {
-            remove(&mut self.entrypoint, flag);
-            remove(&mut self.command, flag);
-            let variable = variable(flag);
+        for flag in &join.removed {
+            remove_flag(&mut self.entrypoint, flag);
+            remove_flag(&mut self.command, flag);
+            let variable = variable_name(flag);
             self.environment
                 .retain(|pair| !pair.starts_with(&format!("{variable}=")));
         }
-        self.set("initial-cluster", &new.initial_cluster);
+        self.set("initial-cluster", &join.initial_cluster);
         self.set("initial-cluster-state", "existing");
         Ok(())
     }
 
     /// Updates or adds a flag or variable.
     fn set(&mut self, flag: &str, value: &str) {
-        let mut found = set(&mut self.entrypoint, flag, value);
-        found |= set(&mut self.command, flag, value);
-        let prefix = format!("{}=", variable(flag));
+        let mut found = update_flag(&mut self.entrypoint, flag, value);
+        found |= update_flag(&mut self.command, flag, value);
+        let prefix = format!("{}=", variable_name(flag));
         for pair in &mut self.environment {
             if pair.starts_with(&prefix) {
                 *pair = format!("{prefix}{value}");
@@ -89,8 +89,8 @@ impl CommandLine {
             return;
         }
         let words = || self.entrypoint.iter().chain(&self.command);
-        let by_flags = words().any(|word| is_flag(word));
-        if by_flags
+        let uses_flags = words().any(|word| is_flag(word));
+        if uses_flags
             || self
                 .environment
                 .iter()
@@ -104,7 +104,7 @@ impl CommandLine {
 }
 
 /// The script of `sh -c`, unless it passes its arguments on. Otherwise etcd would not see added flags.
-fn script<'a>(words: &[&'a String]) -> Option<&'a String> {
+fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
     const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "ksh"];
     let shell = words.iter().position(|word| {
         let program = word.rsplit('/').next();
@@ -120,31 +120,31 @@ fn script<'a>(words: &[&'a String]) -> Option<&'a String> {
     (!script.contains("$@") && !script.contains("$*")).then_some(*script)
 }
 
-/// Whether the settings are already those of the new start.
-pub fn is_new(settings: &BTreeMap<String, String>, new: &NewStart) -> bool {
-    let parts = |text: &str| {
-        let mut parts: Vec<String> = text.split(',').map(|part| part.trim().to_owned()).collect();
-        parts.sort();
-        parts
+/// Whether `settings` already make etcd join the existing cluster, with the members in `join`.
+pub fn is_new(settings: &BTreeMap<String, String>, join: &NewStart) -> bool {
+    let sorted_members = |text: &str| {
+        let mut sorted_members: Vec<String> = text.split(',').map(|part| part.trim().to_owned()).collect();
+        sorted_members.sort();
+        sorted_members
     };
     settings.get("initial-cluster-state").map(String::as_str) == Some("existing")
         && settings
             .get("initial-cluster")
-            .is_some_and(|list| parts(list) == parts(&new.initial_cluster))
-        && !FORBIDDEN.iter().any(|flag| is_set(settings, flag))
+            .is_some_and(|list| sorted_members(list) == sorted_members(&join.initial_cluster))
+        && !FORBIDDEN_FLAGS.iter().any(|flag| is_in_effect(settings, flag))
 }
 
-/// The current settings that must be removed for a new start.
+/// The current settings that must be removed before a member joins.
 pub fn forbidden(config: &EtcdConfig) -> Vec<String> {
-    FORBIDDEN
+    FORBIDDEN_FLAGS
         .iter()
-        .filter(|flag| is_set(&config.flags, flag))
+        .filter(|flag| is_in_effect(&config.flags, flag))
         .map(|flag| (*flag).to_owned())
         .collect()
 }
 
 /// Whether a forbidden setting is present and has an effect.
-fn is_set(settings: &BTreeMap<String, String>, flag: &str) -> bool {
+fn is_in_effect(settings: &BTreeMap<String, String>, flag: &str) -> bool {
     settings.get(flag).is_some_and(|value| match flag {
         "force-new-cluster" => matches!(
             value.as_str(),
@@ -157,7 +157,7 @@ fn is_set(settings: &BTreeMap<String, String>, flag: &str) -> bool {
 }
 
 /// `ETCD_INITIAL_CLUSTER` for `initial-cluster`.
-fn variable(flag: &str) -> String {
+fn variable_name(flag: &str) -> String {
     format!("ETCD_{}", flag.to_ascii_uppercase().replace('-', "_"))
 }
 
@@ -174,29 +174,30 @@ pub(crate) fn flag_of(word: &str) -> Option<(&str, Option<&str>)> {
     })
 }
 
-fn set(words: &mut [String], flag: &str, value: &str) -> bool {
+/// Replaces the value wherever `flag` occurs. Returns whether it was found.
+fn update_flag(words: &mut [String], flag: &str, value: &str) -> bool {
     let mut found = false;
-    let mut at = 0;
-    while at < words.len() {
-        let (inline, matches) = match words.get(at).and_then(|word| flag_of(word)) {
+    let mut index = 0;
+    while index < words.len() {
+        let (inline, matches) = match words.get(index).and_then(|word| flag_of(word)) {
             Some((name, inline)) => (inline.is_some(), name == flag),
             None => (false, false),
         };
         if matches && inline {
-            if let Some(word) = words.get_mut(at) {
+            if let Some(word) = words.get_mut(index) {
                 *word = format!("--{flag}={value}");
             }
             found = true;
-        } else if matches && let Some(next) = words.get_mut(at + 1) {
+        } else if matches && let Some(next) = words.get_mut(index + 1) {
             *next = value.to_owned();
             found = true;
         }
-        at += 1;
+        index += 1;
     }
     found
 }
 
-fn remove(words: &mut Vec<String>, flag: &str) {
+fn remove_flag(words: &mut Vec<String>, flag: &str) {
     let mut kept = Vec::new();
     let mut all = std::mem::take(words).into_iter().peekable();
     while let Some(word) = all.next() {
@@ -217,7 +218,7 @@ fn remove(words: &mut Vec<String>, flag: &str) {
 mod tests {
     use super::*;
 
-    fn new() -> NewStart {
+    fn join_settings() -> NewStart {
         NewStart {
             initial_cluster: "a=https://1:2380,b=https://2:2380".to_owned(),
             removed: Vec::new(),
@@ -225,24 +226,24 @@ mod tests {
     }
 
     #[test]
-    fn what_a_shells_script_would_not_hand_on_is_not_changed() {
-        let of = |words: &[&str]| {
+    fn a_shell_script_is_editable_only_if_it_forwards_its_arguments() {
+        let is_editable = |words: &[&str]| {
             let mut words = CommandLine {
                 entrypoint: words.iter().map(|word| (*word).to_owned()).collect(),
                 ..CommandLine::default()
             };
-            words.change(&new()).is_ok()
+            words.change(&join_settings()).is_ok()
         };
-        assert!(of(&["etcd", "--name=a"]));
-        assert!(!of(&["/bin/sh", "-c", "exec etcd --name=a"]));
-        assert!(!of(&["/bin/sh", "-ec", "/start-etcd"]));
-        assert!(!of(&["tini", "sh", "-e", "-c", "/start-etcd", "--name=a"]));
-        assert!(of(&["sh", "-c", "exec etcd \"$@\"", "etcd", "--name=a"]));
-        assert!(of(&["sh", "/start-etcd", "--name=a"]));
+        assert!(is_editable(&["etcd", "--name=a"]));
+        assert!(!is_editable(&["/bin/sh", "-c", "exec etcd --name=a"]));
+        assert!(!is_editable(&["/bin/sh", "-ec", "/start-etcd"]));
+        assert!(!is_editable(&["tini", "sh", "-e", "-c", "/start-etcd", "--name=a"]));
+        assert!(is_editable(&["sh", "-c", "exec etcd \"$@\"", "etcd", "--name=a"]));
+        assert!(is_editable(&["sh", "/start-etcd", "--name=a"]));
     }
 
     #[test]
-    fn the_same_list_in_another_order_is_the_same_start() {
+    fn join_settings_match_regardless_of_member_order() {
         let settings = |list: &str, state: &str| {
             BTreeMap::from([
                 ("initial-cluster".to_owned(), list.to_owned()),
@@ -250,11 +251,11 @@ mod tests {
             ])
         };
         let list = "b=https://2:2380,a=https://1:2380";
-        assert!(is_new(&settings(list, "existing"), &new()));
-        assert!(!is_new(&settings(list, "new"), &new()));
-        assert!(!is_new(&settings("a=https://1:2380", "existing"), &new()));
+        assert!(is_new(&settings(list, "existing"), &join_settings()));
+        assert!(!is_new(&settings(list, "new"), &join_settings()));
+        assert!(!is_new(&settings("a=https://1:2380", "existing"), &join_settings()));
         let mut forced = settings(list, "existing");
         forced.insert("force-new-cluster".to_owned(), "true".to_owned());
-        assert!(!is_new(&forced, &new()));
+        assert!(!is_new(&forced, &join_settings()));
     }
 }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The error type of all operations on a node.
+
 use base::error::{Explain, Kind, ShownError};
 use diagnosis::model::Refusal;
 
-/// An operation on a node failed. `place` is [`MemberManager::place`](crate::MemberManager::place).
+/// An operation on a node failed. `place` is [`crate::MemberManager::description`].
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     #[error(transparent)]

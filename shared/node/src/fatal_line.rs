@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! Finds the line in etcd's log that explains why it exited.
+
 /// Returns the line that best explains an exit: the panic or fatal error, or else the last line.
 pub fn exit_log_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
@@ -12,16 +15,17 @@ const REMOVED: &str = "permanently removed from the cluster";
 
 /// Returns the last line that reports a panic, a fatal error or an exit that every start repeats.
 pub fn fatal_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
-    let says_why = |line: &&str| {
+    let is_fatal = |line: &&str| {
         line.starts_with("panic:")
             || line.starts_with("fatal error:")
             || line.contains("\"level\":\"fatal\"")
             || line.contains("\"level\":\"panic\"")
+            // The critical level in etcd's old plain-text format.
             || line.contains(" C | ")
             || line.contains(REMOVED)
     };
     let lines = lines.into_iter().map(str::trim);
-    lines.filter(says_why).last().map(str::to_owned)
+    lines.filter(is_fatal).last().map(str::to_owned)
 }
 
 /// The message of a log line, without the JSON around it and without the stack trace.
@@ -50,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_that_says_why_comes_before_the_last() {
+    fn a_panic_is_preferred_to_the_last_line() {
         let lines = [
             "{\"level\":\"info\"}",
             "panic: freepages",
@@ -62,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn without_one_the_last_line_is_the_last_word_but_not_a_fatal_one() {
+    fn without_a_fatal_line_the_last_line_explains_the_exit() {
         let lines = ["started", "received terminated signal", ""];
         assert_eq!(
             exit_log_line(lines).as_deref(),

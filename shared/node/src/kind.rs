@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The interface that selects and opens a [`MemberManager`] for the target, which is the member that
+//! an operation works on.
+
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{DiscoveredNode, Settings};
@@ -18,7 +21,7 @@ pub trait NodeKind: Sync {
     /// Whether the target is on a node of this kind.
     fn is_for(&self, request: &NodeRequest<'_>) -> bool;
 
-    /// Creates the manager without inspecting the node. Called only if [`is_for`](Self::is_for) is true.
+    /// Creates the manager without inspecting the node. Called only if [`Self::matches`] is true.
     async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError>;
 
     /// Explains why the target has no process where this kind expects one. Called if no kind matches.
@@ -37,7 +40,6 @@ pub struct NodeRequest<'a> {
     /// The target's process, if an engine or the API reports one.
     pub process: Option<&'a ProcessObservation>,
     pub aside_dir: Option<&'a str>,
-    /// The run ID.
     pub run: &'a str,
 }
 
@@ -49,7 +51,7 @@ impl NodeRequest<'_> {
             .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
             .collect();
         let mut nodes = self.settings.nodes.all();
-        // Midway through a replacement it has neither a member entry nor a process.
+        // Midway through a replacement the target has neither a member entry nor a process.
         if names.is_empty() {
             names.push(self.named.to_owned());
         }
@@ -64,14 +66,14 @@ impl NodeRequest<'_> {
     }
 
     pub fn entry(&self) -> Option<(&ListedMember, &MemberObservation)> {
-        let is_targets = |url: &String| self.target.peer_urls.contains(url);
+        let is_target_url = |url: &String| self.target.peer_urls.contains(url);
         let mut listed = self.observation.listed();
-        listed.find(|(listed, _)| listed.peer_urls.iter().any(is_targets))
+        listed.find(|(listed, _)| listed.peer_urls.iter().any(is_target_url))
     }
 
     pub fn is_healthy(&self) -> bool {
         let entry = self.entry();
-        entry.is_some_and(|(_, seen)| member_health(self.observation, seen).is_healthy())
+        entry.is_some_and(|(_, observed)| member_health(self.observation, observed).is_healthy())
     }
 
     /// The command that removes the member's entry, unless that would be refused.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Opens the node of the target member with the matching [`NodeKind`], or explains why none matches.
+
 use base::error::{Kind, ShownError};
 use diagnosis::model::{Refusal, RefusalId};
 
@@ -32,11 +34,11 @@ pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Ope
     let missing = KINDS.iter().find_map(|kind| kind.missing(request));
     let refusal = missing.or_else(|| unsupported::refusal(request));
     Ok(Opened::Refused(
-        refusal.unwrap_or_else(|| unreachable(request, health_command)),
+        refusal.unwrap_or_else(|| unreachable_refusal(request, health_command)),
     ))
 }
 
-fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
+fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
     let (named, access) = (request.named, &request.observation.access);
 
     let notes = access.notes.join("; ");
@@ -53,10 +55,10 @@ fn unreachable(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
         ));
     }
     // Never advise a removal based on a member list that no quorum has confirmed.
-    let is_current = request.observation.has_current_list();
+    let has_current_list = request.observation.has_current_list();
     let removal_advice = if request.is_healthy() {
         "The member itself is healthy, so there is nothing to replace."
-    } else if is_current {
+    } else if has_current_list {
         "Only if the machine is gone for good, remove the member and join a new node with your \
          installer, for example with `rke up` or `kubeadm join --control-plane`."
     } else {

@@ -1,7 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Work on a node. A transport runs the node helper there; a member manager stops, configures and
-//! starts etcd; `data` handles the member's files for every combination of the two.
+//! Operates on the node of an etcd member. A transport runs the node helper there, a member manager
+//! stops, configures and starts etcd, and `data` handles the member's files for every combination of
+//! the two.
+//!
+//! Terms used throughout this crate:
+//!
+//! - The *node helper* is the static binary in `shared/helper`, which performs file operations.
+//! - A *run* is one operation, such as a replacement. Another process can resume it.
+//! - A *stamp* is a UTC time such as `20261122T101530Z`, which is used in names.
+//! - To *set aside* a path is to rename it to `PATH.before-STAMP` instead of deleting it.
+//! - A member's *definition* is the container, manifest or unit that runs it.
+//! - An *obstacle* is a condition on the node that makes the tool refuse an operation.
+//! - A `place` is a description of the member for messages, such as `etcd.service on this machine`.
 
 mod command_line;
 mod data;

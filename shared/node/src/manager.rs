@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The interface through which operations control a member, whether it runs in Docker, in a static
+//! pod or as a systemd service.
+//!
+//! A *definition* is the container, manifest or unit that runs the member. A `stamp` is the timestamp
+//! in the names of everything that one operation sets aside (renames instead of deleting).
+
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -32,7 +38,7 @@ pub trait MemberManager {
 
     /// The current definition of the process, with scripts that re-create it before and after the
     /// change.
-    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError>;
+    async fn definition(&self, join: &NewStart) -> Result<MemberDefinition, NodeError>;
 
     /// Gives access to the member's files, after the checks that `access` needs. `None` means that
     /// there are no files to handle, as for data in a container's own layer.
@@ -74,15 +80,15 @@ pub trait MemberManager {
     async fn copy_away(
         &self,
         stamp: &str,
-        watch: Watch<'_>,
+        progress: Watch<'_>,
     ) -> Result<Vec<(String, String)>, NodeError> {
         match self.member_data(DataAccess::Archive).await? {
-            Some(files) => data::copy_away(&*files.runner, &files.places, stamp, watch).await,
+            Some(files) => data::copy_away(&*files.runner, &files.places, stamp, progress).await,
             None => Ok(Vec::new()),
         }
     }
 
-    /// Removes the originals that `copy_away` has just copied and verified.
+    /// Removes the originals that `copy_to_aside_dir` has just copied and verified.
     async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
         match self.member_data(DataAccess::Archive).await? {
             Some(files) => data::remove_copied(&*files.runner, &files.places, stamp).await,
@@ -91,12 +97,12 @@ pub trait MemberManager {
     }
 
     /// Unlocks the database and writes the new definition. The old definition is kept.
-    async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError>;
+    async fn write_start(&self, join: &NewStart, stamp: &str) -> Result<(), NodeError>;
 
     /// Starts the process with the saved restart policy.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
-    /// Reverts what `write_start` did under this stamp, while the member is stopped. A service needs
+    /// Reverts what `write_join_settings` did under this stamp, while the member is stopped. A service needs
     /// nothing, because stopping it removes the new settings.
     async fn undo_start(&self, _: &MemberDefinition, _stamp: &str) -> Result<(), NodeError> {
         Ok(())
@@ -115,10 +121,10 @@ pub trait MemberManager {
         direction: Direction,
     ) -> Result<(), NodeError>;
 
-    /// The last lines of its log.
+    /// The last lines of the member's log.
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError>;
 
-    /// What earlier runs set aside on this node.
+    /// Lists the data and definitions that earlier runs set aside on this node.
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError>;
 
     /// Permanently removes one of the leftovers.
@@ -155,7 +161,7 @@ pub struct MemberData<'a> {
     pub(crate) places: Places,
 }
 
-/// What the caller of [`MemberManager::member_data`] is about to do.
+/// The purpose for which [`MemberManager::member_data`] is called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataAccess {
     /// Write the lock file, which is the first change of a run.
@@ -184,7 +190,7 @@ pub enum NodeStep<'a> {
     },
 }
 
-/// The settings that change when the member is started again.
+/// The settings that make a member without data join the existing cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewStart {
     /// `--initial-cluster`; `--initial-cluster-state` becomes `existing` with it.

@@ -11,7 +11,7 @@ use crate::{MemberDefinition, NodeError};
 
 pub(crate) const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
-/// It can contain secrets, so it has no `Debug`.
+/// The edit that sets one member's quota. It can contain secrets, so it has no `Debug`.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum QuotaChange {

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Classifies an etcd process as running, paused, stopped or crash-looping, from the report of its
+//! runtime (Docker, the kubelet or systemd).
+
 use base::human::counted;
 use diagnosis::model::{ProcessObservation, ProcessState};
 use jiff::{SignedDuration, Timestamp};
@@ -28,14 +31,14 @@ pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
 
 /// Whether the process is running, but exited so recently that the reason still matters.
 pub fn restarted_recently(process: &ProcessObservation, now: Timestamp) -> bool {
-    let runs = matches!(process.state, ProcessState::Running | ProcessState::Unknown);
-    runs && process.restart_count.unwrap_or(0) >= 1 && exited_recently(process, now)
+    let is_running = matches!(process.state, ProcessState::Running | ProcessState::Unknown);
+    is_running && process.restart_count.unwrap_or(0) >= 1 && exited_recently(process, now)
 }
 
 fn exited_recently(process: &ProcessObservation, now: Timestamp) -> bool {
     process
         .finished_at
-        .is_some_and(|at| now.duration_since(at) < RECENT_EXIT_WINDOW)
+        .is_some_and(|finished_at| now.duration_since(finished_at) < RECENT_EXIT_WINDOW)
 }
 
 /// Describes the state for the user.

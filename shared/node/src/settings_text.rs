@@ -18,17 +18,17 @@ pub enum NotEditable {
 }
 
 /// Returns the text with the new settings.
-pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
-    let before = mapping(text)?;
+pub fn edit(text: &str, join: &NewStart) -> Result<String, NotEditable> {
+    let before = parse_mapping(text)?;
     let mut wanted = before.clone();
-    for flag in &new.removed {
+    for flag in &join.removed {
         wanted.remove(flag);
     }
-    let set = [
-        ("initial-cluster", new.initial_cluster.as_str()),
+    let updates = [
+        ("initial-cluster", join.initial_cluster.as_str()),
         ("initial-cluster-state", "existing"),
     ];
-    for (flag, value) in set {
+    for (flag, value) in updates {
         wanted.insert(flag.to_owned(), json!(value));
     }
     if wanted == before {
@@ -40,12 +40,12 @@ pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
         return Ok(text + "\n");
     }
     let mut lines: Vec<String> = Vec::new();
-    let mut done = Vec::new();
+    let mut updated_flags = Vec::new();
     let mut skips_entry = false;
     for line in text.lines() {
         // An indented or empty line belongs to the entry above.
-        let continues = line.starts_with([' ', '\t', '-']) || line.trim().is_empty();
-        if continues {
+        let is_continuation = line.starts_with([' ', '\t', '-']) || line.trim().is_empty();
+        if is_continuation {
             if !skips_entry || line.trim().is_empty() {
                 lines.push(line.to_owned());
             }
@@ -56,29 +56,29 @@ pub fn edit(text: &str, new: &NewStart) -> Result<String, NotEditable> {
             lines.push(line.to_owned());
             continue;
         };
-        if new.removed.iter().any(|flag| flag == key) {
+        if join.removed.iter().any(|flag| flag == key) {
             skips_entry = true;
-        } else if let Some((flag, value)) = set.iter().find(|(flag, _)| *flag == key) {
+        } else if let Some((flag, value)) = updates.iter().find(|(flag, _)| *flag == key) {
             lines.push(format!("{flag}: {}", json!(value)));
-            done.push(*flag);
+            updated_flags.push(*flag);
             skips_entry = true;
         } else {
             lines.push(line.to_owned());
         }
     }
-    for (flag, value) in set {
-        if !done.contains(&flag) {
+    for (flag, value) in updates {
+        if !updated_flags.contains(&flag) {
             lines.push(format!("{flag}: {}", json!(value)));
         }
     }
     let edited = lines.join("\n") + "\n";
-    match mapping(&edited) {
+    match parse_mapping(&edited) {
         Ok(after) if after == wanted => Ok(edited),
         _ => Err(NotEditable::NotByLines),
     }
 }
 
-fn mapping(text: &str) -> Result<Map<String, Value>, NotEditable> {
+fn parse_mapping(text: &str) -> Result<Map<String, Value>, NotEditable> {
     match base::yaml::parse(text) {
         Ok(Value::Object(map)) => Ok(map),
         Ok(_) => Err(NotEditable::NotAMapping {
@@ -101,7 +101,7 @@ fn key_of(line: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn new() -> NewStart {
+    fn join_settings() -> NewStart {
         NewStart {
             initial_cluster: "a=https://1:2380,b=https://2:2380".to_owned(),
             removed: vec!["force-new-cluster".to_owned(), "discovery".to_owned()],
@@ -121,7 +121,7 @@ mod tests {
         );
         let text = "discovery-config:\n  token: t\n  client:\n    endpoints: [d]\nname: a\n";
         let removed = forbidden(&etcd_api::config::parse_config_file("/c", text).unwrap());
-        let edited = edit(text, &NewStart { removed, ..new() }).unwrap();
+        let edited = edit(text, &NewStart { removed, ..join_settings() }).unwrap();
         assert!(edited.starts_with("name: a\n"), "{edited}");
     }
 
@@ -130,28 +130,28 @@ mod tests {
         let text = "# ours\nname: a   # the node\ninitial-cluster:\n  a=https://1:2380,\n  c=https://3:2380\n\
                     force-new-cluster: true\ninitial-cluster-state: 'new'\n\n\
                     client-transport-security:\n  # TLS\n  cert-file: /c\n";
-        let edited = edit(text, &new()).unwrap();
+        let edited = edit(text, &join_settings()).unwrap();
         assert_eq!(
             edited,
             "# ours\nname: a   # the node\ninitial-cluster: \"a=https://1:2380,b=https://2:2380\"\n\
              initial-cluster-state: \"existing\"\n\n\
              client-transport-security:\n  # TLS\n  cert-file: /c\n"
         );
-        assert_eq!(edit(&edited, &new()).unwrap(), edited, "once is enough");
+        assert_eq!(edit(&edited, &join_settings()).unwrap(), edited, "once is enough");
     }
 
     #[test]
-    fn what_was_never_given_is_added_and_json_stays_json() {
-        let edited = edit("name: a", &new()).unwrap();
+    fn missing_settings_are_added_and_json_stays_json() {
+        let edited = edit("name: a", &join_settings()).unwrap();
         assert!(edited.starts_with("name: a\ninitial-cluster: "), "{edited}");
-        let edited = edit("{\"name\": \"a\", \"discovery\": \"http://d\"}", &new()).unwrap();
+        let edited = edit("{\"name\": \"a\", \"discovery\": \"http://d\"}", &join_settings()).unwrap();
         let value: Value = serde_json::from_str(&edited).unwrap();
         assert_eq!(value["initial-cluster-state"], "existing");
         assert_eq!(value.get("discovery"), None);
     }
 
     #[test]
-    fn what_would_come_out_wrong_is_not_touched() {
+    fn unsupported_yaml_layouts_are_rejected() {
         for text in [
             "- a\n- b\n",
             "name: [",
@@ -159,7 +159,7 @@ mod tests {
             "name: a\n---\nname: b\n",
             "name: a\n...\n",
         ] {
-            assert!(edit(text, &new()).is_err(), "{text}");
+            assert!(edit(text, &join_settings()).is_err(), "{text}");
         }
     }
 }

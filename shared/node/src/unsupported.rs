@@ -14,17 +14,17 @@ pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
         ClusterView::new(request.observation),
         request.target.clone(),
     );
-    let is_on_node = request
+    let has_node_access = request
         .discovered_node()
         .is_some_and(|node| node.machine.is_ok());
-    of_candidate(&candidate, request.named, is_on_node)
+    refusal_for_candidate(&candidate, request.named, has_node_access)
 }
 
-fn of_candidate(candidate: &Candidate<'_>, named: &str, is_on_node: bool) -> Option<Refusal> {
+fn refusal_for_candidate(candidate: &Candidate<'_>, name: &str, has_node_access: bool) -> Option<Refusal> {
     let refusal = |what: &str, remedy: &str| {
         Refusal::new(
             RefusalId::NotOursToChange,
-            format!("member {named} {what}"),
+            format!("member {name} {what}"),
             remedy,
         )
     };
@@ -52,7 +52,7 @@ fn of_candidate(candidate: &Candidate<'_>, named: &str, is_on_node: bool) -> Opt
     let process = candidate
         .member()
         .and_then(|member| member.seen.process.as_ref());
-    if is_on_node && (is_rancher || process?.kind == ProcessKind::LocalProcess) {
+    if has_node_access && (is_rancher || process?.kind == ProcessKind::LocalProcess) {
         return Some(refusal(
             "is not run by a systemd unit, so this tool cannot keep it stopped",
             "Run it as a systemd service, or replace it by hand as the documentation of etcd or of your distribution describes.",
@@ -96,7 +96,7 @@ mod tests {
             ClusterView::new(&observation),
             Target::of(Some(&listed(2)), None),
         );
-        let refusal = of_candidate(&candidate, "n2", true).unwrap();
+        let refusal = refusal_for_candidate(&candidate, "n2", true).unwrap();
         (
             refusal,
             findings(observation.clone())

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The state of a member's process and data on its node, and the records that a run stores there.
+//!
+//! A *run* is one operation, such as a replacement. It *sets aside* the old data and the old
+//! *definition* (container or manifest) by renaming them with a *stamp*, which is a timestamp.
 
 use diagnosis::model::{
     CertificateFacts, ClusterId, EtcdConfig, MemberId, Refusal, RefusalId, Version,
@@ -56,7 +59,7 @@ pub struct NodeView {
     pub has_current_definition: bool,
     /// The runtime's name for the restart policy.
     pub restart_policy: String,
-    /// The current settings that must be removed for a new start.
+    /// The current settings that must be removed before the member joins.
     pub forbidden_flags: Vec<String>,
     /// The record of an unfinished run in the data directory.
     pub record: Option<RunRecord>,
@@ -64,7 +67,7 @@ pub struct NodeView {
     pub joins_itself: bool,
     /// The API server in a static pod on this node, if it uses only this member.
     pub dependent_api_server: Option<std::net::SocketAddr>,
-    /// What the user should know before agreeing to the plan.
+    /// Notes that the user should read before agreeing to the plan.
     pub notes: Vec<String>,
 }
 
@@ -81,7 +84,7 @@ pub struct NodeTerms {
     pub rejoin_advice: String,
     /// How to renew the certificates.
     pub certificates: String,
-    /// What to do if the node does not start the process. Empty if the tool starts it directly.
+    /// Advice for a node that does not start the process. Empty if the tool starts it directly.
     pub not_started_advice: String,
     /// How the new member is started, if its definition is not simply re-created.
     pub recreate: Option<String>,
@@ -126,7 +129,7 @@ pub struct DataView {
     pub in_container_layer: bool,
     /// Whether a helper holds etcd's exclusive lock on the database.
     pub locked_by_us: bool,
-    /// What earlier runs set aside here.
+    /// The paths that earlier runs set aside here.
     pub set_aside: Vec<String>,
     /// Where the old data goes, with `--aside-dir`.
     #[serde(default)]
@@ -170,6 +173,7 @@ pub struct WalIdentity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Obstacle {
     pub refusal: RefusalId,
+    /// The problem, as it is shown to the user.
     pub sentence: String,
     pub remedy: String,
 }
@@ -267,5 +271,6 @@ pub struct RunRecord {
     /// The value of `--aside-dir`.
     #[serde(default)]
     pub aside_dir: Option<String>,
+    /// The member's definition before the run changed it.
     pub saved: MemberDefinition,
 }

@@ -35,7 +35,7 @@ impl Arguments {
     /// Splits the arguments into commands at each `--`.
     pub fn commands(self) -> impl Iterator<Item = Command> {
         self.words
-            .split(|word| text(*word) == c"--")
+            .split(|word| as_c_str(*word) == c"--")
             .map(|words| Command { words })
             .filter(|words| !words.words.is_empty())
     }
@@ -50,7 +50,7 @@ pub struct Command {
 impl Command {
     /// The word at `index`; 0 is the command's name.
     pub fn get(self, index: usize) -> Option<&'static CStr> {
-        self.words.get(index).map(|word| text(*word))
+        self.words.get(index).map(|word| as_c_str(*word))
     }
 
     /// Returns the number of words, including the name.
@@ -60,12 +60,12 @@ impl Command {
 
     /// Returns the word that follows `name`.
     pub fn option(self, name: &CStr) -> Option<&'static CStr> {
-        let at = self.words.iter().position(|word| text(*word) == name)?;
-        self.get(at + 1)
+        let index = self.words.iter().position(|word| as_c_str(*word) == name)?;
+        self.get(index + 1)
     }
 
     pub fn flag(self, name: &CStr) -> bool {
-        self.words.iter().any(|word| text(*word) == name)
+        self.words.iter().any(|word| as_c_str(*word) == name)
     }
 
     /// Returns the words from `index` as an argv for execve. This is valid only for the last
@@ -75,7 +75,7 @@ impl Command {
     }
 }
 
-fn text(word: *const core::ffi::c_char) -> &'static CStr {
+fn as_c_str(word: *const core::ffi::c_char) -> &'static CStr {
     // SAFETY: a pointer of the kernel's argv: a C string that lives as long as the process.
     unsafe { CStr::from_ptr(word) }
 }

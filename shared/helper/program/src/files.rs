@@ -71,26 +71,26 @@ impl Path {
 
 /// Returns the parent directory, which is "." for a bare name.
 pub fn parent(path: &[u8]) -> &[u8] {
-    let trimmed = trim(path);
+    let trimmed = trim_trailing_slashes(path);
     match trimmed.iter().rposition(|byte| *byte == b'/') {
         Some(0) => b"/",
-        Some(at) => trimmed.get(..at).unwrap_or(b"."),
+        Some(index) => trimmed.get(..index).unwrap_or(b"."),
         None => b".",
     }
 }
 
 /// Removes trailing slashes.
-pub fn trim(path: &[u8]) -> &[u8] {
+pub fn trim_trailing_slashes(path: &[u8]) -> &[u8] {
     let end = path
         .iter()
         .rposition(|byte| *byte != b'/')
-        .map_or(path.len().min(1), |at| at + 1);
+        .map_or(path.len().min(1), |index| index + 1);
     path.get(..end).unwrap_or(path)
 }
 
-pub fn open_directory(at: impl AsFd, path: &CStr) -> Result<OwnedFd> {
+pub fn open_directory(base_dir: impl AsFd, path: &CStr) -> Result<OwnedFd> {
     rustix::fs::openat(
-        at,
+        base_dir,
         path,
         OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
         Mode::empty(),
@@ -130,8 +130,8 @@ pub fn open_no_follow(path: &CStr) -> Result<OwnedFd> {
 pub fn read_at(from: impl AsFd, chunk: &mut [u8], offset: u64) -> Result<usize> {
     let mut filled = 0;
     while let Some(rest) = chunk.get_mut(filled..).filter(|rest| !rest.is_empty()) {
-        let at = offset + filled as u64;
-        match rustix::io::retry_on_intr(|| rustix::io::pread(&from, &mut *rest, at))? {
+        let position = offset + filled as u64;
+        match rustix::io::retry_on_intr(|| rustix::io::pread(&from, &mut *rest, position))? {
             0 => break,
             read => filled += read,
         }
@@ -154,12 +154,12 @@ pub fn write_at(to: impl AsFd, mut bytes: &[u8], mut offset: u64) -> Result<()> 
 
 /// Renames a file, and fails if the destination exists.
 pub fn rename_no_replace(from: &CStr, to: &CStr) -> Result<()> {
-    let here = rustix::fs::CWD;
-    match rustix::fs::renameat_with(here, from, here, to, RenameFlags::NOREPLACE) {
+    let cwd = rustix::fs::CWD;
+    match rustix::fs::renameat_with(cwd, from, cwd, to, RenameFlags::NOREPLACE) {
         // Old kernels and some file systems (overlay, NFS) have no such flag.
         Err(Errno::INVAL | Errno::NOSYS) => {
-            match rustix::fs::statat(here, to, AtFlags::SYMLINK_NOFOLLOW) {
-                Err(Errno::NOENT) => rustix::fs::renameat(here, from, here, to),
+            match rustix::fs::statat(cwd, to, AtFlags::SYMLINK_NOFOLLOW) {
+                Err(Errno::NOENT) => rustix::fs::renameat(cwd, from, cwd, to),
                 Ok(_) => Err(Errno::EXIST),
                 Err(error) => Err(error),
             }
@@ -194,7 +194,7 @@ pub fn copy_bytes(from: impl AsFd, to: impl AsFd) -> Result<u64> {
 }
 
 /// Parses an unsigned number in a radix of at most 10.
-pub fn number(text: &CStr, radix: u64) -> Option<u64> {
+pub fn parse_number(text: &CStr, radix: u64) -> Option<u64> {
     let bytes = text.to_bytes();
     if bytes.is_empty() {
         return None;

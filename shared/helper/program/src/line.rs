@@ -14,49 +14,49 @@ pub struct Line {
 
 impl Line {
     /// Starts the object with `{"did":"NAME"`.
-    pub fn new(did: &str) -> Self {
+    pub fn new(command: &str) -> Self {
         let mut line = Self {
             buffer: [0; 4096],
             used: 0,
         };
-        line.raw(b"{\"did\":");
-        line.string(did.as_bytes());
+        line.push_bytes(b"{\"did\":");
+        line.push_string(command.as_bytes());
         line
     }
 
     /// Adds a string field. Invalid UTF-8 is replaced with U+FFFD.
     pub fn text(mut self, name: &str, value: &[u8]) -> Self {
-        self.name(name);
-        self.string(value);
+        self.push_key(name);
+        self.push_string(value);
         self
     }
 
     pub fn number(mut self, name: &str, value: u64) -> Self {
-        self.name(name);
+        self.push_key(name);
         let _ = write!(self, "{value}");
         self
     }
 
     pub fn signed(mut self, name: &str, value: i64) -> Self {
-        self.name(name);
+        self.push_key(name);
         let _ = write!(self, "{value}");
         self
     }
 
     pub fn flag(mut self, name: &str, value: bool) -> Self {
-        self.name(name);
-        self.raw(if value { b"true" } else { b"false" });
+        self.push_key(name);
+        self.push_bytes(if value { b"true" } else { b"false" });
         self
     }
 
     /// Adds a field of hex-encoded bytes.
     pub fn hex(mut self, name: &str, value: &[u8]) -> Self {
-        self.name(name);
-        self.raw(b"\"");
+        self.push_key(name);
+        self.push_bytes(b"\"");
         for byte in value {
-            self.hex_byte(*byte);
+            self.push_hex_byte(*byte);
         }
-        self.raw(b"\"");
+        self.push_bytes(b"\"");
         self
     }
 
@@ -69,64 +69,64 @@ impl Line {
 
     /// Ends the line and writes it.
     pub fn print(mut self) {
-        self.raw(b"}\n");
+        self.push_bytes(b"}\n");
         self.flush();
     }
 
     /// Prints to stderr, for commands whose stdout carries data. The line must fit in the buffer.
     pub fn print_to_stderr(mut self) {
-        self.raw(b"}\n");
+        self.push_bytes(b"}\n");
         // SAFETY: descriptor 2 is never closed by this program.
         let stderr = unsafe { rustix::stdio::stderr() };
         let _ = crate::files::write_all(stderr, self.buffer.get(..self.used).unwrap_or_default());
         self.used = 0;
     }
 
-    fn name(&mut self, name: &str) {
-        self.raw(b",");
-        self.string(name.as_bytes());
-        self.raw(b":");
+    fn push_key(&mut self, name: &str) {
+        self.push_bytes(b",");
+        self.push_string(name.as_bytes());
+        self.push_bytes(b":");
     }
 
-    fn string(&mut self, mut value: &[u8]) {
-        self.raw(b"\"");
+    fn push_string(&mut self, mut value: &[u8]) {
+        self.push_bytes(b"\"");
         while !value.is_empty() {
-            let (good, bad) = match core::str::from_utf8(value) {
+            let (valid, invalid_length) = match core::str::from_utf8(value) {
                 Ok(text) => (text.as_bytes(), 0),
                 Err(error) => (
                     value.get(..error.valid_up_to()).unwrap_or_default(),
                     error.error_len().unwrap_or(1),
                 ),
             };
-            for byte in good {
+            for byte in valid {
                 match byte {
-                    b'"' => self.raw(b"\\\""),
-                    b'\\' => self.raw(b"\\\\"),
+                    b'"' => self.push_bytes(b"\\\""),
+                    b'\\' => self.push_bytes(b"\\\\"),
                     0..=0x1f => {
-                        self.raw(b"\\u00");
-                        self.hex_byte(*byte);
+                        self.push_bytes(b"\\u00");
+                        self.push_hex_byte(*byte);
                     }
-                    _ => self.raw(core::slice::from_ref(byte)),
+                    _ => self.push_bytes(core::slice::from_ref(byte)),
                 }
             }
-            if bad > 0 {
+            if invalid_length > 0 {
                 // The Docker engine replaces invalid bytes in the same way.
-                self.raw("\u{fffd}".as_bytes());
+                self.push_bytes("\u{fffd}".as_bytes());
             }
-            value = value.get(good.len() + bad..).unwrap_or_default();
+            value = value.get(valid.len() + invalid_length..).unwrap_or_default();
         }
-        self.raw(b"\"");
+        self.push_bytes(b"\"");
     }
 
-    fn hex_byte(&mut self, byte: u8) {
+    fn push_hex_byte(&mut self, byte: u8) {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         for nibble in [byte >> 4, byte & 15] {
             let digit = DIGITS.get(usize::from(nibble)).copied().unwrap_or(b'?');
-            self.raw(&[digit]);
+            self.push_bytes(&[digit]);
         }
     }
 
-    fn raw(&mut self, bytes: &[u8]) {
+    fn push_bytes(&mut self, bytes: &[u8]) {
         for byte in bytes {
             if self.used == self.buffer.len() {
                 self.flush();
@@ -155,7 +155,7 @@ impl Line {
 
 impl core::fmt::Write for Line {
     fn write_str(&mut self, text: &str) -> core::fmt::Result {
-        self.raw(text.as_bytes());
+        self.push_bytes(text.as_bytes());
         Ok(())
     }
 }

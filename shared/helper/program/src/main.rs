@@ -29,15 +29,15 @@ const FAILED: i32 = 1;
 const USAGE: i32 = 2;
 
 fn run(arguments: Arguments) -> i32 {
-    let mut any = false;
-    for words in arguments.commands() {
-        any = true;
-        let code = commands::run(words);
+    let mut has_command = false;
+    for command in arguments.commands() {
+        has_command = true;
+        let code = commands::run(command);
         if code != SUCCESS {
             return code;
         }
     }
-    if any {
+    if has_command {
         SUCCESS
     } else {
         Line::new("usage").number("protocol", PROTOCOL).print();

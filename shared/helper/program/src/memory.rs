@@ -8,7 +8,7 @@
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn memcpy(to: *mut u8, from: *const u8, count: usize) -> *mut u8 {
     // SAFETY: the caller's contract.
-    unsafe { forward(to, from, count) };
+    unsafe { copy_forward(to, from, count) };
     to
 }
 
@@ -19,12 +19,12 @@ pub unsafe extern "C" fn memmove(to: *mut u8, from: *const u8, count: usize) -> 
     // SAFETY: the caller's contract; copied backwards where the ranges overlap that way.
     unsafe {
         if (to as usize).wrapping_sub(from as usize) >= count {
-            forward(to, from, count);
+            copy_forward(to, from, count);
         } else {
-            let mut at = count;
-            while at > 0 {
-                at -= 1;
-                core::ptr::write_volatile(to.add(at), core::ptr::read_volatile(from.add(at)));
+            let mut index = count;
+            while index > 0 {
+                index -= 1;
+                core::ptr::write_volatile(to.add(index), core::ptr::read_volatile(from.add(index)));
             }
         }
     }
@@ -50,10 +50,10 @@ pub unsafe extern "C" fn memset(to: *mut u8, value: i32, count: usize) -> *mut u
     #[cfg(not(target_arch = "x86_64"))]
     // SAFETY: the caller's contract.
     unsafe {
-        let mut at = 0;
-        while at < count {
-            core::ptr::write_volatile(to.add(at), byte);
-            at += 1;
+        let mut index = 0;
+        while index < count {
+            core::ptr::write_volatile(to.add(index), byte);
+            index += 1;
         }
     }
     to
@@ -63,19 +63,19 @@ pub unsafe extern "C" fn memset(to: *mut u8, value: i32, count: usize) -> *mut u
 /// As C's memcmp.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn memcmp(left: *const u8, right: *const u8, count: usize) -> i32 {
-    let mut at = 0;
-    while at < count {
+    let mut index = 0;
+    while index < count {
         // SAFETY: the caller's contract.
         let (a, b) = unsafe {
             (
-                core::ptr::read_volatile(left.add(at)),
-                core::ptr::read_volatile(right.add(at)),
+                core::ptr::read_volatile(left.add(index)),
+                core::ptr::read_volatile(right.add(index)),
             )
         };
         if a != b {
             return i32::from(a) - i32::from(b);
         }
-        at += 1;
+        index += 1;
     }
     0
 }
@@ -100,7 +100,7 @@ pub unsafe extern "C" fn strlen(text: *const core::ffi::c_char) -> usize {
     length
 }
 
-unsafe fn forward(to: *mut u8, from: *const u8, count: usize) {
+unsafe fn copy_forward(to: *mut u8, from: *const u8, count: usize) {
     #[cfg(target_arch = "x86_64")]
     // SAFETY: the caller's contract; the direction flag is clear by the ABI.
     unsafe {
@@ -115,10 +115,10 @@ unsafe fn forward(to: *mut u8, from: *const u8, count: usize) {
     #[cfg(not(target_arch = "x86_64"))]
     // SAFETY: the caller's contract.
     unsafe {
-        let mut at = 0;
-        while at < count {
-            core::ptr::write_volatile(to.add(at), core::ptr::read_volatile(from.add(at)));
-            at += 1;
+        let mut index = 0;
+        while index < count {
+            core::ptr::write_volatile(to.add(index), core::ptr::read_volatile(from.add(index)));
+            index += 1;
         }
     }
 }

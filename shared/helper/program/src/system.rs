@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The system calls that rustix does not expose: exit, fork, execve and TCP_INFO.
+//!
+//! The constant in `rax` (x86-64) or `x8` (AArch64) is the number of the system call.
 
 use core::ffi::CStr;
 
@@ -137,7 +139,7 @@ pub fn tcp_info(socket: &OwnedFd) -> Result<([u32; 56], usize), Errno> {
             options(nostack)
         );
     }
-    // An emulator may return only the first word.
+    // An emulator may return only the first word. 26 words reach up to `tcpi_total_retrans`.
     match (result, length as usize / 4) {
         (0, words @ 26..) => Ok((info, words)),
         _ => Err(Errno::NOPROTOOPT),

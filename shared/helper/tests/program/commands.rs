@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 
 use node_helper::{Kind, Outcome, arguments, frames, parse, read_content};
 
-struct Place {
+struct Fixture {
     folder: tempfile::TempDir,
     program: &'static Path,
 }
@@ -36,7 +36,7 @@ fn program() -> &'static Path {
     path
 }
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         Self {
             folder: tempfile::tempdir().unwrap(),
@@ -55,8 +55,8 @@ impl Place {
     }
 }
 
-fn member(place: &Place) -> String {
-    let data = place.path("data");
+fn create_data_dir(fixture: &Fixture) -> String {
+    let data = fixture.path("data");
     fs::create_dir_all(Path::new(&data).join("member/snap")).unwrap();
     fs::create_dir_all(Path::new(&data).join("member/wal")).unwrap();
     fs::write(Path::new(&data).join("member/snap/db"), vec![7; 200_000]).unwrap();
@@ -71,18 +71,18 @@ fn member(place: &Place) -> String {
 
 #[test]
 fn a_rename_never_replaces_anything() {
-    let place = Place::new();
-    let data = member(&place);
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
     let (from, to) = (format!("{data}/member"), format!("{data}/member.old"));
     fs::create_dir(&to).unwrap();
-    let (code, lines) = place.run(&["rename", &from, &to]);
+    let (code, lines) = fixture.run(&["rename", &from, &to]);
     assert_eq!(code, 1);
     assert!(
         matches!(&lines[..], [Outcome::Failed { tried, errno: 17, .. }] if tried == "rename"),
         "{lines:?}"
     );
     fs::remove_dir(&to).unwrap();
-    let (code, lines) = place.run(&["rename", &from, &to, "--", "stat", &from, "--", "stat", &to]);
+    let (code, lines) = fixture.run(&["rename", &from, &to, "--", "stat", &from, "--", "stat", &to]);
     assert_eq!(code, 0);
     assert!(matches!(&lines[1], Outcome::Stat(stat) if stat.kind == Kind::Absent));
     assert!(matches!(&lines[2], Outcome::Stat(stat) if stat.kind == Kind::Folder));
@@ -90,17 +90,17 @@ fn a_rename_never_replaces_anything() {
 
 #[test]
 fn a_request_runs_to_its_end_after_the_connection_is_lost() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     let wait_for = |name: &str| {
         let exists = |_| {
             std::thread::sleep(std::time::Duration::from_millis(10));
-            Path::new(&place.path(name)).exists()
+            Path::new(&fixture.path(name)).exists()
         };
         assert!((0..6000).any(exists), "{name}");
     };
-    let mut agent = Command::new(place.program)
+    let mut agent = Command::new(fixture.program)
         .args(["agent", "--requests"])
-        .current_dir(&place.folder)
+        .current_dir(&fixture.folder)
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .spawn()
@@ -127,19 +127,19 @@ fn an_executed_binary_does_not_inherit_the_environment() {
 }
 
 #[test]
-fn a_connection_is_bridged_and_a_refused_one_is_told() {
+fn connect_bridges_a_connection_and_reports_a_refusal() {
     use std::io::Read as _;
-    let place = Place::new();
+    let fixture = Fixture::new();
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port().to_string();
-    let mut child = Command::new(place.program)
+    let mut child = Command::new(fixture.program)
         .args(["connect", "127.0.0.1", &port])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let (mut there, _) = listener.accept().unwrap();
+    let (mut server, _) = listener.accept().unwrap();
     drop(listener);
     // This exceeds the pipe and socket buffers in both directions.
     let bytes: Vec<u8> = (0..2_000_000_u32).map(|n| n as u8).collect();
@@ -149,8 +149,8 @@ fn a_connection_is_bridged_and_a_refused_one_is_told() {
         scope.spawn(|| stdin.write_all(&bytes).unwrap());
         scope.spawn(|| {
             let mut echo = vec![0; bytes.len()];
-            there.read_exact(&mut echo).unwrap();
-            there.write_all(&echo).unwrap();
+            server.read_exact(&mut echo).unwrap();
+            server.write_all(&echo).unwrap();
         });
         let mut back = vec![0; bytes.len()];
         stdout.read_exact(&mut back).unwrap();
@@ -159,32 +159,32 @@ fn a_connection_is_bridged_and_a_refused_one_is_told() {
     drop(stdin);
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0));
-    let said = parse(&String::from_utf8(output.stderr).unwrap()).unwrap();
-    assert!(matches!(&said[..], [Outcome::Connect { .. }]), "{said:?}");
+    let outcomes = parse(&String::from_utf8(output.stderr).unwrap()).unwrap();
+    assert!(matches!(&outcomes[..], [Outcome::Connect { .. }]), "{outcomes:?}");
 
-    let refused = Command::new(place.program)
+    let refused = Command::new(fixture.program)
         .args(["connect", "127.0.0.1", &port])
         .stdin(Stdio::null())
         .output()
         .unwrap();
     assert_eq!(refused.status.code(), Some(1));
     assert!(refused.stdout.is_empty());
-    let said = parse(&String::from_utf8(refused.stderr).unwrap()).unwrap();
+    let outcomes = parse(&String::from_utf8(refused.stderr).unwrap()).unwrap();
     assert!(
-        matches!(&said[..], [Outcome::Failed { errno: 111, .. }]),
-        "{said:?}"
+        matches!(&outcomes[..], [Outcome::Failed { errno: 111, .. }]),
+        "{outcomes:?}"
     );
 }
 
 #[test]
-fn what_holds_a_lock_for_the_tool_is_found_by_its_words_and_ended() {
+fn lock_holders_are_found_by_command_line_and_killed() {
     use std::os::unix::process::CommandExt as _;
-    let place = Place::new();
-    let db = place.path("db");
+    let fixture = Fixture::new();
+    let db = fixture.path("db");
     fs::write(&db, "x").unwrap();
     // Use a unique program name, because other tests also hold locks.
     let name = format!("holder-{}", std::process::id());
-    let mut holder = Command::new(place.program)
+    let mut holder = Command::new(fixture.program)
         .arg0(&name)
         .args(["lock", &db])
         .stdout(Stdio::piped())
@@ -194,7 +194,7 @@ fn what_holds_a_lock_for_the_tool_is_found_by_its_words_and_ended() {
     BufReader::new(holder.stdout.take().unwrap())
         .read_line(&mut line)
         .unwrap();
-    let found = |words: &[&str]| match place.run(words) {
+    let found = |words: &[&str]| match fixture.run(words) {
         (0, lines) => match lines[..] {
             [Outcome::Holders { found }] => found,
             _ => panic!("{lines:?}"),
@@ -203,19 +203,19 @@ fn what_holds_a_lock_for_the_tool_is_found_by_its_words_and_ended() {
     };
     assert_eq!(found(&["holders", "/another", &name]), 1);
     assert_eq!(found(&["holders", "/another", "--end"]), 0);
-    assert_eq!(place.run(&["lock", &db, "--test"]).0, 1, "it still holds");
+    assert_eq!(fixture.run(&["lock", &db, "--test"]).0, 1, "it still holds");
     assert_eq!(found(&["holders", &name, "--end"]), 1);
-    assert_eq!(place.run(&["lock", &db, "--test"]).0, 0);
+    assert_eq!(fixture.run(&["lock", &db, "--test"]).0, 0);
     assert!(!holder.wait().unwrap().success());
     assert_eq!(found(&["holders", &name]), 0);
 }
 
 #[test]
-fn the_lock_is_the_one_that_a_database_opener_takes_and_dies_with_its_holder() {
-    let place = Place::new();
-    let data = member(&place);
+fn the_lock_is_exclusive_and_ends_with_its_holder() {
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
     let db = format!("{data}/member/snap/db");
-    let mut holder = Command::new(place.program)
+    let mut holder = Command::new(fixture.program)
         .args(["lock", &db])
         .stdout(Stdio::piped())
         .spawn()
@@ -227,7 +227,7 @@ fn the_lock_is_the_one_that_a_database_opener_takes_and_dies_with_its_holder() {
     )
     .unwrap();
     assert!(first.contains("\"held\":true"), "{first}");
-    let (code, lines) = place.run(&["lock", &db, "--test"]);
+    let (code, lines) = fixture.run(&["lock", &db, "--test"]);
     assert_eq!(code, 1);
     assert!(
         matches!(
@@ -241,20 +241,20 @@ fn the_lock_is_the_one_that_a_database_opener_takes_and_dies_with_its_holder() {
     );
     holder.kill().unwrap();
     holder.wait().unwrap();
-    assert_eq!(place.run(&["lock", &db, "--test"]).0, 0);
+    assert_eq!(fixture.run(&["lock", &db, "--test"]).0, 0);
 }
 
 #[test]
 fn a_probe_leaves_nothing_and_sees_a_folder_that_cannot_be_written() {
-    let place = Place::new();
-    let data = member(&place);
-    assert_eq!(place.run(&["probe", &data]).0, 0);
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
+    assert_eq!(fixture.run(&["probe", &data]).0, 0);
     let names: Vec<_> = fs::read_dir(&data)
         .unwrap()
         .map(|entry| entry.unwrap().file_name())
         .collect();
     assert_eq!(names, ["member"]);
-    let (code, lines) = place.run(&["probe", "/proc"]);
+    let (code, lines) = fixture.run(&["probe", "/proc"]);
     assert_eq!(code, 1);
     assert!(
         matches!(&lines[..], [Outcome::Failed { tried, .. }] if tried == "create"),
@@ -264,8 +264,8 @@ fn a_probe_leaves_nothing_and_sees_a_folder_that_cannot_be_written() {
 
 /// Data that is moved into memory would be lost at the next reboot.
 #[test]
-fn a_folder_in_memory_is_told_from_one_on_a_disk() {
-    let is_in_memory = |folder: &str| match &Place::new().run(&["space", folder]).1[..] {
+fn space_detects_a_file_system_in_memory() {
+    let is_in_memory = |folder: &str| match &Fixture::new().run(&["space", folder]).1[..] {
         [Outcome::Space { in_memory, .. }] => *in_memory,
         other => panic!("{other:?}"),
     };
@@ -275,12 +275,12 @@ fn a_folder_in_memory_is_told_from_one_on_a_disk() {
 
 #[test]
 fn a_written_file_is_whole_and_reads_back() {
-    let place = Place::new();
-    let (source, target) = (place.path("source"), place.path("target"));
+    let fixture = Fixture::new();
+    let (source, target) = (fixture.path("source"), fixture.path("target"));
     let content: Vec<u8> = (0..=255).cycle().take(5000).collect();
     fs::write(&source, &content).unwrap();
     assert_eq!(
-        place
+        fixture
             .run(&[
                 "write", &target, "--from", &source, "--mode", "640", "--new"
             ])
@@ -288,15 +288,15 @@ fn a_written_file_is_whole_and_reads_back() {
         0
     );
     assert_eq!(fs::metadata(&target).unwrap().mode() & 0o7777, 0o640);
-    let (code, lines) = place.run(&["read", &target]);
+    let (code, lines) = fixture.run(&["read", &target]);
     assert_eq!(code, 0);
     assert_eq!(read_content(&lines, &target), Some(content));
     assert_eq!(
-        place.run(&["write", &target, "--from", &source, "--new"]).0,
+        fixture.run(&["write", &target, "--from", &source, "--new"]).0,
         1,
         "--new never replaces"
     );
-    assert_eq!(place.run(&["write", &target, "--from", &source]).0, 0);
+    assert_eq!(fixture.run(&["write", &target, "--from", &source]).0, 0);
     assert_eq!(
         fs::metadata(&target).unwrap().mode() & 0o7777,
         0o640,
@@ -305,27 +305,27 @@ fn a_written_file_is_whole_and_reads_back() {
 }
 
 #[test]
-fn names_that_are_no_text_and_control_characters_are_still_json() {
-    let place = Place::new();
-    let odd = place.path("a\"b\\c\nd\u{1}é");
+fn special_characters_in_names_are_escaped() {
+    let fixture = Fixture::new();
+    let odd = fixture.path("a\"b\\c\nd\u{1}é");
     fs::write(&odd, "x").unwrap();
-    let (code, lines) = place.run(&["stat", &odd]);
+    let (code, lines) = fixture.run(&["stat", &odd]);
     assert_eq!(code, 0);
     assert!(matches!(&lines[..], [Outcome::Stat(stat)] if stat.path == odd));
 }
 
 #[test]
 fn an_unknown_command_is_usage_and_runs_nothing_after_it() {
-    let place = Place::new();
-    let data = member(&place);
-    let (code, lines) = place.run(&["remove", &data, "--", "probe", &data]);
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
+    let (code, lines) = fixture.run(&["remove", &data, "--", "probe", &data]);
     assert_eq!((code, lines), (2, vec![Outcome::Usage]));
 }
 
 #[test]
-fn it_becomes_another_program_without_an_environment() {
-    let place = Place::new();
-    let output = Command::new(place.program)
+fn exec_succeeds_without_leaking_variables() {
+    let fixture = Fixture::new();
+    let output = Command::new(fixture.program)
         .args(["exec", "/usr/bin/env"])
         .env("ETCD_NAME", "leaks")
         .output()
@@ -336,15 +336,15 @@ fn it_becomes_another_program_without_an_environment() {
 }
 
 #[test]
-fn it_removes_only_what_the_tool_made() {
-    let place = Place::new();
-    let data = member(&place);
-    let (code, lines) = place.run(&["release", &format!("{data}/member/snap/db")]);
+fn release_removes_only_the_tools_own_files() {
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
+    let (code, lines) = fixture.run(&["release", &format!("{data}/member/snap/db")]);
     assert_eq!(code, 1, "{lines:?}");
     assert!(Path::new(&data).join("member/snap/db").exists());
-    let ours = format!("{data}/.kubectl-etcd-replace.lock");
-    fs::write(&ours, "x").unwrap();
-    let (code, lines) = place.run(&["release", &ours, "--", "release", &ours]);
+    let lock_file = format!("{data}/.kubectl-etcd-replace.lock");
+    fs::write(&lock_file, "x").unwrap();
+    let (code, lines) = fixture.run(&["release", &lock_file, "--", "release", &lock_file]);
     assert_eq!(code, 0);
     assert!(
         matches!(
@@ -365,32 +365,32 @@ fn it_removes_only_what_the_tool_made() {
 }
 
 #[test]
-fn it_removes_for_good_only_what_was_set_aside_by_name() {
-    let place = Place::new();
-    let data = member(&place);
+fn remove_aside_accepts_only_set_aside_names() {
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
     let member = format!("{data}/member");
     for name in ["member", "member.before-", "member.before-2026112xT101530Z"] {
         let path = format!("{data}/{name}");
-        assert_eq!(place.run(&["remove-aside", &path]).0, 1, "{name}");
+        assert_eq!(fixture.run(&["remove-aside", &path]).0, 1, "{name}");
     }
     let aside = format!("{data}/member.before-20261122T101530Z");
-    assert_eq!(place.run(&["rename", &member, &aside]).0, 0);
-    let (code, lines) = place.run(&["remove-aside", &aside]);
+    assert_eq!(fixture.run(&["rename", &member, &aside]).0, 0);
+    let (code, lines) = fixture.run(&["remove-aside", &aside]);
     assert_eq!(code, 0, "{lines:?}");
     assert!(!Path::new(&aside).exists());
     assert!(Path::new(&data).exists());
 }
 
 #[test]
-fn the_head_of_the_first_segment_is_shown_and_a_missing_folder_is_an_answer() {
-    let place = Place::new();
-    let data = member(&place);
+fn head_reads_the_first_segment_and_tolerates_a_missing_directory() {
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
     let wal = format!("{data}/member/wal");
     for (name, byte) in [("1.wal", 1), ("0.wal", 7), ("00.tmp", 9)] {
         fs::write(format!("{wal}/{name}"), vec![byte; 100_000]).unwrap();
     }
     let missing = format!("{data}/nowhere");
-    let (code, lines) = place.run(&[
+    let (code, lines) = fixture.run(&[
         "head", &wal, ".wal", "--", "head", &missing, ".wal", "--", "stat", &data,
     ]);
     assert_eq!(code, 0);
@@ -398,7 +398,7 @@ fn the_head_of_the_first_segment_is_shown_and_a_missing_folder_is_an_answer() {
     assert_eq!(read_content(&lines, &missing), None);
     // A failure is reported, and the next command still runs.
     let file = format!("{wal}/1.wal");
-    let (code, lines) = place.run(&["head", &file, ".wal", "--", "stat", &data]);
+    let (code, lines) = fixture.run(&["head", &file, ".wal", "--", "stat", &data]);
     assert_eq!(code, 0);
     assert!(
         matches!(&lines[0], Outcome::Failed { errno: 20, .. }),
@@ -408,9 +408,9 @@ fn the_head_of_the_first_segment_is_shown_and_a_missing_folder_is_an_answer() {
 }
 
 #[test]
-fn what_may_be_missing_is_asked_for_so() {
-    let place = Place::new();
-    let data = member(&place);
+fn if_there_tolerates_a_missing_path() {
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
     let missing = format!("{data}/nowhere");
     let words = [
         "read",
@@ -421,7 +421,7 @@ fn what_may_be_missing_is_asked_for_so() {
         &missing,
         "--if-there",
     ];
-    let (code, lines) = place.run(&words);
+    let (code, lines) = fixture.run(&words);
     assert_eq!(code, 0);
     assert!(
         matches!(&lines[0], Outcome::Read { absent: true, .. }),
@@ -431,10 +431,10 @@ fn what_may_be_missing_is_asked_for_so() {
         matches!(&lines[1], Outcome::Tree { entries: 0, .. }),
         "{lines:?}"
     );
-    let (code, _) = place.run(&["read", &missing]);
+    let (code, _) = fixture.run(&["read", &missing]);
     assert_eq!(code, 1);
     // --flat counts only the directory's direct entries.
-    let (_, lines) = place.run(&["tree", &data, "--flat"]);
+    let (_, lines) = fixture.run(&["tree", &data, "--flat"]);
     let last = lines.last();
     assert!(
         matches!(last, Some(Outcome::Tree { entries: 1, .. })),
@@ -444,22 +444,22 @@ fn what_may_be_missing_is_asked_for_so() {
 
 #[test]
 fn a_file_is_copied_in_parts_and_compared() {
-    let place = Place::new();
-    let data = member(&place);
-    let (db, copy) = (format!("{data}/member/snap/db"), place.path("copy"));
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
+    let (db, copy) = (format!("{data}/member/snap/db"), fixture.path("copy"));
     let content: Vec<u8> = (0..200_000_u32).map(|n| (n / 7) as u8).collect();
     fs::write(&db, &content).unwrap();
     for (offset, length) in [("0", "70000"), ("70000", "130000"), ("0", "70000")] {
         let words = ["copy-part", &db, &copy, offset, length];
-        let (code, lines) = place.run(&words);
+        let (code, lines) = fixture.run(&words);
         assert_eq!(code, 0, "{lines:?}");
     }
     assert!(fs::read(&copy).unwrap() == content);
-    let same = |length: &str| place.run(&["same", &db, &copy, "0", length]);
+    let same = |length: &str| fixture.run(&["same", &db, &copy, "0", length]);
     assert_eq!(same("200000").0, 0);
-    assert_eq!(place.run(&["copy-part", &db, &copy, "200000", "1"]).0, 1);
+    assert_eq!(fixture.run(&["copy-part", &db, &copy, "200000", "1"]).0, 1);
 
-    let (code, _) = place.run(&["like", &db, &copy]);
+    let (code, _) = fixture.run(&["like", &db, &copy]);
     assert_eq!(code, 0);
     let (a, b) = (fs::metadata(&db).unwrap(), fs::metadata(&copy).unwrap());
     assert_eq!(
@@ -470,7 +470,7 @@ fn a_file_is_copied_in_parts_and_compared() {
     let directory = format!("{data}/member");
     for (path, mode) in [(&copy, 0o600), (&directory, 0o700)] {
         fs::set_permissions(&data, fs::Permissions::from_mode(0o755)).unwrap();
-        assert_eq!(place.run(&["like", &data, path, "--private"]).0, 0);
+        assert_eq!(fixture.run(&["like", &data, path, "--private"]).0, 0);
         assert_eq!(fs::metadata(path).unwrap().mode() & 0o777, mode);
     }
 
@@ -491,26 +491,26 @@ fn a_file_is_copied_in_parts_and_compared() {
     assert_eq!(same("5").0, 1);
     // Symbolic links are not followed.
     let link = format!("{data}/member/snap/link");
-    assert_eq!(place.run(&["copy-part", &link, &copy, "0", "1"]).0, 1);
+    assert_eq!(fixture.run(&["copy-part", &link, &copy, "0", "1"]).0, 1);
 }
 
 #[test]
-fn it_removes_an_original_only_beside_its_copy() {
-    let place = Place::new();
-    let data = member(&place);
+fn remove_copied_requires_a_matching_copy() {
+    let fixture = Fixture::new();
+    let data = create_data_dir(&fixture);
     let (aside, copy) = (
         format!("{data}/member.before-20261122T101530Z"),
-        place.path("copy"),
+        fixture.path("copy"),
     );
-    let removed = |from: &str, to: &str| place.run(&["remove-copied", from, to]).0 == 0;
+    let removed = |from: &str, to: &str| fixture.run(&["remove-copied", from, to]).0 == 0;
     let words = ["-a", &format!("{data}/member"), &copy];
     let copied = Command::new("cp").args(words).status().unwrap();
     assert!(copied.success());
     let in_use = format!("{data}/member/snap/db");
-    let of_copy = format!("{copy}/snap/db");
-    assert!(!removed(&in_use, &of_copy), "it was not set aside");
+    let copied_db = format!("{copy}/snap/db");
+    assert!(!removed(&in_use, &copied_db), "it was not set aside");
     assert_eq!(
-        place.run(&["rename", &format!("{data}/member"), &aside]).0,
+        fixture.run(&["rename", &format!("{data}/member"), &aside]).0,
         0
     );
     let db = format!("{aside}/snap/db");
@@ -519,31 +519,31 @@ fn it_removes_an_original_only_beside_its_copy() {
     assert!(!removed(&db, &format!("{copy}/snap")), "another thing");
     assert!(!removed(&aside, &copy), "it is not empty");
     assert!(Path::new(&db).exists());
-    assert!(removed(&db, &of_copy));
-    assert!(removed(&db, &of_copy), "it is gone already");
+    assert!(removed(&db, &copied_db));
+    assert!(removed(&db, &copied_db), "it is gone already");
     assert!(!Path::new(&db).exists());
-    assert!(Path::new(&of_copy).exists());
+    assert!(Path::new(&copied_db).exists());
 }
 
 #[test]
 fn copies_are_removed_by_their_name() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     for name in [
         "etcd-before-",
         "my-etcd-before-20261122T101530Z",
         "etcd.partial",
     ] {
-        fs::create_dir(place.path(name)).unwrap();
+        fs::create_dir(fixture.path(name)).unwrap();
         assert_eq!(
-            place.run(&["remove-aside", &place.path(name)]).0,
+            fixture.run(&["remove-aside", &fixture.path(name)]).0,
             1,
             "{name}"
         );
     }
     for ending in ["", ".partial"] {
-        let copy = place.path(&format!("etcd-before-20261122T101530Z{ending}"));
+        let copy = fixture.path(&format!("etcd-before-20261122T101530Z{ending}"));
         fs::create_dir_all(Path::new(&copy).join("member/snap")).unwrap();
-        assert_eq!(place.run(&["remove-aside", &copy]).0, 0);
+        assert_eq!(fixture.run(&["remove-aside", &copy]).0, 0);
         assert!(!Path::new(&copy).exists());
     }
 }

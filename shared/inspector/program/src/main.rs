@@ -36,7 +36,7 @@ fn main() -> ExitCode {
 fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
     match (command, paths) {
         ("member", [snap_dir, wal_dir, files @ ..]) => {
-            read_whole(files)?;
+            check_readable(files)?;
             print(&MemberSummary::read(snap_dir, wal_dir)?)
         }
         ("database", [path]) => {
@@ -50,7 +50,7 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
 }
 
 /// The check skips free pages, but a bad sector in one of them would make a later copy fail.
-fn read_whole(files: &[PathBuf]) -> Result<(), String> {
+fn check_readable(files: &[PathBuf]) -> Result<(), String> {
     for path in files {
         let read = || {
             let mut file = BufReader::with_capacity(1 << 18, File::open(path)?);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Lists and stops containers with gRPC calls to a CRI runtime's Unix socket on a machine.
+
 use std::io;
 use std::time::Duration;
 
@@ -86,10 +88,10 @@ pub(super) async fn list(
     call(channel, "ListContainers", ListContainersRequest { filter }).await
 }
 
-pub(super) async fn call<Q, A>(channel: &Channel, method: &str, request: Q) -> Option<A>
+pub(super) async fn call<Req, Resp>(channel: &Channel, method: &str, request: Req) -> Option<Resp>
 where
-    Q: prost::Message + Clone + 'static,
-    A: prost::Message + Default + 'static,
+    Req: prost::Message + Clone + 'static,
+    Resp: prost::Message + Default + 'static,
 {
     let mut grpc = Grpc::new(channel.clone());
     for version in VERSIONS {

@@ -53,7 +53,7 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
     let time = |nanoseconds: i64| Timestamp::from_nanosecond(nanoseconds.into()).ok();
     Some(Inspection {
         last_termination: container
-            .and_then(|it| it.status)
+            .and_then(|response| response.status)
             .map(|status| Termination {
                 exit_code: status.exit_code.into(),
                 reason: Some(status.reason),
@@ -62,8 +62,8 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
                 ..Termination::default()
             }),
         has_kept_sandbox: sandbox
-            .and_then(|it| it.status)
-            .is_some_and(|it| it.state == SANDBOX_READY),
+            .and_then(|response| response.status)
+            .is_some_and(|status| status.state == SANDBOX_READY),
         cgroup_driver: status.and_then(|status| parse_driver(status.info.get("config")?)),
         reports_driver: config.is_some(),
     })

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses and validates the value of `--ssh`.
+
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::str::FromStr;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Classifies the failures of ssh and sudo, and explains each to the user.
+
 use base::error::{Kind, ShownError};
 use base::shell;
 use base::terminal::printable;
@@ -81,8 +83,8 @@ impl LoginError {
         }
     }
 
-    pub fn explain(self, at: &Destination) -> ShownError {
-        let target = shell::join(at.arguments().iter().map(String::as_str));
+    pub fn explain(self, destination: &Destination) -> ShownError {
+        let target = shell::join(destination.arguments().iter().map(String::as_str));
         let kind = match self {
             Self::Unreachable(_)
             | Self::ProxyFailed(_)
@@ -96,56 +98,56 @@ impl LoginError {
                 "install the OpenSSH client and make sure that `ssh` is on your PATH".to_owned(),
             ),
             Self::UnknownHostKey => (
-                format!("the host key of {at} is not in your known hosts"),
+                format!("the host key of {destination} is not in your known hosts"),
                 format!("connect once, verify the fingerprint and accept the key:\n  ssh {target}"),
             ),
             Self::ChangedHostKey => (
-                format!("the host key of {at} has changed"),
+                format!("the host key of {destination} has changed"),
                 format!("find out why before you trust this host. For details, run:\n  ssh {target}"),
             ),
             Self::Denied(why) => (
-                format!("cannot log in to {at}: {why}"),
+                format!("cannot log in to {destination}: {why}"),
                 format!("check the user name in `--ssh USER@HOST` and your key:\n  ssh -v {target}"),
             ),
             Self::NeedsPrompt => (
-                format!("the jump host for {at} needs a password or another answer, and this command cannot ask for it"),
+                format!("the jump host for {destination} needs a password or another answer, and this command cannot ask for it"),
                 format!("run the command for one cluster in a terminal, or set `ControlMaster` and `ControlPersist` for the jump host and log in first:\n  ssh {target}"),
             ),
             Self::RemoteCommand => (
-                format!("cannot override the `RemoteCommand` for {at}"),
+                format!("cannot override the `RemoteCommand` for {destination}"),
                 format!("remove it from your ssh configuration for this host. To see the settings, run:\n  ssh -G {target}"),
             ),
             Self::SharedConnectionSilent => (
-                format!("the shared ssh connection to {at} does not respond"),
+                format!("the shared ssh connection to {destination} does not respond"),
                 format!("close it and try again:\n  ssh -O exit {target}"),
             ),
             Self::Unreachable(why) | Self::ProxyFailed(why) => (
-                format!("{at} is unreachable: {why}"),
+                format!("{destination} is unreachable: {why}"),
                 format!("check the connection, and raise `--dial-timeout` if it is slow:\n  ssh {target}"),
             ),
             Self::SudoNeedsPassword => (
-                format!("sudo on {at} needs a password, and there is no terminal to ask for it"),
+                format!("sudo on {destination} needs a password, and there is no terminal to ask for it"),
                 "run the command in a terminal, or log in as root or as a user with passwordless sudo".to_owned(),
             ),
             Self::SudoWrongPassword => (
-                format!("sudo on {at} rejected the password"),
+                format!("sudo on {destination} rejected the password"),
                 "run the command again. The password must be the same on every node".to_owned(),
             ),
             Self::SudoDenied(why) => (
-                format!("cannot become root on {at}: {why}"),
+                format!("cannot become root on {destination}: {why}"),
                 format!("log in as root or as a user who may run `sudo sh`. To list your rights, run:\n  ssh -t {target} sudo -l"),
             ),
             Self::SudoNeedsTty => (
-                format!("sudo on {at} is configured with `requiretty`, and `script` could not give it a terminal"),
+                format!("sudo on {destination} is configured with `requiretty`, and `script` could not give it a terminal"),
                 "install `script` from util-linux on the node, log in as root, or add `Defaults:USER !requiretty` to the node's sudoers file".to_owned(),
             ),
             Self::NoHelper(why) => (
-                format!("cannot work on {at}: {why}"),
+                format!("cannot work on {destination}: {why}"),
                 "reinstall the plugin with `cargo xtask install`, or add the Linux targets and build it again:\n  \
                  rustup target add aarch64-unknown-linux-musl x86_64-unknown-linux-musl".to_owned(),
             ),
             Self::HelperFailed(why) => (
-                format!("cannot start the node helper on {at}: {why}"),
+                format!("cannot start the node helper on {destination}: {why}"),
                 "copy the plugin to the node and run it there with `--via local`".to_owned(),
             ),
         };

@@ -19,7 +19,7 @@ use tokio::process::{Child, Command};
 
 use super::error::PROMPT_REFUSED;
 
-/// What ssh needs while it logs in. Drop it when the login has succeeded or failed.
+/// The askpass script or the terminal that ssh uses to log in. Drop it when the login has ended.
 pub(super) struct Job {
     _askpass: Option<TempPath>,
     terminal: Option<LentTerminal>,

@@ -81,7 +81,7 @@ pub async fn log_in(
     let mut options = SshOptions::new(connect_timeout);
     let mut give_up = Some(give_up);
     loop {
-        match attempt(destination, helper, options, give_up.take()).await {
+        match try_log_in(destination, helper, options, give_up.take()).await {
             Ok(machine) => return Ok(Arc::new(machine)),
             Err(error) => match options.for_retry(&error, may_prompt()) {
                 Some(next) => options = next,
@@ -95,12 +95,12 @@ pub async fn log_in(
 pub async fn announce_wait(destination: &Destination, printer: Option<Printer>) {
     if let Some(printer) = printer.filter(|_| Term::stderr().is_term()) {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let _turn = TERMINAL.lock().await;
+        let _terminal_guard = TERMINAL.lock().await;
         printer.note(&format!("waiting for {destination}"));
     }
 }
 
-async fn attempt(
+async fn try_log_in(
     destination: &Destination,
     helper: &HelperSource,
     options: SshOptions,
@@ -134,7 +134,7 @@ async fn connect(
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .kill_on_drop(true);
-    let (_turn, started) = match options.is_interactive {
+    let (_terminal_guard, started) = match options.is_interactive {
         true => (Some(TERMINAL.lock().await), Job::with_prompts(command)),
         false => (None, Job::without_prompts(command)),
     };

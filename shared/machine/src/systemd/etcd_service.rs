@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Finds the systemd units that run the etcd binary, and reads the settings of their next start.
+
 use diagnosis::model::EtcdConfig;
 use etcd_api::config::parse_config_file;
 
@@ -10,7 +12,7 @@ use crate::Machine;
 /// Programs that only change how the command after them is scheduled.
 const LAUNCHERS: [&str; 5] = ["nice", "ionice", "chrt", "taskset", "numactl"];
 
-/// What a unit that runs the etcd binary would start it with.
+/// The command line, environment and settings with which a unit would start etcd.
 #[derive(Clone)]
 pub struct EtcdService {
     /// The words before the binary, such as `ionice -c2`.
@@ -52,8 +54,8 @@ impl EtcdService {
         let Command { words, environment } = Command::load(machine, unit).await?;
         let first = words.first().map_or("", |word| file_name(word));
         let position = words.iter().position(|word| file_name(word) == "etcd");
-        let position = position.filter(|at| *at == 0 || LAUNCHERS.contains(&first));
-        let Some((launcher, [binary, arguments @ ..])) = position.map(|at| words.split_at(at))
+        let position = position.filter(|index| *index == 0 || LAUNCHERS.contains(&first));
+        let Some((launcher, [binary, arguments @ ..])) = position.map(|index| words.split_at(index))
         else {
             let program = unit.programs("ExecStart").next().unwrap_or_default();
             return Err(UnitError::new(

@@ -47,7 +47,7 @@ impl fmt::Display for Source {
     }
 }
 
-/// What the next start of an RKE2 or k3s server would use. It has no `Debug`, because it holds the token.
+/// The settings of an RKE2 or k3s server's next start. It has no `Debug`, because it holds the token.
 #[derive(Clone)]
 pub struct RancherServer {
     pub distribution: Distribution,
@@ -59,6 +59,7 @@ pub struct RancherServer {
     pub binary: String,
     /// The unit's `K3S_*` or `RKE2_*` variables, as `NAME=value`.
     pub(super) variables: Vec<String>,
+    /// The key, value and source of every assignment, including overridden ones.
     pub(super) settings: Vec<(String, String, Source)>,
 }
 
@@ -82,8 +83,8 @@ impl RancherServer {
             }
             server.binary = words.first().cloned().unwrap_or_default();
             let prefix = format!("{}_", program.to_uppercase());
-            let own = environment.iter().filter(|pair| pair.starts_with(&prefix));
-            server.variables = own.cloned().collect();
+            let prefixed = environment.iter().filter(|pair| pair.starts_with(&prefix));
+            server.variables = prefixed.cloned().collect();
             for (key, name) in VARIABLES {
                 if let Some(value) = variable(&environment, &format!("{prefix}{name}")) {
                     server.set(key, value, Source::Environment);
@@ -100,12 +101,12 @@ impl RancherServer {
                 server.set(key.trim_start_matches('-'), value, Source::Flag);
             }
         }
-        let main = server.get("config").map_or_else(
+        let main_file = server.get("config").map_or_else(
             || format!("/etc/rancher/{program}/config.yaml"),
             str::to_owned,
         );
-        server.drop_in_directory = format!("{main}.d");
-        let mut names = or_empty(
+        server.drop_in_directory = format!("{main_file}.d");
+        let mut names = default_if_missing(
             &server.drop_in_directory,
             machine.list(&server.drop_in_directory).await,
         )?;
@@ -116,9 +117,9 @@ impl RancherServer {
                 .any(|end| name.to_lowercase().ends_with(end))
         });
         for path in
-            std::iter::once(main.clone()).chain(names.iter().map(|name| format!("{main}.d/{name}")))
+            std::iter::once(main_file.clone()).chain(names.iter().map(|name| format!("{main_file}.d/{name}")))
         {
-            let text = or_empty(&path, machine.read_text(&path).await)?;
+            let text = default_if_missing(&path, machine.read_text(&path).await)?;
             for (key, value) in parse_settings(&path, &text)? {
                 let mut value = match value {
                     Value::String(text) => text,
@@ -293,13 +294,13 @@ fn parse_settings(path: &str, text: &str) -> Result<Map<String, Value>, UnitErro
         Ok(Value::Object(entries)) => return Ok(entries),
         Ok(Value::Null) => return Ok(Map::new()),
         Ok(_) => None,
-        Err(error) => error.location().map(|at| format!(" (line {})", at.line())),
+        Err(error) => error.location().map(|location| format!(" (line {})", location.line())),
     };
     let problem = format!("is not a valid YAML mapping{}", line.unwrap_or_default());
     Err(UnitError::new(path, problem))
 }
 
-fn or_empty<T: Default>(path: &str, read: io::Result<T>) -> Result<T, UnitError> {
+fn default_if_missing<T: Default>(path: &str, read: io::Result<T>) -> Result<T, UnitError> {
     match read {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(UnitError::unreadable(path, &error))

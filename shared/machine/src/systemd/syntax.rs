@@ -70,7 +70,7 @@ pub fn environment_file(text: &str) -> Vec<String> {
         }));
         if chars.next() == Some('=') {
             let (name, value) = (name.trim_end(), read_value(&mut chars));
-            if is_name(name) {
+            if is_variable_name(name) {
                 pairs.push(format!("{name}={value}"));
             }
         }
@@ -110,7 +110,7 @@ fn read_value(chars: &mut impl Iterator<Item = char>) -> String {
     value
 }
 
-fn is_name(text: &str) -> bool {
+fn is_variable_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
@@ -124,7 +124,7 @@ pub(super) fn variable<'a>(environment: &'a [String], name: &str) -> Option<&'a 
 
 /// Substitutes `${NAME}` inside a word, and `$NAME` if it is a word of its own.
 pub(super) fn expand(words: &[String], environment: &[String]) -> Option<Vec<String>> {
-    let value = |name: &str| is_name(name).then(|| variable(environment, name).unwrap_or_default());
+    let value = |name: &str| is_variable_name(name).then(|| variable(environment, name).unwrap_or_default());
     let mut expanded = Vec::new();
     for word in words {
         if let Some(name) = word

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the properties and the state of systemd units from `systemctl show`.
+
 use std::io;
 use std::time::Duration;
 
@@ -114,7 +116,7 @@ impl Unit {
             .filter_map(|value| value.strip_prefix("{ path=")?.split(" ; ").next())
     }
 
-    /// Whether it is neither running nor waiting for a restart.
+    /// Whether the unit is neither running nor waiting for a restart.
     pub fn is_down(&self) -> bool {
         matches!(self.get("ActiveState"), "inactive" | "failed")
     }
@@ -128,7 +130,8 @@ impl Unit {
             false => ProcessState::Running,
         };
         let status: Option<i64> = self.get("ExecMainStatus").parse().ok();
-        // The si_code of waitid(2). A signal is reported as container runtimes report it.
+        // The si_code of waitid(2): 1 is an exit, and 2 and 3 are deaths by a signal.
+        // A signal is reported as container runtimes report it.
         let exit_code = match self.get("ExecMainCode") {
             "1" => status,
             "2" | "3" => status.map(|signal| 128 + signal),

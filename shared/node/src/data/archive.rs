@@ -5,6 +5,9 @@
 //!
 //! The work is split into small, repeatable requests, so that a large database does not exceed the
 //! request timeout and the user can interrupt it.
+//!
+//! Data that was set aside is named `PATH.before-STAMP`. A `since` parameter is the earliest stamp
+//! (a timestamp that sorts as text) to include.
 
 use std::collections::BTreeMap;
 
@@ -23,26 +26,26 @@ const PART_BYTES: u64 = 64 << 20;
 /// The total length of the arguments of one request.
 const MAX_ARGUMENT_BYTES: usize = 4000;
 /// The file in a copy that names the data directory that it came from.
-const ORIGIN: &str = "origin";
+const ORIGIN_FILE: &str = "origin";
 
 /// A directory that was set aside.
 struct SourceDirectory {
     from: String,
-    /// Its name in the copy.
+    /// The directory's name in the copy.
     name: &'static str,
 }
 
 /// One command for the helper.
 struct Task {
-    words: Vec<String>,
-    /// The bytes that it copies or compares.
+    args: Vec<String>,
+    /// The bytes that the command copies or compares.
     bytes: u64,
 }
 
 impl Task {
-    fn new<const N: usize>(words: [&str; N]) -> Self {
+    fn new<const N: usize>(args: [&str; N]) -> Self {
         Self {
-            words: words.map(str::to_owned).to_vec(),
+            args: args.map(str::to_owned).to_vec(),
             bytes: 0,
         }
     }
@@ -53,23 +56,23 @@ impl Task {
 /// the node's path of its copy.
 ///
 /// # Errors
-/// A copy fails or differs, another process has locked the database, or `watch` returns false.
+/// A copy fails or differs, another process has locked the database, or `progress` returns false.
 pub async fn copy_away(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
     since: &str,
-    watch: Watch<'_>,
+    progress: Watch<'_>,
 ) -> Result<Vec<(String, String)>, NodeError> {
-    let Some(aside) = &places.aside else {
+    let Some(aside) = &paths.aside else {
         return Ok(Vec::new());
     };
     let mut copied = Vec::new();
-    for (stamp, sources) in sources(runner, places, since).await? {
+    for (stamp, sources) in find_sources(runner, paths, since).await? {
         if let Some(member) = sources
             .iter()
             .find(|source| source.name == names::IN_COPY[0])
         {
-            lock_aside_database(runner, &places.inside(&member.from, "snap/db")).await?;
+            lock_aside_database(runner, &paths.inside(&member.from, "snap/db")).await?;
         }
         let final_path = aside.copy(&stamp);
         let stat = check(
@@ -87,7 +90,7 @@ pub async fn copy_away(
         let (mut copy_tasks, mut verify_tasks) = (Vec::new(), Vec::new());
         for source in &sources {
             let to = format!("{target}/{}", source.name);
-            let entries = entries(runner, source).await?;
+            let entries = list_entries(runner, source).await?;
             plan_copy(
                 &source.from,
                 &to,
@@ -102,19 +105,19 @@ pub async fn copy_away(
         }
         if is_new {
             // A partial copy from an interrupted run is not trusted.
-            let words = ["remove-aside", &target, "--", "mkdir", &target];
-            check(runner.place(), runner.run(&words, None).await?)?;
-            let note = format!("{target}/{ORIGIN}");
-            let words = ["write", &note, "--from", HELPER_INPUT];
+            let args = ["remove-aside", &target, "--", "mkdir", &target];
+            check(runner.place(), runner.run(&args, None).await?)?;
+            let origin_file = format!("{target}/{ORIGIN_FILE}");
+            let args = ["write", &origin_file, "--from", HELPER_INPUT];
             let text = format!("{}\n", aside.origin);
-            let lines = runner.run(&words, Some(text.as_bytes())).await?;
+            let lines = runner.run(&args, Some(text.as_bytes())).await?;
             check(runner.place(), lines)?;
             copy_tasks.append(&mut verify_tasks);
         }
         // A copy gets its final name only after it was verified. If it already has that name, verify it
         // again, because either side may have changed.
         let tasks = if is_new { copy_tasks } else { verify_tasks };
-        run_tasks(runner, &tasks, watch).await?;
+        run_tasks(runner, &tasks, progress).await?;
         if is_new {
             let lines = runner.run(&["rename", &target, &final_path], None).await?;
             check(runner.place(), lines)?;
@@ -127,24 +130,24 @@ pub async fn copy_away(
 /// at a file that has no copy of the same size, and leaves the rest.
 pub async fn remove_copied(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
     since: &str,
 ) -> Result<(), NodeError> {
-    let Some(aside) = &places.aside else {
+    let Some(aside) = &paths.aside else {
         return Ok(());
     };
-    for (stamp, sources) in sources(runner, places, since).await? {
+    for (stamp, sources) in find_sources(runner, paths, since).await? {
         let (mut files, mut folders) = (Vec::new(), Vec::new());
         for source in &sources {
             let copy = format!("{}/{}", aside.copy(&stamp), source.name);
             folders.push(Task::new(["remove-copied", &source.from, &copy]));
-            for stat in entries(runner, source).await? {
+            for stat in list_entries(runner, source).await? {
                 let rest = stat.path.strip_prefix(&source.from).unwrap_or_default();
                 let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{rest}")]);
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else {
-                    files.push((stat.path == places.inside(&source.from, "snap/db"), task));
+                    files.push((stat.path == paths.inside(&source.from, "snap/db"), task));
                 }
             }
         }
@@ -161,13 +164,13 @@ pub async fn remove_copied(
 /// This member's copies in `--aside-dir`, including unfinished ones.
 pub async fn copies(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
 ) -> Result<Vec<Leftover>, NodeError> {
-    let Some(aside) = &places.aside else {
+    let Some(aside) = &paths.aside else {
         return Ok(Vec::new());
     };
-    let words = ["tree", &aside.path, "--flat"];
-    let lines = check(runner.place(), runner.run(&words, None).await?)?;
+    let args = ["tree", &aside.path, "--flat"];
+    let lines = check(runner.place(), runner.run(&args, None).await?)?;
     let mut found = Vec::new();
     for line in &lines {
         let Outcome::Entry(stat) = line else {
@@ -177,10 +180,10 @@ pub async fn copies(
             continue;
         }
         // The directory may also hold copies of another member on the same node.
-        let note = format!("{}/{ORIGIN}", stat.path);
-        let words = ["read", &note, "--if-there"];
-        let output = check(runner.place(), runner.run(&words, None).await?)?;
-        let text = node_helper::read_content(&output, &note).unwrap_or_default();
+        let origin_file = format!("{}/{ORIGIN_FILE}", stat.path);
+        let args = ["read", &origin_file, "--if-there"];
+        let output = check(runner.place(), runner.run(&args, None).await?)?;
+        let text = node_helper::read_content(&output, &origin_file).unwrap_or_default();
         if text.trim_ascii_end() == aside.origin.as_bytes() {
             found.push(Leftover {
                 kind: LeftoverKind::Data,
@@ -194,19 +197,19 @@ pub async fn copies(
 }
 
 /// The directories that were set aside under `since` or later, by stamp.
-async fn sources(
+async fn find_sources(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
     since: &str,
 ) -> Result<BTreeMap<String, Vec<SourceDirectory>>, NodeError> {
-    let parent = places.wal_parent();
-    let mut words = vec!["tree", &places.data_dir, "--flat"];
-    if let Some(parent) = parent.as_deref().filter(|p| *p != places.data_dir) {
-        words.extend(["--", "tree", parent, "--flat"]);
+    let parent = paths.wal_parent();
+    let mut args = vec!["tree", &paths.data_dir, "--flat"];
+    if let Some(parent) = parent.as_deref().filter(|p| *p != paths.data_dir) {
+        args.extend(["--", "tree", parent, "--flat"]);
     }
-    let lines = check(runner.place(), runner.run(&words, None).await?)?;
+    let lines = check(runner.place(), runner.run(&args, None).await?)?;
     let mut found: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
-    for (path, name) in places.to_set_aside().iter().zip(names::IN_COPY) {
+    for (path, name) in paths.to_set_aside().iter().zip(names::IN_COPY) {
         for line in &lines {
             if let Outcome::Entry(stat) = line
                 && let Some(stamp) = names::stamp_of(&stat.path, path)
@@ -226,12 +229,12 @@ async fn sources(
 }
 
 /// Everything in the directory, with each subdirectory before its contents.
-async fn entries(
+async fn list_entries(
     runner: &dyn HelperRunner,
     source: &SourceDirectory,
 ) -> Result<Vec<Stat>, NodeError> {
-    let words = ["tree", &source.from];
-    let lines = check(runner.place(), runner.run(&words, None).await?)?;
+    let args = ["tree", &source.from];
+    let lines = check(runner.place(), runner.run(&args, None).await?)?;
     let mut found = Vec::new();
     for line in lines {
         match line {
@@ -279,10 +282,10 @@ fn plan_copy(
                 ("copy-part", &mut *copy_tasks),
                 ("same", &mut *verify_tasks),
             ] {
-                let words = [verb, path, &copy, &offset.to_string(), &length.to_string()];
+                let args = [verb, path, &copy, &offset.to_string(), &length.to_string()];
                 tasks.push(Task {
                     bytes: length,
-                    ..Task::new(words)
+                    ..Task::new(args)
                 });
             }
             offset += length;
@@ -298,7 +301,7 @@ fn plan_copy(
 
 /// Splits the tasks into requests.
 fn batches(tasks: &[Task]) -> Vec<&[Task]> {
-    let length = |task: &Task| -> usize { task.words.iter().map(|word| word.len() + 3).sum() };
+    let length = |task: &Task| -> usize { task.args.iter().map(|word| word.len() + 3).sum() };
     let mut found = Vec::new();
     let mut rest = tasks;
     while !rest.is_empty() {
@@ -319,17 +322,17 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
 async fn run_tasks(
     runner: &dyn HelperRunner,
     tasks: &[Task],
-    watch: Watch<'_>,
+    progress: Watch<'_>,
 ) -> Result<(), NodeError> {
-    let all = tasks.iter().map(|task| task.bytes).sum();
-    let mut done = 0;
+    let total_bytes = tasks.iter().map(|task| task.bytes).sum();
+    let mut done_bytes = 0;
     for batch in batches(tasks) {
-        if !watch(done, all) {
+        if !progress(done_bytes, total_bytes) {
             return Err(NodeError::Stopped);
         }
         let commands: Vec<Vec<&str>> = batch
             .iter()
-            .map(|task| task.words.iter().map(String::as_str).collect())
+            .map(|task| task.args.iter().map(String::as_str).collect())
             .collect();
         let lines = runner.run(&commands.join(&"--"), None).await?;
         let differs = lines.iter().find_map(|line| match line {
@@ -343,7 +346,7 @@ async fn run_tasks(
             return Err(unexpected(runner, why));
         }
         check(runner.place(), lines)?;
-        done += batch.iter().map(|task| task.bytes).sum::<u64>();
+        done_bytes += batch.iter().map(|task| task.bytes).sum::<u64>();
     }
     Ok(())
 }
@@ -360,7 +363,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_file_is_worked_on_in_parts_that_a_slow_disk_gets_done() {
+    fn a_large_file_is_split_into_requests_of_limited_size() {
         let entry = |path: &str, size: u64| {
             let line = format!(
                 r#"{{"did":"entry","path":"/d/a/{path}","kind":"file","links":1,"size_bytes":{size}}}"#
@@ -376,7 +379,7 @@ mod tests {
         plan_copy("/d/a", "/c/a", &entries, &mut copy_tasks, &mut verify_tasks);
         let parts: Vec<String> = verify_tasks[..3]
             .iter()
-            .map(|t| t.words.join(" "))
+            .map(|t| t.args.join(" "))
             .collect();
         assert_eq!(
             parts[1],
@@ -392,8 +395,8 @@ mod tests {
             assert_eq!(count, tasks.len());
             for batch in batches {
                 assert!(batch.iter().map(|task| task.bytes).sum::<u64>() <= PART_BYTES);
-                let words = batch.iter().flat_map(|task| &task.words);
-                assert!(words.map(|word| word.len()).sum::<usize>() <= MAX_ARGUMENT_BYTES);
+                let args = batch.iter().flat_map(|task| &task.args);
+                assert!(args.map(|word| word.len()).sum::<usize>() <= MAX_ARGUMENT_BYTES);
             }
         }
     }

@@ -19,11 +19,11 @@ use crate::transport::HelperRunner;
 use crate::{NodeError, Watch};
 
 const STAMP: &str = "20261122T101530Z";
-const GOES_ON: Watch<'_> = &|_, _| true;
+const NEVER_STOP: Watch<'_> = &|_, _| true;
 
 /// The binary is written before any process starts. It cannot be executed while a forked child has it
 /// open for writing.
-fn program() -> &'static Path {
+fn helper_binary() -> &'static Path {
     static PROGRAM: OnceLock<(tempfile::TempDir, PathBuf)> = OnceLock::new();
     let (_, path) = PROGRAM.get_or_init(|| {
         let folder = tempfile::tempdir().unwrap();
@@ -49,20 +49,20 @@ enum KillPoint {
 /// Runs the helper locally. Its lock holder is a child process, so that other tests are not affected.
 struct TestRunner {
     content: String,
-    death: KillPoint,
+    kill_point: KillPoint,
     requests: Cell<usize>,
     holder: RefCell<Option<Child>>,
 }
 
 impl TestRunner {
-    fn dead() -> NodeError {
+    fn killed_error() -> NodeError {
         NodeError::Unexpected {
             place: "here".to_owned(),
             why: "dead".to_owned(),
         }
     }
 
-    fn end(&self) {
+    fn kill_lock_holder(&self) {
         if let Some(mut child) = self.holder.take() {
             child.kill().unwrap();
             child.wait().unwrap();
@@ -72,7 +72,7 @@ impl TestRunner {
 
 impl Drop for TestRunner {
     fn drop(&mut self) {
-        self.end();
+        self.kill_lock_holder();
     }
 }
 
@@ -82,20 +82,20 @@ impl HelperRunner for TestRunner {
         "here"
     }
 
-    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         let number = self.requests.replace(self.requests.get() + 1);
-        if self.death == KillPoint::Before(number) {
-            return Err(Self::dead());
+        if self.kill_point == KillPoint::Before(number) {
+            return Err(Self::killed_error());
         }
         fs::write(&self.content, content.unwrap_or_default()).unwrap();
         let stdin = File::open(&self.content).unwrap();
-        let output = Command::new(program())
-            .args(words)
+        let output = Command::new(helper_binary())
+            .args(args)
             .stdin(stdin)
             .output()
             .unwrap();
-        if self.death == KillPoint::After(number) {
-            return Err(Self::dead());
+        if self.kill_point == KillPoint::After(number) {
+            return Err(Self::killed_error());
         }
         Ok(node_helper::parse(&String::from_utf8(output.stdout).unwrap()).unwrap())
     }
@@ -104,12 +104,12 @@ impl HelperRunner for TestRunner {
         Ok(String::new())
     }
 
-    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        let mut command = Command::new(program());
-        let mut child = command.args(words).stdout(Stdio::piped()).spawn().unwrap();
+    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        let mut command = Command::new(helper_binary());
+        let mut child = command.args(args).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
-        let mut said = BufReader::new(child.stdout.take().unwrap());
-        said.read_line(&mut line).unwrap();
+        let mut stdout = BufReader::new(child.stdout.take().unwrap());
+        stdout.read_line(&mut line).unwrap();
         self.holder.replace(Some(child));
         Ok(node_helper::parse(&line).unwrap())
     }
@@ -119,7 +119,7 @@ impl HelperRunner for TestRunner {
     }
 
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        self.end();
+        self.kill_lock_holder();
         Ok(())
     }
 }
@@ -127,7 +127,7 @@ impl HelperRunner for TestRunner {
 /// A member with a separate WAL directory, and a directory for the copy.
 struct Fixture {
     folder: tempfile::TempDir,
-    places: Places,
+    paths: Places,
     /// The original contents, by their path in the copy.
     files: Vec<(String, Vec<u8>)>,
 }
@@ -157,7 +157,7 @@ impl Fixture {
                 .unwrap();
         }
         fs::create_dir(path("there")).unwrap();
-        let places = Places {
+        let paths = Places {
             is_nested: false,
             data_dir: path("data"),
             wal_dir: Some(path("data/wal")),
@@ -171,15 +171,15 @@ impl Fixture {
         };
         Self {
             folder,
-            places,
+            paths,
             files,
         }
     }
 
-    fn runner(&self, death: KillPoint) -> TestRunner {
+    fn runner(&self, kill_point: KillPoint) -> TestRunner {
         TestRunner {
             content: self.path("content"),
-            death,
+            kill_point,
             requests: Cell::new(0),
             holder: RefCell::new(None),
         }
@@ -190,10 +190,10 @@ impl Fixture {
     }
 
     /// Runs the complete set-aside step.
-    async fn step(&self, runner: &TestRunner) -> Result<Vec<(String, String)>, NodeError> {
-        set_aside(runner, &self.places, STAMP).await?;
-        let copied = copy_away(runner, &self.places, STAMP, GOES_ON).await?;
-        remove_copied(runner, &self.places, STAMP).await?;
+    async fn move_data(&self, runner: &TestRunner) -> Result<Vec<(String, String)>, NodeError> {
+        set_aside(runner, &self.paths, STAMP).await?;
+        let copied = copy_away(runner, &self.paths, STAMP, NEVER_STOP).await?;
+        remove_copied(runner, &self.paths, STAMP).await?;
         Ok(copied)
     }
 
@@ -204,103 +204,103 @@ impl Fixture {
     /// The current path of an original file.
     fn original(&self, name: &str) -> Option<PathBuf> {
         let (folder, rest) = name.split_once('/').unwrap();
-        let places = [folder.to_owned(), format!("{folder}.before-{STAMP}")];
-        let mut paths = places
+        let paths = [folder.to_owned(), format!("{folder}.before-{STAMP}")];
+        let mut paths = paths
             .iter()
             .map(|folder| PathBuf::from(self.path(&format!("data/{folder}/{rest}"))));
         paths.find(|path| path.exists())
     }
 
     /// Every file is intact, either in its original place or in a finished copy.
-    fn assert_nothing_is_lost(&self, at: &str) {
+    fn assert_nothing_is_lost(&self, context: &str) {
         for (name, bytes) in &self.files {
             let path = self.original(name);
             let path = path.unwrap_or_else(|| PathBuf::from(self.copy(name)));
             assert!(
                 fs::read(path).is_ok_and(|read| read == *bytes),
-                "{at}: {name}"
+                "{context}: {name}"
             );
         }
     }
 
-    fn assert_moved(&self, at: &str) {
+    fn assert_moved(&self, context: &str) {
         for (name, bytes) in &self.files {
-            assert_eq!(self.original(name), None, "{at}: {name}");
-            assert!(fs::read(self.copy(name)).unwrap() == *bytes, "{at}: {name}");
-            let facts = fs::metadata(self.copy(name)).unwrap();
-            assert_eq!(facts.mode() & 0o7777, 0o640, "{at}: {name}");
-            assert_eq!(facts.mtime(), 1_000_000_007, "{at}: {name}");
+            assert_eq!(self.original(name), None, "{context}: {name}");
+            assert!(fs::read(self.copy(name)).unwrap() == *bytes, "{context}: {name}");
+            let metadata = fs::metadata(self.copy(name)).unwrap();
+            assert_eq!(metadata.mode() & 0o7777, 0o640, "{context}: {name}");
+            assert_eq!(metadata.mtime(), 1_000_000_007, "{context}: {name}");
         }
         let left = fs::read_dir(self.path("data")).unwrap().count();
-        assert_eq!(left, 0, "{at}");
-        assert_eq!(fs::read_dir(self.path("there")).unwrap().count(), 1, "{at}");
+        assert_eq!(left, 0, "{context}");
+        assert_eq!(fs::read_dir(self.path("there")).unwrap().count(), 1, "{context}");
     }
 }
 
 /// One request inspects both directories, and their results must not be confused.
 #[tokio::test]
 async fn a_folder_on_the_datas_own_disk_is_refused() {
-    let mut scene = Fixture::new();
-    let runner = scene.runner(KillPoint::Never);
-    let seen = inspect(&runner, &scene.places).await.unwrap();
-    let [obstacle] = &seen.obstacles[..] else {
-        panic!("{:?}", seen.obstacles);
+    let mut fixture = Fixture::new();
+    let runner = fixture.runner(KillPoint::Never);
+    let inspection = inspect(&runner, &fixture.paths).await.unwrap();
+    let [obstacle] = &inspection.obstacles[..] else {
+        panic!("{:?}", inspection.obstacles);
     };
     assert_eq!(obstacle.refusal, RefusalId::AsideDir);
     assert!(
         obstacle.sentence.contains("same file system"),
         "{obstacle:?}"
     );
-    assert!(seen.view.member_present && seen.view.wal_present);
-    assert!(seen.view.aside.unwrap().copy_bytes > 300_000);
+    assert!(inspection.view.member_present && inspection.view.wal_present);
+    assert!(inspection.view.aside.unwrap().copy_bytes > 300_000);
 
-    scene.places.aside.as_mut().unwrap().path = scene.path("nowhere");
-    let seen = inspect(&runner, &scene.places).await.unwrap();
+    fixture.paths.aside.as_mut().unwrap().path = fixture.path("nowhere");
+    let inspection = inspect(&runner, &fixture.paths).await.unwrap();
     assert!(
-        seen.obstacles[0].sentence.contains("is not there"),
+        inspection.obstacles[0].sentence.contains("is not there"),
         "{:?}",
-        seen.obstacles
+        inspection.obstacles
     );
-    assert!(!Path::new(&scene.path("nowhere")).exists());
+    assert!(!Path::new(&fixture.path("nowhere")).exists());
 }
 
 #[tokio::test]
-async fn the_data_leaves_when_its_copy_is_known_to_be_good() {
-    let scene = Fixture::new();
-    let runner = scene.runner(KillPoint::Never);
-    let copied = scene.step(&runner).await.unwrap();
-    scene.assert_moved("at once");
+async fn data_is_removed_after_its_copy_is_verified() {
+    let fixture = Fixture::new();
+    let runner = fixture.runner(KillPoint::Never);
+    let copied = fixture.move_data(&runner).await.unwrap();
+    fixture.assert_moved("at once");
     let copy = format!("/mnt/b/etcd-before-{STAMP}/member");
     assert_eq!(
         copied[0],
-        (scene.path(&format!("data/member.before-{STAMP}")), copy)
+        (fixture.path(&format!("data/member.before-{STAMP}")), copy)
     );
     assert!(runner.holder.borrow().is_none(), "the room is free");
 
     // The copy can be removed by name, and another member's copy is not listed.
-    let found = copies(&runner, &scene.places).await.unwrap();
+    let found = copies(&runner, &fixture.paths).await.unwrap();
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].name, format!("/mnt/b/etcd-before-{STAMP}"));
-    let mut others = scene.places.clone();
+    let mut others = fixture.paths.clone();
     others.aside.as_mut().unwrap().origin = "/var/lib/etcd-2".to_owned();
     assert_eq!(copies(&runner, &others).await.unwrap(), []);
     remove_aside(&runner, &found[0].inner_path).await.unwrap();
-    assert_eq!(copies(&runner, &scene.places).await.unwrap(), []);
+    assert_eq!(copies(&runner, &fixture.paths).await.unwrap(), []);
 }
 
 #[tokio::test]
-async fn killed_around_any_request_nothing_is_lost_and_it_goes_on() {
+async fn a_move_killed_at_any_request_loses_nothing_and_resumes() {
     for number in 0.. {
-        let mut has_died = false;
-        for death in [KillPoint::Before(number), KillPoint::After(number)] {
-            let at = format!("{death:?}");
-            let scene = Fixture::new();
-            has_died = scene.step(&scene.runner(death)).await.is_err();
-            scene.assert_nothing_is_lost(&at);
-            scene.step(&scene.runner(KillPoint::Never)).await.unwrap();
-            scene.assert_moved(&at);
+        let mut was_killed = false;
+        for kill_point in [KillPoint::Before(number), KillPoint::After(number)] {
+            let context = format!("{kill_point:?}");
+            let fixture = Fixture::new();
+            was_killed = fixture.move_data(&fixture.runner(kill_point)).await.is_err();
+            fixture.assert_nothing_is_lost(&context);
+            fixture.move_data(&fixture.runner(KillPoint::Never)).await.unwrap();
+            fixture.assert_moved(&context);
         }
-        if !has_died {
+        if !was_killed {
             assert!(number > 10, "only {number} requests");
             return;
         }
@@ -308,43 +308,43 @@ async fn killed_around_any_request_nothing_is_lost_and_it_goes_on() {
 }
 
 #[tokio::test]
-async fn a_copy_that_differs_costs_nothing_of_the_original() {
-    let scene = Fixture::new();
-    let runner = scene.runner(KillPoint::Never);
-    set_aside(&runner, &scene.places, STAMP).await.unwrap();
-    copy_away(&runner, &scene.places, STAMP, GOES_ON)
+async fn the_original_is_kept_if_the_copy_differs() {
+    let fixture = Fixture::new();
+    let runner = fixture.runner(KillPoint::Never);
+    set_aside(&runner, &fixture.paths, STAMP).await.unwrap();
+    copy_away(&runner, &fixture.paths, STAMP, NEVER_STOP)
         .await
         .unwrap();
-    let copy = scene.copy("member/snap/db");
+    let copy = fixture.copy("member/snap/db");
     let mut bytes = fs::read(&copy).unwrap();
     bytes[150_000] ^= 1;
     fs::write(&copy, bytes).unwrap();
-    let error = scene.step(&runner).await.unwrap_err().to_string();
+    let error = fixture.move_data(&runner).await.unwrap_err().to_string();
     assert!(error.contains("differs from its original"), "{error}");
-    scene.assert_nothing_is_lost("differs");
+    fixture.assert_nothing_is_lost("differs");
 
     // A file that was created after the copy also stays.
     fs::remove_file(&copy).unwrap();
-    let error = scene.step(&runner).await.unwrap_err().to_string();
+    let error = fixture.move_data(&runner).await.unwrap_err().to_string();
     assert!(error.contains("No such file"), "{error}");
-    scene.assert_nothing_is_lost("not copied");
+    fixture.assert_nothing_is_lost("not copied");
 }
 
 #[tokio::test]
-async fn it_stops_when_it_is_told_to_and_while_another_process_has_the_database() {
-    let scene = Fixture::new();
-    let runner = scene.runner(KillPoint::Never);
-    set_aside(&runner, &scene.places, STAMP).await.unwrap();
-    let stopped = copy_away(&runner, &scene.places, STAMP, &|_, _| false).await;
+async fn copying_stops_on_interruption_or_a_locked_database() {
+    let fixture = Fixture::new();
+    let runner = fixture.runner(KillPoint::Never);
+    set_aside(&runner, &fixture.paths, STAMP).await.unwrap();
+    let stopped = copy_away(&runner, &fixture.paths, STAMP, &|_, _| false).await;
     assert!(matches!(stopped, Err(NodeError::Stopped)), "{stopped:?}");
-    scene.assert_nothing_is_lost("stopped");
+    fixture.assert_nothing_is_lost("stopped");
 
-    runner.end();
-    let held = File::open(scene.original("member/snap/db").unwrap()).unwrap();
+    runner.kill_lock_holder();
+    let held = File::open(fixture.original("member/snap/db").unwrap()).unwrap();
     held.try_lock().unwrap();
-    let error = scene.step(&runner).await.unwrap_err().to_string();
+    let error = fixture.move_data(&runner).await.unwrap_err().to_string();
     assert!(error.ends_with("(data-in-use)"), "{error}");
     held.unlock().unwrap();
-    scene.step(&runner).await.unwrap();
-    scene.assert_moved("after all");
+    fixture.move_data(&runner).await.unwrap();
+    fixture.assert_moved("after all");
 }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Sets a member's data aside, which means renaming it to `PATH.before-STAMP` so that etcd starts
+//! without it. The stamp is a timestamp such as `20261122T101530Z`.
+
 use jiff::Timestamp;
 use node_helper::{Kind, Outcome};
 
@@ -12,36 +15,36 @@ use crate::transport::{HelperRunner, check};
 /// interrupted run had already renamed.
 pub async fn set_aside(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
     stamp: &str,
 ) -> Result<Vec<(String, String)>, NodeError> {
-    let mut done = Vec::new();
-    for path in places.to_set_aside() {
+    let mut renames = Vec::new();
+    for path in paths.to_set_aside() {
         let mut to = names::aside(&path, stamp);
-        let copy = places.aside.as_ref().map(|aside| aside.copy(stamp));
-        let mut words = vec!["stat", &path, "--", "stat", &to];
+        let copy = paths.aside.as_ref().map(|aside| aside.copy(stamp));
+        let mut args = vec!["stat", &path, "--", "stat", &to];
         if let Some(copy) = &copy {
-            words.extend(["--", "stat", copy]);
+            args.extend(["--", "stat", copy]);
         }
-        let lines = check(runner.place(), runner.run(&words, None).await?)?;
-        let absent = |wanted: &str| {
+        let lines = check(runner.place(), runner.run(&args, None).await?)?;
+        let is_absent = |wanted: &str| {
             lines.iter().any(|line| {
                 matches!(line, Outcome::Stat(stat)
                     if stat.path == wanted && stat.kind == Kind::Absent)
             })
         };
-        let is_taken = !absent(&to) || copy.as_ref().is_some_and(|copy| !absent(copy));
-        if !absent(&path) && is_taken {
+        let is_taken = !is_absent(&to) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
+        if !is_absent(&path) && is_taken {
             // An interrupted run set the first data aside already; what is there now is newer.
             to = names::aside(&path, &base::stamp::stamp(Timestamp::now()));
         }
-        if !absent(&path) {
+        if !is_absent(&path) {
             let lines = runner.run(&["rename", &path, &to], None).await?;
             check(runner.place(), lines)?;
         }
-        done.push((path, to));
+        renames.push((path, to));
     }
-    Ok(done)
+    Ok(renames)
 }
 
 /// Permanently removes something that was set aside. The helper refuses any other path.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks that `--aside-dir` can take the data, before the member is removed.
+//! Checks `--aside-dir` before the member is removed. That option names a directory on another disk
+//! to which the member's old data is moved.
 
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
@@ -10,9 +11,9 @@ use super::places::{AsideDir, Places};
 use crate::view::{AsideView, Obstacle};
 
 /// Space for directories and file system metadata, in addition to the data.
-const MARGIN: u64 = 16_000_000;
+const MARGIN_BYTES: u64 = 16_000_000;
 /// Files take whole blocks.
-const BLOCK: u64 = 4096;
+const BLOCK_BYTES: u64 = 4096;
 
 impl AsideDir {
     /// The helper's path of the copy for this stamp.
@@ -52,14 +53,14 @@ impl AsideDir {
     }
 
     /// Why `copy_size` bytes from `device` cannot be copied to the directory.
-    fn fault(&self, answers: &[Outcome], device: Option<u64>, copy_size: u64) -> Option<Fault> {
+    fn find_problem(&self, directory_lines: &[Outcome], device: Option<u64>, copy_size: u64) -> Option<Problem> {
         if self.is_inside_data() {
             return Some((
                 "is in the data directory itself".to_owned(),
                 OTHER_DISK_REMEDY,
             ));
         }
-        answers.iter().find_map(|answer| match answer {
+        directory_lines.iter().find_map(|line| match line {
             Outcome::Stat(stat) => match stat.kind {
                 Kind::Folder if Some(stat.device) == device => Some((
                     "is on the same file system as the data".to_owned(),
@@ -84,12 +85,12 @@ impl AsideDir {
                 "is in memory: a restart of the node would delete the data".to_owned(),
                 OTHER_DISK_REMEDY,
             )),
-            Outcome::Space { free_bytes, .. } if *free_bytes < copy_size.saturating_add(MARGIN) => {
+            Outcome::Space { free_bytes, .. } if *free_bytes < copy_size.saturating_add(MARGIN_BYTES) => {
                 Some((
                     format!(
                         "has {} MB free, and the copy takes {} MB",
                         free_bytes / 1_000_000,
-                        copy_size.saturating_add(MARGIN).div_ceil(1_000_000)
+                        copy_size.saturating_add(MARGIN_BYTES).div_ceil(1_000_000)
                     ),
                     OTHER_DISK_REMEDY,
                 ))
@@ -108,34 +109,33 @@ impl AsideDir {
 }
 
 /// A problem with the directory, and its remedy.
-type Fault = (String, &'static str);
+type Problem = (String, &'static str);
 
 const OTHER_DISK_REMEDY: &str = "name a directory on another disk of the node";
 const MISSING_REMEDY: &str =
     "create or mount it on the node; the tool does not create it, in case a mount is missing";
 
-/// Returns the size of the copy and the obstacles to it. `lines` describe the data, and `answers`
-/// describe the directory.
+/// Returns the size of the copy and the obstacles to it. Both lists of lines are helper output.
 pub(super) fn check(
     aside: &AsideDir,
-    places: &Places,
-    lines: &[Outcome],
-    answers: &[Outcome],
+    paths: &Places,
+    data_lines: &[Outcome],
+    directory_lines: &[Outcome],
     place: &str,
 ) -> (AsideView, Vec<Obstacle>) {
-    let device = lines.iter().find_map(|line| match line {
-        Outcome::Stat(stat) if stat.path == places.data_dir => Some(stat.device),
+    let device = data_lines.iter().find_map(|line| match line {
+        Outcome::Stat(stat) if stat.path == paths.data_dir => Some(stat.device),
         _ => None,
     });
-    let data_paths = places.to_set_aside();
-    let entries: Vec<&Stat> = lines
+    let data_paths = paths.to_set_aside();
+    let entries: Vec<&Stat> = data_lines
         .iter()
         .filter_map(|line| match line {
             Outcome::Entry(stat) => Some(stat),
             _ => None,
         })
         .filter(|stat| {
-            let rest = |load: &String| stat.path.strip_prefix(load.as_str());
+            let rest = |directory: &String| stat.path.strip_prefix(directory.as_str());
             data_paths
                 .iter()
                 .filter_map(rest)
@@ -152,7 +152,7 @@ pub(super) fn check(
             .sum(),
     };
     let unfit = aside
-        .fault(answers, device, view.copy_bytes)
+        .find_problem(directory_lines, device, view.copy_bytes)
         .map(|(what, remedy)| unfit(place, &aside.on_node, &what, remedy));
     let uncopyable_file = entries.iter().find_map(|stat| uncopyable(stat));
     let uncopyable_file = uncopyable_file.map(|what| Obstacle {
@@ -165,6 +165,8 @@ pub(super) fn check(
     (view, unfit.into_iter().chain(uncopyable_file).collect())
 }
 
+/// Builds the obstacle for an unusable `--aside-dir`. `what` completes a sentence about the
+/// directory.
 pub fn unfit(place: &str, folder: &str, what: &str, remedy: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::AsideDir,
@@ -180,8 +182,8 @@ pub fn missing(place: &str, folder: &str) -> Obstacle {
 /// The size of a copy. It is not sparse, even if the original has holes, as WAL segments do.
 fn copy_size(stat: &Stat) -> u64 {
     match stat.kind {
-        Kind::File => stat.size_bytes.next_multiple_of(BLOCK),
-        _ => BLOCK,
+        Kind::File => stat.size_bytes.next_multiple_of(BLOCK_BYTES),
+        _ => BLOCK_BYTES,
     }
 }
 
@@ -217,13 +219,13 @@ mod tests {
         r#"{"did":"entry","path":"/d/member.old","kind":"symlink","device":1}"#,
     );
 
-    fn judged(more: &str, answers: &str, folder: &str) -> (AsideView, Vec<(RefusalId, String)>) {
+    fn run_check(more: &str, directory_lines: &str, folder: &str) -> (AsideView, Vec<(RefusalId, String)>) {
         let aside = AsideDir {
             path: "/there".to_owned(),
             on_node: folder.to_owned(),
             origin: "/var/lib/etcd".to_owned(),
         };
-        let places = Places {
+        let paths = Places {
             is_nested: false,
             data_dir: "/d".to_owned(),
             wal_dir: None,
@@ -231,15 +233,15 @@ mod tests {
             tls_files: Vec::new(),
             aside: Some(aside.clone()),
         };
-        let lines = node_helper::parse(&format!("{DATA}\n{more}")).unwrap();
-        let answers = node_helper::parse(answers).unwrap();
-        assert!(answers.iter().all(|answer| aside.is_result(answer)));
-        let (view, found) = check(&aside, &places, &lines, &answers, "here");
+        let data_lines = node_helper::parse(&format!("{DATA}\n{more}")).unwrap();
+        let directory_lines = node_helper::parse(directory_lines).unwrap();
+        assert!(directory_lines.iter().all(|line| aside.is_result(line)));
+        let (view, found) = check(&aside, &paths, &data_lines, &directory_lines, "here");
         let found = found.into_iter().map(|o| (o.refusal, o.sentence));
         (view, found.collect())
     }
 
-    fn answers(device: u64, free: u64) -> String {
+    fn directory_lines(device: u64, free: u64) -> String {
         format!(
             r#"{{"did":"stat","path":"/there","kind":"folder","device":{device},"mount_point":true,"ok":true}}
                {{"did":"space","path":"/there","ok":true,"free_bytes":{free},"total_bytes":9,"free_inodes":1,"read_only":false}}
@@ -249,7 +251,7 @@ mod tests {
 
     #[test]
     fn a_copy_takes_every_byte_and_frees_only_what_was_allocated() {
-        let (view, found) = judged("", &answers(2, 90_000_000), "/mnt/b");
+        let (view, found) = run_check("", &directory_lines(2, 90_000_000), "/mnt/b");
         assert_eq!(found, []);
         assert_eq!(view.copy_bytes, 64_000_000 + 8192);
         assert_eq!(view.freed_bytes, 4096 + 20480);
@@ -257,29 +259,29 @@ mod tests {
 
     #[test]
     fn a_folder_that_cannot_take_the_data_is_refused_with_the_reason() {
-        let refused = |answers: &str, folder: &str, reason: &str| {
-            let (_, found) = judged("", answers, folder);
+        let refused = |directory_lines: &str, folder: &str, reason: &str| {
+            let (_, found) = run_check("", directory_lines, folder);
             let [(id, sentence)] = &found[..] else {
                 panic!("{reason}: {found:?}");
             };
             assert_eq!(*id, RefusalId::AsideDir);
             assert!(sentence.contains(reason), "{sentence}");
         };
-        let good = answers(2, 90_000_000);
-        refused(&answers(1, 90_000_000), "/mnt/b", "same file system");
-        refused(&answers(2, 70_000_000), "/mnt/b", "has 70 MB free");
+        let good = directory_lines(2, 90_000_000);
+        refused(&directory_lines(1, 90_000_000), "/mnt/b", "same file system");
+        refused(&directory_lines(2, 70_000_000), "/mnt/b", "has 70 MB free");
         refused(&good, "/var/lib/etcd", "in the data directory");
         refused(&good, "/var/lib/etcd/b", "in the data directory");
         let absent = r#"{"did":"stat","path":"/there","kind":"absent","ok":true}"#;
         refused(absent, "/mnt/b", "is not there");
         let squashed = r#"{"did":"probe","path":"/there","ok":false,"tried":"chown","errno":1}"#;
         refused(squashed, "/mnt/b", "chown fails");
-        assert_eq!(judged("", &good, "/var/lib/etcd-b").1, []);
+        assert_eq!(run_check("", &good, "/var/lib/etcd-b").1, []);
     }
 
     #[test]
-    fn what_would_be_something_else_in_the_copy_is_refused() {
-        let good = answers(2, 90_000_000);
+    fn links_and_special_files_are_refused() {
+        let good = directory_lines(2, 90_000_000);
         for (facts, reason) in [
             (r#""kind":"symlink""#, "symbolic link"),
             (r#""kind":"other""#, "socket"),
@@ -287,7 +289,7 @@ mod tests {
             (r#""kind":"file","links":1,"immutable":true"#, "lsattr"),
         ] {
             let entry = format!(r#"{{"did":"entry","path":"/d/member/x",{facts}}}"#);
-            let (_, found) = judged(&entry, &good, "/mnt/b");
+            let (_, found) = run_check(&entry, &good, "/mnt/b");
             assert_eq!(found.len(), 1, "{found:?}");
             assert_eq!(found[0].0, RefusalId::DataNotCopyable);
             assert!(found[0].1.contains(reason), "{found:?}");

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcd's own certificates from the files that the node helper has read.
+
 use etcd_api::certificate_facts;
 use node_helper::Outcome;
 use rustls::pki_types::CertificateDer;
@@ -9,7 +11,7 @@ use super::places::Places;
 use crate::view::OwnCertificate;
 
 /// The certificates in the helper's output. Unreadable ones are skipped.
-pub(super) fn from_output(lines: &[Outcome], places: &Places) -> Vec<OwnCertificate> {
+pub(super) fn from_output(lines: &[Outcome], paths: &Places) -> Vec<OwnCertificate> {
     let read = |(setting, path): &(String, String)| {
         let text = node_helper::read_content(lines, path)?;
         // etcd's own certificate comes first, followed by the intermediates.
@@ -22,5 +24,5 @@ pub(super) fn from_output(lines: &[Outcome], places: &Places) -> Vec<OwnCertific
             chain,
         })
     };
-    places.certificates.iter().filter_map(read).collect()
+    paths.certificates.iter().filter_map(read).collect()
 }

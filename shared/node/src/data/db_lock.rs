@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Holds etcd's own file lock on the database, so that no etcd can open the data during a repair. The
+//! lock belongs to the *lock holder*, a node helper process that keeps running if this program dies.
+
 use diagnosis::model::{Refusal, RefusalId};
 use node_helper::{Kind, Outcome};
 
@@ -9,11 +12,11 @@ use crate::transport::{HelperRunner, check};
 
 /// Takes etcd's exclusive lock on the database, if there is one, in a process that outlives this one. A
 /// lock held by another process causes a refusal.
-pub async fn lock_database(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+pub async fn lock_database(runner: &dyn HelperRunner, paths: &Places) -> Result<(), NodeError> {
     if runner.has_lock_holder().await? {
         return Ok(());
     }
-    take(runner, &places.database()).await
+    acquire_lock(runner, &paths.database()).await
 }
 
 /// Locks a database that was set aside. The current holder is ended first, because it may have locked a
@@ -23,10 +26,10 @@ pub(super) async fn lock_aside_database(
     database: &str,
 ) -> Result<(), NodeError> {
     runner.stop_lock_holder().await?;
-    take(runner, database).await
+    acquire_lock(runner, database).await
 }
 
-async fn take(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
+async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
     let lines = runner.run(&["stat", database], None).await?;
     let is_absent =
         |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
@@ -79,7 +82,7 @@ mod tests {
             machine,
         };
         let folder = tempfile::tempdir().unwrap();
-        let places = Places {
+        let paths = Places {
             is_nested: false,
             data_dir: folder.path().display().to_string(),
             wal_dir: None,
@@ -91,19 +94,19 @@ mod tests {
         fs::create_dir_all(database.parent().unwrap()).unwrap();
         let held = File::create(&database).unwrap();
         held.try_lock().unwrap();
-        let refused = lock_database(&runner, &places).await.unwrap_err();
+        let refused = lock_database(&runner, &paths).await.unwrap_err();
         assert!(refused.to_string().ends_with("(data-in-use)"), "{refused}");
         held.unlock().unwrap();
-        lock_database(&runner, &places).await.unwrap();
+        lock_database(&runner, &paths).await.unwrap();
         assert!(held.try_lock().is_err());
         runner.stop_lock_holder().await.unwrap();
         held.try_lock().unwrap();
 
         // Shorter content replaces longer content completely.
         let file = folder.path().join("f").display().to_string();
-        let words = ["write", &file, "--from", machine::HELPER_INPUT];
+        let args = ["write", &file, "--from", machine::HELPER_INPUT];
         for content in ["a longer text", "short"] {
-            runner.run(&words, Some(content.as_bytes())).await.unwrap();
+            runner.run(&args, Some(content.as_bytes())).await.unwrap();
             assert_eq!(fs::read_to_string(&file).unwrap(), content);
         }
     }

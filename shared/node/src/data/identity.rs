@@ -34,11 +34,11 @@ pub fn parse(mut bytes: &[u8]) -> Option<WalIdentity> {
     // In an intact segment, the metadata is one of the first records.
     for _ in 0..8 {
         let (head, rest) = bytes.split_first_chunk::<8>()?;
-        let field = u64::from_le_bytes(*head);
-        let length = usize::try_from(field & ((1 << 56) - 1)).ok()?;
+        let length_field = u64::from_le_bytes(*head);
+        let length = usize::try_from(length_field & ((1 << 56) - 1)).ok()?;
         // The top bit indicates padding, and the three low bits of that byte give its length.
-        let padding = if field >> 63 == 1 {
-            usize::try_from(field >> 56 & 7).ok()?
+        let padding = if length_field >> 63 == 1 {
+            usize::try_from(length_field >> 56 & 7).ok()?
         } else {
             0
         };
@@ -62,11 +62,11 @@ mod tests {
     fn frame(record: &Record) -> Vec<u8> {
         let body = record.encode_to_vec();
         let padding = (8 - body.len() % 8) % 8;
-        let mut field = body.len() as u64;
+        let mut length_field = body.len() as u64;
         if padding > 0 {
-            field |= (0x80 | padding as u64) << 56;
+            length_field |= (0x80 | padding as u64) << 56;
         }
-        let mut bytes = field.to_le_bytes().to_vec();
+        let mut bytes = length_field.to_le_bytes().to_vec();
         bytes.extend(body);
         bytes.extend(vec![0; padding]);
         bytes

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Inspects a member's data with the node helper, and reports the obstacles that would prevent
+//! setting it aside (renaming it), such as mount points, symbolic links and a read-only disk.
+
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
@@ -8,6 +11,9 @@ use super::{aside_dir, certificates, identity, names, run_files, tls_files};
 use crate::transport::HelperRunner;
 use crate::view::{DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
+
+/// Linux's error number for a full disk.
+const ENOSPC: i32 = 28;
 
 /// The state of a member's data, with the lock and the run record beside it.
 #[derive(Clone, Debug, Default)]
@@ -22,16 +28,16 @@ pub struct DataInspection {
 /// Inspects the data and the other files that etcd needs. Fails if the helper cannot be run.
 pub async fn inspect(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
 ) -> Result<DataInspection, NodeError> {
-    let (member, wal, parent) = (places.member(), places.wal(), places.wal_parent());
+    let (member, wal, parent) = (paths.member(), paths.wal(), paths.wal_parent());
     let (lock, record) = (
-        places.beside(names::LOCK_FILE),
-        places.beside(names::RECORD_FILE),
+        paths.beside(names::LOCK_FILE),
+        paths.beside(names::RECORD_FILE),
     );
-    let data_dir = places.data_dir.as_str();
+    let data_dir = paths.data_dir.as_str();
     let mut commands: Vec<Vec<&str>> = vec![vec!["stat", data_dir], vec!["stat", &member]];
-    if let Some(wal) = &places.wal_dir {
+    if let Some(wal) = &paths.wal_dir {
         commands.push(vec!["stat", wal]);
     }
     if let Some(parent) = parent.as_deref().filter(|parent| *parent != data_dir) {
@@ -43,7 +49,7 @@ pub async fn inspect(
     commands.push(vec!["head", &wal, ".wal"]);
     commands.push(vec!["tree", data_dir]);
     // A failed command stops the later ones, so the probes come last.
-    if let Some(wal) = &places.wal_dir
+    if let Some(wal) = &paths.wal_dir
         && !wal.starts_with(&format!("{data_dir}/"))
     {
         commands.push(vec!["tree", wal, "--if-there"]);
@@ -55,23 +61,23 @@ pub async fn inspect(
         commands.push(vec!["space", parent]);
     }
     // A directory inside the data directory needs no separate check.
-    let aside = places.aside.as_ref().filter(|dir| !dir.is_inside_data());
+    let aside = paths.aside.as_ref().filter(|dir| !dir.is_inside_data());
     if let Some(aside) = aside {
         commands.extend(aside.commands(&member));
     }
-    for (_, path) in &places.certificates {
+    for (_, path) in &paths.certificates {
         commands.push(vec!["read", path, "--if-there"]);
     }
     let lines = runner.run(&commands.join(&"--"), None).await?;
     let (aside_lines, lines): (Vec<_>, Vec<_>) = lines
         .into_iter()
         .partition(|line| aside.is_some_and(|aside| aside.is_result(line)));
-    let mut inspection = interpret(&lines, places, runner.place());
+    let mut inspection = interpret_output(&lines, paths, runner.place());
     // A directory that was moved away is created again in its parent.
     if inspection.view.total_bytes == 0
-        && let Some((above, _)) = data_dir.rsplit_once('/')
+        && let Some((parent_dir, _)) = data_dir.rsplit_once('/')
     {
-        for line in runner.run(&["space", &format!("{above}/")], None).await? {
+        for line in runner.run(&["space", &format!("{parent_dir}/")], None).await? {
             if let Outcome::Space {
                 free_bytes,
                 total_bytes,
@@ -83,18 +89,18 @@ pub async fn inspect(
             }
         }
     }
-    if let Some(aside) = &places.aside {
-        let aside_check = aside_dir::check(aside, places, &lines, &aside_lines, runner.place());
+    if let Some(aside) = &paths.aside {
+        let aside_check = aside_dir::check(aside, paths, &lines, &aside_lines, runner.place());
         inspection.view.aside = Some(aside_check.0);
         inspection.obstacles.extend(aside_check.1);
     }
     inspection
         .obstacles
-        .extend(tls_files::missing(runner, &places.tls_files).await?);
+        .extend(tls_files::missing(runner, &paths.tls_files).await?);
     // An unreadable lock still counts as held.
     inspection.lock =
         node_helper::read_content(&lines, &lock).map(|bytes| run_files::read_lock(&bytes));
-    inspection.view.certificates = certificates::from_output(&lines, places);
+    inspection.view.certificates = certificates::from_output(&lines, paths);
     inspection.record = node_helper::read_content(&lines, &record)
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
     if inspection.view.member_present || inspection.view.wal_present {
@@ -115,24 +121,24 @@ pub async fn inspect(
     Ok(inspection)
 }
 
-fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection {
-    let member = places.member();
+fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspection {
+    let member = paths.member();
     let mut inspection = DataInspection {
         view: DataView {
-            data_dir: places.data_dir.clone(),
-            wal_dir: places.wal_dir.clone(),
+            data_dir: paths.data_dir.clone(),
+            wal_dir: paths.wal_dir.clone(),
             ..DataView::default()
         },
         ..DataInspection::default()
     };
     let data_dir = lines.iter().find_map(|line| match line {
-        Outcome::Stat(stat) if stat.path == places.data_dir && stat.kind != Kind::Absent => {
+        Outcome::Stat(stat) if stat.path == paths.data_dir && stat.kind != Kind::Absent => {
             Some(stat)
         }
         _ => None,
     });
-    let above_wal = places.wal_parent();
-    let above_wal = above_wal.filter(|parent| *parent != places.data_dir);
+    let wal_parent = paths.wal_parent();
+    let wal_parent = wal_parent.filter(|parent| *parent != paths.data_dir);
     let device_of = |folder: &str| {
         lines.iter().find_map(|line| match line {
             Outcome::Stat(stat) if stat.path == folder => Some(stat.device),
@@ -141,14 +147,14 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
     };
     for line in lines {
         match line {
-            Outcome::Stat(stat) if Some(&stat.path) == above_wal.as_ref() => {}
+            Outcome::Stat(stat) if Some(&stat.path) == wal_parent.as_ref() => {}
             Outcome::Stat(stat) => {
-                let above = match &above_wal {
-                    Some(parent) if Some(&stat.path) == places.wal_dir.as_ref() => parent,
-                    _ => &places.data_dir,
+                let parent_dir = match &wal_parent {
+                    Some(parent) if Some(&stat.path) == paths.wal_dir.as_ref() => parent,
+                    _ => &paths.data_dir,
                 };
-                let device = device_of(above);
-                if let Some(obstacle) = stat_obstacle(stat, places, device, place) {
+                let device = device_of(parent_dir);
+                if let Some(obstacle) = stat_obstacle(stat, paths, device, place) {
                     inspection.obstacles.push(obstacle);
                 }
                 if stat.path == member {
@@ -158,8 +164,8 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
             Outcome::Entry(stat) => {
                 let is_mount = stat.kind == Kind::Folder
                     && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
-                if is_mount && hides_data(&stat.path, places) {
-                    inspection.obstacles.push(mount_in_data(place, &stat.path));
+                if is_mount && hides_data(&stat.path, paths) {
+                    inspection.obstacles.push(split_data_obstacle(place, &stat.path));
                 }
                 let name = stat.path.rsplit('/').next().unwrap_or_default();
                 let parent = stat
@@ -169,11 +175,11 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 if stat.path.starts_with(&format!("{member}/")) {
                     inspection.view.disk_bytes += stat.disk_bytes;
                 } else if names::is_aside(&stat.path, &member)
-                    || names::is_aside(&stat.path, &places.beside(crate::RECOVERY_DIRECTORY))
+                    || names::is_aside(&stat.path, &paths.beside(crate::RECOVERY_DIRECTORY))
                 {
                     inspection.view.set_aside.push(stat.path.clone());
                 }
-                if let Some((folder, base)) = places
+                if let Some((folder, base)) = paths
                     .wal_dir
                     .as_deref()
                     .and_then(|wal| wal.rsplit_once('/'))
@@ -182,7 +188,7 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 {
                     inspection.view.set_aside.push(stat.path.clone());
                 }
-                if places
+                if paths
                     .wal_dir
                     .as_ref()
                     .is_some_and(|wal| stat.path.starts_with(&format!("{wal}/")))
@@ -193,7 +199,7 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
             }
             Outcome::Space {
                 path, free_bytes, ..
-            } if *path != places.data_dir => inspection.view.wal_free_bytes = Some(*free_bytes),
+            } if *path != paths.data_dir => inspection.view.wal_free_bytes = Some(*free_bytes),
             Outcome::Space {
                 free_bytes,
                 total_bytes,
@@ -221,18 +227,18 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
                 ..
             } if data_dir.is_some()
                 && command != "head"
-                && !places.certificates.iter().any(|(_, own)| own == path) =>
+                && !paths.certificates.iter().any(|(_, certificate)| certificate == path) =>
             {
                 // An unreadable log or certificate does not prevent setting the data aside.
                 inspection
                     .obstacles
-                    .push(failure(place, command, path, tried, *errno));
+                    .push(failed_command_obstacle(place, command, path, tried, *errno));
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
-            Outcome::Probe { path, full: true } if places.aside.is_none() => {
+            Outcome::Probe { path, full: true } if paths.aside.is_none() => {
                 inspection
                     .obstacles
-                    .push(failure(place, "probe", path, "write", 28));
+                    .push(failed_command_obstacle(place, "probe", path, "write", ENOSPC));
             }
             _ => {}
         }
@@ -242,14 +248,14 @@ fn interpret(lines: &[Outcome], places: &Places, place: &str) -> DataInspection 
 
 /// Whether a mount below the data directory is inside a directory that is renamed, or above one, where
 /// the helper's walk does not enter. Any other, such as one for snapshots, is left alone.
-fn hides_data(mount: &str, places: &Places) -> bool {
+fn hides_data(mount: &str, paths: &Places) -> bool {
     let is_inside = |path: &str, directory: &str| path.starts_with(&format!("{directory}/"));
-    let mut renamed = places.to_set_aside().into_iter();
-    is_inside(mount, &places.data_dir)
+    let mut renamed = paths.to_set_aside().into_iter();
+    is_inside(mount, &paths.data_dir)
         && renamed.any(|path| is_inside(mount, &path) || is_inside(&path, mount))
 }
 
-fn mount_in_data(place: &str, mount: &str) -> Obstacle {
+fn split_data_obstacle(place: &str, mount: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,
         sentence: format!(
@@ -281,7 +287,7 @@ pub fn mount_point(place: &str, path: &str) -> Obstacle {
     }
 }
 
-fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> Obstacle {
+fn failed_command_obstacle(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> Obstacle {
     let why = node_helper::linux_error(errno);
     let (refusal, sentence) = if command == "probe" {
         (
@@ -299,7 +305,7 @@ fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> O
     Obstacle {
         refusal,
         sentence,
-        remedy: if errno == 28 {
+        remedy: if errno == ENOSPC {
             "free some space. A replacement can also move the old data to another disk with `--aside-dir DIRECTORY`"
         } else {
             "fix that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
@@ -310,15 +316,15 @@ fn failure(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> O
 
 fn stat_obstacle(
     stat: &Stat,
-    places: &Places,
-    device_above: Option<u64>,
+    paths: &Places,
+    parent_device: Option<u64>,
     place: &str,
 ) -> Option<Obstacle> {
-    let is_data_dir = stat.path == places.data_dir;
+    let is_data_dir = stat.path == paths.data_dir;
     // Before Linux 5.8, a mount point can only be recognized by its device.
     let is_mount = stat
         .mount_point
-        .unwrap_or_else(|| !is_data_dir && device_above.is_some_and(|above| above != stat.device));
+        .unwrap_or_else(|| !is_data_dir && parent_device.is_some_and(|device| device != stat.device));
     match stat.kind {
         Kind::Symlink => Some(Obstacle {
             refusal: RefusalId::DataSymlink,
@@ -344,21 +350,21 @@ mod tests {
     #[test]
     fn only_a_mount_that_holds_a_part_of_the_data_is_an_obstacle() {
         let flags = ["--data-dir=/d", "--wal-dir=/d/disk/wal"];
-        let places = Places::of(&diagnosis::model::EtcdConfig::from_command(flags, []), "/");
+        let paths = Places::of(&diagnosis::model::EtcdConfig::from_command(flags, []), "/");
         for (mount, obstacles) in [("/d/snapshots", 0), ("/d/member/snap", 1), ("/d/disk", 1)] {
             let lines = node_helper::parse(&format!(
                 "{}\n{}\n",
                 serde_json::json!({"did": "stat", "ok": true, "path": "/d", "kind": "folder", "device": 1}),
                 serde_json::json!({"did": "entry", "path": mount, "kind": "folder", "device": 2}),
             ));
-            let inspection = interpret(&lines.unwrap(), &places, "here");
+            let inspection = interpret_output(&lines.unwrap(), &paths, "here");
             assert_eq!(inspection.obstacles.len(), obstacles, "{mount}");
         }
     }
 
     #[test]
     fn obstacles_are_read_from_the_helpers_lines() {
-        let places = Places {
+        let paths = Places {
             is_nested: false,
             data_dir: "/d".to_owned(),
             wal_dir: None,
@@ -374,7 +380,7 @@ mod tests {
             "{\"did\":\"probe\",\"path\":\"/d\",\"ok\":false,\"tried\":\"create\",\"errno\":30}\n",
         ))
         .unwrap();
-        let inspection = interpret(&lines, &places, "here");
+        let inspection = interpret_output(&lines, &paths, "here");
         let ids: Vec<_> = inspection.obstacles.iter().map(|o| o.refusal).collect();
         assert_eq!(ids, [RefusalId::DataSymlink, RefusalId::DataNotWritable]);
         assert_eq!(

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds the shell commands with which an operator could set a member's data aside without the tool.
+
 use base::shell::quote;
 
 use super::names;
 use crate::view::DataView;
 
-/// The commands that set the data aside by hand.
+/// Returns commands that rename each directory to `PATH.before-STAMP` and, with `--aside-dir`, move
+/// it there.
 pub fn set_aside_by_hand(data: &DataView, stamp: &str) -> Vec<String> {
     let renamed = data.paths_on_node.iter().map(|path| {
         let to = names::aside(path, stamp);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The names of the files that the tool creates in a member's data directory.
+//! The names of the files that the tool creates in a member's data directory and in `--aside-dir`. A
+//! stamp is a timestamp such as `20261122T101530Z`.
 
 pub use base::stamp::is_stamp;
 
@@ -8,16 +9,18 @@ pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
 
 pub const RECORD_FILE: &str = ".kubectl-etcd-replace.run";
 
+/// Returns the path to which `path` is renamed instead of being deleted.
 pub fn aside(path: &str, stamp: &str) -> String {
     format!("{}.before-{stamp}", path.trim_end_matches('/'))
 }
 
-/// The names, in a copy, of the directories that `Places::to_set_aside` returns.
+/// The names, in a copy, of the directories that `DataPaths::dirs_to_set_aside` returns.
 pub(crate) const IN_COPY: [&str; 2] = ["member", "wal"];
 
 /// The suffix of an unfinished copy.
 pub(crate) const PARTIAL: &str = ".partial";
 
+/// Returns the name of the directory in `--aside-dir` that receives a copy of the data.
 pub fn copy(stamp: &str) -> String {
     format!("etcd-before-{stamp}")
 }
@@ -34,8 +37,8 @@ pub(crate) fn stamp_of<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
     is_stamp(stamp).then_some(stamp)
 }
 
-pub fn is_aside(name: &str, base: &str) -> bool {
-    stamp_of(name, base).is_some()
+pub fn is_aside(name: &str, original: &str) -> bool {
+    stamp_of(name, original).is_some()
 }
 
 #[cfg(test)]
@@ -43,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_set_aside_is_told_from_what_merely_looks_alike() {
+    fn a_set_aside_path_needs_the_exact_name_and_a_valid_stamp() {
         assert!(is_aside(&aside("member/", "20261122T101530Z"), "member"));
         for name in [
             "member",

@@ -1,21 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Derives the paths of a member's data and TLS files from etcd's settings. A replacement *sets
+//! aside* the old data, which means that it renames the directories.
+
 use diagnosis::model::EtcdConfig;
 
 use super::tls_files;
 
 /// The settings that name etcd's certificates. Keys are never read.
-const SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
+const CERTIFICATE_SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
 
 fn certificate_paths(config: &EtcdConfig) -> Vec<(String, String)> {
-    SETTINGS
+    CERTIFICATE_SETTINGS
         .iter()
         .filter_map(|setting| Some(((*setting).to_owned(), config.get(setting)?.to_owned())))
         .filter(|(_, path)| path.starts_with('/'))
         .collect()
 }
 
-/// The directory of `--aside-dir`.
+/// The directory of `--aside-dir`, on another disk, to which the old data is moved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsideDir {
     /// The path that the helper uses.
@@ -103,7 +106,7 @@ impl Places {
             .unwrap_or_else(|| self.inside(&self.member(), "wal"))
     }
 
-    /// What has to be set aside: `member/`, and a separate WAL.
+    /// Returns the member directory and, if it is separate, the WAL directory.
     pub(crate) fn to_set_aside(&self) -> Vec<String> {
         std::iter::once(self.member())
             .chain(self.wal_dir.clone())
@@ -133,10 +136,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_follow_the_settings() {
+    fn paths_follow_the_settings() {
         let config = EtcdConfig::from_command(["etcd", "--name=a"], []);
-        let places = Places::of(&config, "/");
-        assert_eq!(places.database(), "/a.etcd/member/snap/db");
+        let paths = Places::of(&config, "/");
+        assert_eq!(paths.database(), "/a.etcd/member/snap/db");
         let config = EtcdConfig::from_command(
             [
                 "etcd",
@@ -146,10 +149,10 @@ mod tests {
             ],
             [],
         );
-        let places = Places::of(&config, "/");
-        assert_eq!(places.member(), "/var/lib/rancher/etcd/member");
-        assert_eq!(places.wal(), "/wal/etcd");
-        assert_eq!(places.wal_parent().as_deref(), Some("/wal"));
+        let paths = Places::of(&config, "/");
+        assert_eq!(paths.member(), "/var/lib/rancher/etcd/member");
+        assert_eq!(paths.wal(), "/wal/etcd");
+        assert_eq!(paths.wal_parent().as_deref(), Some("/wal"));
         let config =
             EtcdConfig::from_command(["etcd", "--data-dir=/d", "--wal-dir=/d/member/wal"], []);
         assert_eq!(Places::of(&config, "/").to_set_aside(), ["/d/member"]);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The lock file and the run record in a member's data directory.
+//! Writes and removes two files in a member's data directory. The lock file keeps other runs (repair
+//! operations) out, and the run record lets another user resume an interrupted run.
 
 use diagnosis::model::{Refusal, RefusalId};
 use machine::HELPER_INPUT;
@@ -15,20 +16,20 @@ use crate::{NodeError, RunRecord};
 /// Writes the lock file in the data directory. The lock file of another run causes a refusal.
 pub async fn write_lock(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
     holder: &LockHolder,
 ) -> Result<(), NodeError> {
     let content = serde_json::to_vec(holder).map_err(|error| unexpected(runner, &error))?;
-    if write(runner, places, names::LOCK_FILE, &content, true).await? {
+    if write(runner, paths, names::LOCK_FILE, &content, true).await? {
         return Ok(());
     }
-    let path = places.beside(names::LOCK_FILE);
+    let path = paths.beside(names::LOCK_FILE);
     let lines = check(runner.place(), runner.run(&["read", &path], None).await?)?;
     let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
-    let theirs = read_lock(&bytes);
-    if theirs.run == holder.run {
+    let existing = read_lock(&bytes);
+    if existing.run == holder.run {
         // An earlier process of this run left it. The caller has checked that that process has exited.
-        let written = write(runner, places, names::LOCK_FILE, &content, false).await;
+        let written = write(runner, paths, names::LOCK_FILE, &content, false).await;
         return written.map(drop);
     }
     Err(NodeError::Refused(Box::new(Refusal::new(
@@ -36,9 +37,9 @@ pub async fn write_lock(
         format!(
             "{} has the lock file of a replacement started by {} at {} (run {})",
             runner.place(),
-            theirs.who,
-            theirs.since,
-            theirs.run
+            existing.who,
+            existing.since,
+            existing.run
         ),
         "wait for that replacement to finish, or resume it",
     ))))
@@ -46,16 +47,16 @@ pub async fn write_lock(
 
 /// Creates the directory for the lock file if it was moved away, or if etcd has never run. It gets the
 /// owner of its parent, in which etcd would have created it.
-pub async fn create_data_dir(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
-    let path = places.data_dir.as_str();
+pub async fn create_data_dir(runner: &dyn HelperRunner, paths: &Places) -> Result<(), NodeError> {
+    let path = paths.data_dir.as_str();
     let lines = runner.run(&["stat", path], None).await?;
     let is_absent = |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == node_helper::Kind::Absent);
     if !lines.iter().any(is_absent) {
         return Ok(());
     }
     let parent = format!("{path}/..");
-    let words = ["mkdir", path, "--", "like", &parent, path, "--private"];
-    check(runner.place(), runner.run(&words, None).await?).map(drop)
+    let args = ["mkdir", path, "--", "like", &parent, path, "--private"];
+    check(runner.place(), runner.run(&args, None).await?).map(drop)
 }
 
 /// Parses a lock file. One that cannot be parsed still counts as a lock.
@@ -70,40 +71,40 @@ pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
 
 pub async fn write_record(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
     record: &RunRecord,
 ) -> Result<(), NodeError> {
     let content = serde_json::to_vec(record).map_err(|error| unexpected(runner, &error))?;
-    write(runner, places, names::RECORD_FILE, &content, false)
+    write(runner, paths, names::RECORD_FILE, &content, false)
         .await
         .map(drop)
 }
 
 /// Removes the lock file and the run record.
-pub async fn release(runner: &dyn HelperRunner, places: &Places) -> Result<(), NodeError> {
+pub async fn release(runner: &dyn HelperRunner, paths: &Places) -> Result<(), NodeError> {
     let (lock, record) = (
-        places.beside(names::LOCK_FILE),
-        places.beside(names::RECORD_FILE),
+        paths.beside(names::LOCK_FILE),
+        paths.beside(names::RECORD_FILE),
     );
-    let words = ["release", &lock, "--", "release", &record];
-    let lines = runner.run(&words, None).await?;
+    let args = ["release", &lock, "--", "release", &record];
+    let lines = runner.run(&args, None).await?;
     check(runner.place(), lines).map(drop)
 }
 
-/// Writes a private file beside the data. Returns false if `new` is set and the file already exists.
+/// Writes a private file beside the data. Returns false if `must_be_new` is set and the file already exists.
 async fn write(
     runner: &dyn HelperRunner,
-    places: &Places,
+    paths: &Places,
     name: &str,
     content: &[u8],
-    new: bool,
+    must_be_new: bool,
 ) -> Result<bool, NodeError> {
-    let path = places.beside(name);
-    let mut words = vec!["write", &path, "--from", HELPER_INPUT, "--mode", "600"];
-    if new {
-        words.push("--new");
+    let path = paths.beside(name);
+    let mut args = vec!["write", &path, "--from", HELPER_INPUT, "--mode", "600"];
+    if must_be_new {
+        args.push("--new");
     }
-    let lines = runner.run(&words, Some(content)).await?;
+    let lines = runner.run(&args, Some(content)).await?;
     // ENOSPC, EDQUOT
     let is_full = |line: &Outcome| {
         matches!(
@@ -120,6 +121,7 @@ async fn write(
             path,
         });
     }
+    // EEXIST
     let exists = lines
         .iter()
         .any(|line| matches!(line, Outcome::Failed { errno: 17, tried, .. } if tried == "rename"));

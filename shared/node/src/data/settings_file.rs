@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Replaces etcd's `--config-file` on a node, and keeps the old one as `PATH.before-STAMP`.
+
 use machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome};
 
@@ -38,7 +40,7 @@ pub async fn replace_settings_file(
     if kind_of(&backup_path) == Some(Kind::Absent) {
         // The backup is also written atomically, so that a partial one is never mistaken for the
         // original.
-        let words = [
+        let args = [
             "write",
             &backup_path,
             "--from",
@@ -47,11 +49,11 @@ pub async fn replace_settings_file(
             path,
             "--new",
         ];
-        let lines = runner.run(&words, None).await?;
+        let lines = runner.run(&args, None).await?;
         check(runner.place(), lines)?;
     }
-    let words = ["write", path, "--from", HELPER_INPUT];
-    let lines = runner.run(&words, Some(text.as_bytes())).await?;
+    let args = ["write", path, "--from", HELPER_INPUT];
+    let lines = runner.run(&args, Some(text.as_bytes())).await?;
     check(runner.place(), lines)?;
     Ok(backup_path)
 }

@@ -86,8 +86,8 @@ mod tests {
 
     #[test]
     fn only_files_that_etcd_loads_from_a_certain_path_are_required() {
-        let of = |url: &str| {
-            let words = [
+        let required_for = |url: &str| {
+            let args = [
                 &format!("--listen-client-urls={url}"),
                 "--cert-file=/pki/client.crt",
                 "--key-file=/pki/$(NODE).key",
@@ -96,13 +96,13 @@ mod tests {
                 "--peer-key-file=/pki/../peer.key",
                 "--peer-trusted-ca-file=/pki/ca.crt",
             ];
-            required(&EtcdConfig::from_command(words, []))
+            required(&EtcdConfig::from_command(args, []))
         };
         assert_eq!(
-            of("https://0.0.0.0:2379"),
+            required_for("https://0.0.0.0:2379"),
             ["/pki/ca.crt", "/pki/client.crt"]
         );
-        assert_eq!(of("http://0.0.0.0:2379"), ["/pki/ca.crt"]);
+        assert_eq!(required_for("http://0.0.0.0:2379"), ["/pki/ca.crt"]);
     }
 
     #[test]
@@ -118,13 +118,13 @@ mod tests {
         ];
         let line = |(path, kind)| format!(r#"{{"did":"stat","path":"{path}","kind":"{kind}"}}"#);
         let lines = node_helper::parse(&stats.map(line).join("\n")).unwrap();
-        let said = |file: &str| Some(obstacle(&lines, &[file.to_owned()], "it")?.sentence);
+        let message_for = |file: &str| Some(obstacle(&lines, &[file.to_owned()], "it")?.sentence);
         for (file, problem) in [
             ("/pki/gone", "does not exist"),
             ("/pki/gone/key", "does not exist"),
             ("/pki/directory", "is a directory"),
         ] {
-            let sentence = said(file).unwrap();
+            let sentence = message_for(file).unwrap();
             assert!(
                 sentence.ends_with(&format!("\"{file}\" {problem}")),
                 "{sentence}"
@@ -136,7 +136,7 @@ mod tests {
             "/pki/link/key",
             "/pki/not-reported",
         ] {
-            assert_eq!(said(file), None, "{file}");
+            assert_eq!(message_for(file), None, "{file}");
         }
     }
 }

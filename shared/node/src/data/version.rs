@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Finds a member's etcd version from its binary, its log or its image tag.
+
 use diagnosis::model::Version;
 
 use crate::transport::HelperRunner;
 
 /// Runs `etcd --version` in the image.
 pub async fn etcd_version(runner: &dyn HelperRunner, program: &str) -> Option<Version> {
-    version_in(&runner.program_version(program).await.ok()?)
+    parse_version_output(&runner.program_version(program).await.ok()?)
 }
 
 /// The version that etcd logged at its latest start.
@@ -28,7 +30,7 @@ pub fn tagged_version(image: &str) -> Option<Version> {
     (name == "etcd").then(|| version.parse().ok())?
 }
 
-fn version_in(text: &str) -> Option<Version> {
+fn parse_version_output(text: &str) -> Option<Version> {
     text.lines()
         .find_map(|line| line.trim().strip_prefix("etcd Version:"))
         .and_then(|version| version.trim().parse().ok())
@@ -40,19 +42,19 @@ mod tests {
 
     #[test]
     fn the_version_is_read_from_an_images_tag() {
-        let of = |image: &str| tagged_version(image).map(|version| version.to_string());
+        let version_of = |image: &str| tagged_version(image).map(|version| version.to_string());
         let wanted = Some("3.5.21".to_owned());
-        assert_eq!(of("registry.k8s.io/etcd:3.5.21-0"), wanted);
-        assert_eq!(of("quay.io:443/coreos/etcd:v3.5.21@sha256:00"), wanted);
-        assert_eq!(of("etcd"), None);
-        assert_eq!(of("rancher/mirrored-coreos-etcd:v3.5.21"), None);
+        assert_eq!(version_of("registry.k8s.io/etcd:3.5.21-0"), wanted);
+        assert_eq!(version_of("quay.io:443/coreos/etcd:v3.5.21@sha256:00"), wanted);
+        assert_eq!(version_of("etcd"), None);
+        assert_eq!(version_of("rancher/mirrored-coreos-etcd:v3.5.21"), None);
     }
 
     #[test]
     fn the_version_is_read_from_what_etcd_prints() {
         let text = "etcd Version: 3.5.16\nGit SHA: abc\nGo Version: go1.22\n";
-        assert_eq!(version_in(text).unwrap().to_string(), "3.5.16");
-        assert_eq!(version_in("etcd: not found"), None);
+        assert_eq!(parse_version_output(text).unwrap().to_string(), "3.5.16");
+        assert_eq!(parse_version_output("etcd: not found"), None);
         for line in [
             "2026-11-25 00:21:17 I | etcdmain: etcd Version: 3.4.23",
             "{\"level\":\"info\",\"msg\":\"starting\",\"etcd-version\":\"3.4.23\",\"git-sha\":\"x\"}",

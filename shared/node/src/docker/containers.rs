@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Finds the Docker containers that belong to one member: the current one, old ones that a
+//! replacement set aside under another name, and the helper that holds the database lock.
+
 use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
@@ -48,11 +51,11 @@ pub async fn find(
         })
         .await?;
     let mut found = Containers::default();
-    let mut kept: Option<String> = None;
+    let mut newest_name: Option<String> = None;
     let mut others = Vec::new();
     for listed in &all {
         let id = listed["Id"].as_str().unwrap_or_default().to_owned();
-        let own_names: Vec<&str> = listed["Names"]
+        let listed_names: Vec<&str> = listed["Names"]
             .as_array()
             .into_iter()
             .flatten()
@@ -61,37 +64,37 @@ pub async fn find(
             // `/other/alias` is a link's name, not a container's.
             .filter(|name| !name.contains('/'))
             .collect();
-        for own in own_names {
-            if own == name {
+        for listed_name in listed_names {
+            if listed_name == name {
                 found.current = inspect(engine, &id).await?;
-            } else if own == helper_names::holder(name) {
+            } else if listed_name == helper_names::holder(name) {
                 if listed["State"].as_str() == Some("running") {
                     found.holder = Some(id.clone());
                 } else {
                     found.exited_holder = Some(id.clone());
                 }
-            } else if names::is_kept(own, name) {
-                found.set_aside_names.push(own.to_owned());
-                if kept.as_deref().is_none_or(|newest| newest < own) {
-                    kept = Some(own.to_owned());
+            } else if names::is_kept(listed_name, name) {
+                found.set_aside_names.push(listed_name.to_owned());
+                if newest_name.as_deref().is_none_or(|newest| newest < listed_name) {
+                    newest_name = Some(listed_name.to_owned());
                 }
             } else if listed["Labels"][helper_names::LABEL].is_null() {
-                others.push((own.to_owned(), id.clone()));
+                others.push((listed_name.to_owned(), id.clone()));
             }
         }
     }
-    if let Some(kept) = kept {
-        found.kept = inspect(engine, &kept).await?;
-        found.kept_name = Some(kept);
+    if let Some(newest_name) = newest_name {
+        found.kept = inspect(engine, &newest_name).await?;
+        found.kept_name = Some(newest_name);
     }
     if let Some(current) = found.current.as_ref().filter(|_| with_references) {
         let id = current["Id"].as_str().unwrap_or_default().to_owned();
         // A Kubernetes node has dozens of containers, and each costs a round trip.
-        for some in others.chunks(CONCURRENCY) {
-            let asked = some.iter().map(|(_, other_id)| inspect(engine, other_id));
-            let inspects = futures_util::future::try_join_all(asked).await?;
-            for ((other, _), inspect) in some.iter().zip(inspects) {
-                if let Some(how) = inspect.and_then(|inspect| refers(&inspect, name, &id)) {
+        for batch in others.chunks(CONCURRENCY) {
+            let requests = batch.iter().map(|(_, other_id)| inspect(engine, other_id));
+            let inspects = futures_util::future::try_join_all(requests).await?;
+            for ((other, _), inspect) in batch.iter().zip(inspects) {
+                if let Some(how) = inspect.and_then(|inspect| reference_kind(&inspect, name, &id)) {
                     found.referring.push(format!("\"{other}\" ({how})"));
                 }
             }
@@ -110,14 +113,15 @@ async fn inspect(engine: &Engine, id: &str) -> Result<Option<Value>, EngineError
 }
 
 /// How `other` refers to the container with this name or ID.
-fn refers(other: &Value, name: &str, id: &str) -> Option<&'static str> {
+fn reference_kind(other: &Value, name: &str, id: &str) -> Option<&'static str> {
     let host = &other["HostConfig"];
-    let is_it = |value: &str| {
+    let is_target = |value: &str| {
         let value = value
             .split(':')
             .next()
             .unwrap_or_default()
             .trim_start_matches('/');
+        // Docker's short IDs have 12 digits.
         value == name || (value.len() >= 12 && id.starts_with(value))
     };
     for (key, how) in [
@@ -125,10 +129,10 @@ fn refers(other: &Value, name: &str, id: &str) -> Option<&'static str> {
         ("PidMode", "its processes"),
         ("IpcMode", "its shared memory"),
     ] {
-        if let Some(of) = host[key]
+        if let Some(target) = host[key]
             .as_str()
             .and_then(|mode| mode.strip_prefix("container:"))
-            && is_it(of)
+            && is_target(target)
         {
             return Some(how);
         }
@@ -139,7 +143,7 @@ fn refers(other: &Value, name: &str, id: &str) -> Option<&'static str> {
             .into_iter()
             .flatten()
             .filter_map(Value::as_str);
-        if list.any(is_it) {
+        if list.any(is_target) {
             return Some(how);
         }
     }
@@ -173,7 +177,7 @@ mod tests {
         ];
         for (host, want) in cases {
             let other = json!({ "HostConfig": host });
-            assert_eq!(refers(&other, "etcd", id), want, "{other}");
+            assert_eq!(reference_kind(&other, "etcd", id), want, "{other}");
         }
     }
 }

@@ -20,9 +20,9 @@ pub enum NotEditable {
 }
 
 /// The request that re-creates the container with the new settings.
-pub fn request(source: &Source, new: &NewStart) -> Result<Request, NotEditable> {
+pub fn request(source: &Source, join: &NewStart) -> Result<Request, NotEditable> {
     let mut source = source.clone();
-    edit(&mut source, |words| words.change(new))?;
+    edit(&mut source, |words| words.change(join))?;
     request_unchanged(&source)
 }
 
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
     use containers::inspect::EngineFacts;
 
-    fn new() -> NewStart {
+    fn join_settings() -> NewStart {
         NewStart {
             initial_cluster: "a=https://1:2380,b=https://2:2380".to_owned(),
             removed: vec!["force-new-cluster".to_owned(), "discovery".to_owned()],
@@ -110,7 +110,7 @@ mod tests {
     }
 
     fn body(source: &Source) -> Value {
-        request(source, &new()).unwrap().body(true)
+        request(source, &join_settings()).unwrap().body(true)
     }
 
     #[test]
@@ -123,9 +123,9 @@ mod tests {
             "Env": ["ETCD_INITIAL_CLUSTER_STATE=new", "ETCD_FORCE_NEW_CLUSTER=true", "A=b"]
         }));
         data.engine.host_name = Some("node".to_owned());
-        let made = body(&data);
+        let created = body(&data);
         assert_eq!(
-            made["Cmd"],
+            created["Cmd"],
             json!([
                 "/usr/local/bin/etcd",
                 "--name=a",
@@ -137,20 +137,20 @@ mod tests {
             ])
         );
         assert_eq!(
-            made["Env"],
+            created["Env"],
             json!(["ETCD_INITIAL_CLUSTER_STATE=existing", "A=b"])
         );
-        assert_eq!(made["Image"], "i");
-        assert_eq!(made["HostConfig"]["Binds"], json!(["/var/lib/etcd:/d:z"]));
+        assert_eq!(created["Image"], "i");
+        assert_eq!(created["HostConfig"]["Binds"], json!(["/var/lib/etcd:/d:z"]));
         assert_eq!(
-            made.get("Hostname"),
+            created.get("Hostname"),
             None,
             "the host's own name with its network"
         );
     }
 
     #[test]
-    fn a_state_that_was_never_given_is_added_where_the_settings_stand() {
+    fn a_missing_cluster_state_is_added_in_the_style_of_the_other_settings() {
         let env = json!(["ETCD_NAME=a", "ETCD_INITIAL_CLUSTER=x=y"]);
         let by_env = body(&source(json!({ "Cmd": ["etcd"], "Env": env })));
         assert_eq!(by_env["Cmd"], json!(["etcd"]));
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn a_shell_command_is_not_touched() {
         let data = source(json!({ "Cmd": ["sh", "-c", "exec etcd --name a"], "Env": [] }));
-        let error = request(&data, &new()).unwrap_err();
+        let error = request(&data, &join_settings()).unwrap_err();
         assert!(matches!(error, NotEditable::ShellCommand(_)));
         assert_eq!(editable(&data.container), Err(error));
         let error = editable(&json!({ "Config": {} })).unwrap_err();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn an_anonymous_volume_comes_along_by_its_name() {
+    fn an_anonymous_volume_is_reused_by_name() {
         let mut data = source(json!({ "Cmd": ["etcd"], "Env": [], "Volumes": { "/d": {} } }));
         data.container["HostConfig"]["Binds"] = Value::Null;
         data.container["Mounts"] = json!([{ "Type": "volume", "Name": "abc", "Source": "/x", "Destination": "/d", "RW": true }]);
@@ -204,20 +204,20 @@ mod tests {
             "NetworkMode": "host", "Binds": ["named:/e/"],
             "Mounts": [{ "Type": "volume", "Target": "/f/" }],
         });
-        let mount = |name: &str, at: &str| json!({ "Type": "volume", "Name": name, "Source": "/x", "Destination": at, "RW": true });
+        let mount = |name: &str, destination: &str| json!({ "Type": "volume", "Name": name, "Source": "/x", "Destination": destination, "RW": true });
         data.container["Mounts"] =
             json!([mount("abc", "/d"), mount("named", "/e"), mount("def", "/f")]);
-        let made = body(&data);
+        let created = body(&data);
         let binds = json!(["named:/e/", "abc:/d"]);
-        assert_eq!(made["HostConfig"]["Binds"], binds);
+        assert_eq!(created["HostConfig"]["Binds"], binds);
         assert_eq!(
-            made["HostConfig"]["Mounts"],
+            created["HostConfig"]["Mounts"],
             json!([{ "Type": "volume", "Target": "/f/", "Source": "def" }])
         );
     }
 
     #[test]
-    fn what_was_asked_for_in_networks_is_kept_and_what_the_engine_made_up_is_not() {
+    fn configured_network_settings_are_kept_and_generated_ones_dropped() {
         let mut data = source(json!({
             "Hostname": "0123456789ab", "Cmd": ["etcd"], "Env": [],
             "MacAddress": "02:42:ac:11:00:99"
@@ -235,9 +235,9 @@ mod tests {
                 "IPAMConfig": { "IPv4Address": "10.1.0.9" }, "DriverOpts": { "a": "b" },
             },
         });
-        let made = request(&data, &new()).unwrap();
+        let created = request(&data, &join_settings()).unwrap();
         assert_eq!(
-            made.body(true)["NetworkingConfig"]["EndpointsConfig"],
+            created.body(true)["NetworkingConfig"]["EndpointsConfig"],
             json!({
                 "inner": {
                     "Aliases": ["etcd-a"], "IPAMConfig": { "IPv4Address": "10.1.0.9" },
@@ -246,15 +246,15 @@ mod tests {
                 "outer": { "GwPriority": 7 }
             })
         );
-        assert_eq!(made.body(true).get("Hostname"), None, "made up from the id");
+        assert_eq!(created.body(true).get("Hostname"), None, "made up from the id");
         // Engines before API 1.44 take one network: that of the network mode.
-        let first = made.body(false)["NetworkingConfig"]["EndpointsConfig"].clone();
+        let first = created.body(false)["NetworkingConfig"]["EndpointsConfig"].clone();
         assert_eq!(first.as_object().map(serde_json::Map::len), Some(1));
         assert!(first["inner"].is_object());
     }
 
     #[test]
-    fn what_the_image_gives_is_left_to_it_and_its_settings_can_be_taken_away() {
+    fn image_defaults_are_omitted_and_can_be_unset() {
         let mut data = source(json!({
             "Image": "etcd:3", "Entrypoint": ["/entry"], "Cmd": ["etcd", "--name=a"],
             "Env": ["ETCD_DISCOVERY=x", "PATH=/bin", "ETCD_FORCE_NEW_CLUSTER=true"]
@@ -269,11 +269,11 @@ mod tests {
             api: Some((1, 45)),
             ..EngineFacts::default()
         };
-        let made = body(&data);
-        assert_eq!(made["Entrypoint"], Value::Null);
+        let created = body(&data);
+        assert_eq!(created["Entrypoint"], Value::Null);
         // A name without a value unsets the image's variable. If it were omitted, the engine would set
         // it again.
-        assert_eq!(made["Env"], json!(["ETCD_FORCE_NEW_CLUSTER"]));
+        assert_eq!(created["Env"], json!(["ETCD_FORCE_NEW_CLUSTER"]));
         let again = request_unchanged(&data).unwrap().body(true);
         assert_eq!(again["Env"], json!(["ETCD_DISCOVERY=x"]));
         assert_eq!(again["Image"], "etcd:3");

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Inspects a member's Docker container, data and log to build a [`NodeView`]. The inspection writes
+//! only a temporary file.
+
 use cluster::access::process_from_inspect;
 use diagnosis::model::{EtcdConfig, RefusalId, Version};
 use jiff::Timestamp;
@@ -18,13 +21,12 @@ use crate::view::{DataView, NodeView, Obstacle, RuntimeState};
 const LOG_LINES: u32 = 600;
 
 /// Enough log lines to include the previous exit of a process that has just restarted.
-const TWO_RUNS_LINES: u32 = 1000;
+const RESTART_LOG_LINES: u32 = 1000;
 
-/// Inspection. It writes only a temporary file.
 impl DockerNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
-        let found = self.containers().await?;
-        let mut seen = NodeView {
+        let containers = self.containers().await?;
+        let mut view = NodeView {
             place: self.name(),
             terms: view::terms(&self.container),
             runtime: RuntimeState::Absent,
@@ -36,8 +38,8 @@ impl DockerNode {
             exit_log_line: None,
             lock: None,
             obstacles: Vec::new(),
-            set_aside_definition: found.kept_name.clone(),
-            has_current_definition: found.current.is_some(),
+            set_aside_definition: containers.kept_name.clone(),
+            has_current_definition: containers.current.is_some(),
             restart_policy: String::new(),
             forbidden_flags: Vec::new(),
             record: None,
@@ -45,82 +47,82 @@ impl DockerNode {
             dependent_api_server: None,
             notes: Vec::new(),
         };
-        let Some(inspect) = found.template().cloned() else {
-            return Ok(seen);
+        let Some(inspect) = containers.template().cloned() else {
+            return Ok(view);
         };
         let process = process_from_inspect(&inspect, self.engine.host());
-        let found_current = found.current.is_some();
-        if found_current {
-            seen.runtime = runtime(&process, Timestamp::now());
-            seen.runtime_text = runtime_text(&process);
+        let has_current = containers.current.is_some();
+        if has_current {
+            view.runtime = runtime(&process, Timestamp::now());
+            view.runtime_text = runtime_text(&process);
         }
         let policy = process.restart_policy.clone().unwrap_or_default();
-        seen.restarts_by_itself = found_current && !matches!(policy.as_str(), "" | "no");
-        if seen.restarts_by_itself {
+        view.restarts_by_itself = has_current && !matches!(policy.as_str(), "" | "no");
+        if view.restarts_by_itself {
             self.cache.borrow_mut().restart = Some(view::restart(&inspect));
         }
-        seen.restart_policy = policy;
-        seen.obstacles = view::obstacles(&found, &seen.place);
-        let template = self.template_of(found, inspect).await;
-        seen.forbidden_flags = forbidden(&template.config);
+        view.restart_policy = policy;
+        view.obstacles = view::obstacles(&containers, &view.place);
+        let template = self.template_of(containers, inspect).await;
+        view.forbidden_flags = forbidden(&template.config);
         let data = self.data(&template).await?;
         if let (Some(file), Some(path)) = (&template.file, &template.config.config_file) {
             let in_layer = data.view.in_container_layer;
-            let obstacle = settings_file::obstacle(file, path, in_layer, &seen.place);
-            seen.obstacles.extend(obstacle);
+            let obstacle = settings_file::obstacle(file, path, in_layer, &view.place);
+            view.obstacles.extend(obstacle);
         }
-        seen.etcd_version = self.etcd_version(&template.inspect).await;
+        view.etcd_version = self.etcd_version(&template.inspect).await;
         if matches!(
-            seen.runtime,
+            view.runtime,
             RuntimeState::CrashLooping | RuntimeState::Stopped
         ) {
             // How an earlier run ended does not explain a clean stop.
             let since = process
                 .started_at
-                .filter(|_| seen.runtime == RuntimeState::Stopped);
-            seen.exit_log_line = self.exit_log_line(&template.inspect, since).await;
-        } else if found_current && restarted_recently(&process, Timestamp::now()) {
-            seen.exit_log_line = self
+                .filter(|_| view.runtime == RuntimeState::Stopped);
+            view.exit_log_line = self.exit_log_line(&template.inspect, since).await;
+        } else if has_current && restarted_recently(&process, Timestamp::now()) {
+            view.exit_log_line = self
                 .fatal_line(&template.inspect, process.finished_at)
                 .await;
         }
-        seen.settings = template.config;
-        seen.data = data.view;
-        seen.data.locked_by_us = template.containers.holder.is_some();
-        seen.lock = data.lock;
-        seen.record = data.record;
-        seen.obstacles.extend(data.obstacles);
-        Ok(seen)
+        view.settings = template.config;
+        view.data = data.view;
+        view.data.locked_by_us = template.containers.holder.is_some();
+        view.lock = data.lock;
+        view.record = data.record;
+        view.obstacles.extend(data.obstacles);
+        Ok(view)
     }
 
     pub(super) async fn data(&self, template: &Template) -> Result<DataInspection, NodeError> {
-        if let Some(seen) = &self.cache.borrow().data {
-            return Ok(seen.clone());
+        if let Some(inspection) = &self.cache.borrow().data {
+            return Ok(inspection.clone());
         }
-        let places = &template.places;
-        let all = mounts::mounts(&template.inspect);
-        let needed = mounts::of_places(&all, places);
-        let mut seen = DataInspection {
+        let paths = &template.places;
+        let all_mounts = mounts::mounts(&template.inspect);
+        let data_mounts = mounts::of_places(&all_mounts, paths);
+        let mut inspection = DataInspection {
             view: DataView {
-                data_dir: places.data_dir.clone(),
-                wal_dir: places.wal_dir.clone(),
+                data_dir: paths.data_dir.clone(),
+                wal_dir: paths.wal_dir.clone(),
                 ..DataView::default()
             },
             ..DataInspection::default()
         };
-        if needed.is_empty() {
-            seen.view.in_container_layer = true;
-            seen.view.member_present = true;
-            seen.obstacles.extend(places.aside.as_ref().map(|aside| {
+        if data_mounts.is_empty() {
+            inspection.view.in_container_layer = true;
+            inspection.view.member_present = true;
+            inspection.obstacles.extend(paths.aside.as_ref().map(|aside| {
                 let what = "cannot take the data, which is in the container's own layer and stays with \
                             the old container";
                 data::aside_dir_unfit(&self.name(), &aside.on_node, what, "leave `--aside-dir` out")
             }));
-        } else if let Some(volatile) = needed
+        } else if let Some(volatile) = data_mounts
             .iter()
             .find(|mount| mount.kind != "bind" && mount.kind != "volume")
         {
-            seen.obstacles.push(Obstacle {
+            inspection.obstacles.push(Obstacle {
                 refusal: RefusalId::DataMountPoint,
                 sentence: format!(
                     "{}: its data is on a mount of type {}, which is lost when the container stops",
@@ -131,21 +133,21 @@ impl DockerNode {
             });
         } else {
             match self.program().await {
-                Err(why) => seen.obstacles.push(Obstacle {
+                Err(why) => inspection.obstacles.push(Obstacle {
                     refusal: RefusalId::NoHelper,
                     sentence: why,
                     remedy: "pass a helper for that architecture with `--helper-binary FILE`"
                         .to_owned(),
                 }),
                 Ok(program) => {
-                    let look = async |places: &Places| {
-                        let mounts = mounts::requests(&all, &needed, places);
+                    let inspect_paths = async |paths: &Places| {
+                        let mounts = mounts::requests(&all_mounts, &data_mounts, paths);
                         let runner = self.runner_with(&template.inspect, program.clone(), mounts);
-                        data::inspect(&runner, places).await
+                        data::inspect(&runner, paths).await
                     };
-                    match self.inspect_or_blame_aside_dir(places, look).await {
-                        Ok(looked) => seen = looked,
-                        Err(error) => seen.obstacles.push(Obstacle {
+                    match self.inspect_or_blame_aside_dir(paths, inspect_paths).await {
+                        Ok(result) => inspection = result,
+                        Err(error) => inspection.obstacles.push(Obstacle {
                             refusal: RefusalId::HelperFailed,
                             sentence: error.to_string(),
                             remedy: "check the engine's error, and that the directories which the container mounts exist".to_owned(),
@@ -153,60 +155,60 @@ impl DockerNode {
                     }
                 }
             }
-            let inside = places
+            let inside = paths
                 .to_set_aside()
                 .into_iter()
-                .find(|path| all.iter().any(|mount| mount.is_inside(path)));
+                .find(|path| all_mounts.iter().any(|mount| mount.is_inside(path)));
             if let Some(path) = inside {
-                seen.obstacles.push(data::mount_inside(&self.name(), &path));
+                inspection.obstacles.push(data::mount_inside(&self.name(), &path));
             }
             // Before Linux 5.8, only Docker reports mount points.
-            let mut renamed = places.to_set_aside().into_iter();
-            let is_reported = |seen: &data::DataInspection| {
-                let mut obstacles = seen.obstacles.iter();
+            let mut renamed = paths.to_set_aside().into_iter();
+            let is_reported = |inspection: &data::DataInspection| {
+                let mut obstacles = inspection.obstacles.iter();
                 obstacles.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint)
             };
-            if let Some(path) = renamed.find(|path| all.iter().any(|mount| mount.is_at(path)))
-                && !is_reported(&seen)
+            if let Some(path) = renamed.find(|path| all_mounts.iter().any(|mount| mount.is_at(path)))
+                && !is_reported(&inspection)
             {
-                seen.obstacles.push(data::mount_point(&self.name(), &path));
+                inspection.obstacles.push(data::mount_point(&self.name(), &path));
             }
         }
-        seen.view.paths_on_node = places
+        inspection.view.paths_on_node = paths
             .to_set_aside()
             .iter()
-            .filter_map(|path| Some(mounts::covering(&all, path)?.on_node(path)))
+            .filter_map(|path| Some(mounts::covering(&all_mounts, path)?.on_node(path)))
             .collect();
-        self.cache.borrow_mut().data = Some(seen.clone());
-        Ok(seen)
+        self.cache.borrow_mut().data = Some(inspection.clone());
+        Ok(inspection)
     }
 
     /// If the inspection fails, repeats it without `--aside-dir` to find out whether that is the cause.
     /// An engine does not create a container that mounts a missing directory.
     async fn inspect_or_blame_aside_dir(
         &self,
-        places: &Places,
-        look: impl AsyncFn(&Places) -> Result<DataInspection, NodeError>,
+        paths: &Places,
+        inspect_paths: impl AsyncFn(&Places) -> Result<DataInspection, NodeError>,
     ) -> Result<DataInspection, NodeError> {
-        let looked = look(places).await;
-        let (Err(_), Some(aside)) = (&looked, &places.aside) else {
-            return looked;
+        let result = inspect_paths(paths).await;
+        let (Err(_), Some(aside)) = (&result, &paths.aside) else {
+            return result;
         };
-        let others = Places {
+        let without_aside_dir = Places {
             aside: None,
-            ..places.clone()
+            ..paths.clone()
         };
-        let Ok(mut seen) = look(&others).await else {
-            return looked;
+        let Ok(mut inspection) = inspect_paths(&without_aside_dir).await else {
+            return result;
         };
         let obstacle = data::aside_dir_missing(&self.name(), &aside.on_node);
-        seen.obstacles.push(obstacle);
-        Ok(seen)
+        inspection.obstacles.push(obstacle);
+        Ok(inspection)
     }
 
     async fn etcd_version(&self, inspect: &Value) -> Option<Version> {
-        if let Some(known) = self.cache.borrow().version {
-            return known;
+        if let Some(cached) = self.cache.borrow().version {
+            return cached;
         }
         let program = self.program().await.ok()?;
         let runner = self.runner_with(inspect, program, Vec::new());
@@ -226,7 +228,7 @@ impl DockerNode {
     /// The fatal line before the latest restart, if there is one.
     async fn fatal_line(&self, inspect: &Value, ended: Option<Timestamp>) -> Option<String> {
         let id = inspect["Id"].as_str()?;
-        let lines = self.engine.logs_tail(id, TWO_RUNS_LINES, None).await.ok()?;
+        let lines = self.engine.logs_tail(id, RESTART_LOG_LINES, None).await.ok()?;
         let earlier = lines.iter().filter(|line| line.time <= ended);
         fatal_line(earlier.map(|line| line.text.as_str()))
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognizes a member in a plain Docker container, and connects to the engine that runs it.
+
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -29,7 +31,7 @@ impl NodeKind for Docker {
         let process = request
             .process
             .ok_or_else(|| ShownError::failed("there is no container to open"))?;
-        let engine = engine_of(request.settings, process).await?;
+        let engine = connect_engine(request.settings, process).await?;
         // A container that was set aside is identified by its original name.
         let container = names::base(&process.name);
         let node = DockerNode::new(engine, container, request);
@@ -38,15 +40,15 @@ impl NodeKind for Docker {
 
     /// If every engine responds and one has no etcd container, the target's container was deleted.
     fn missing(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
-        let (named, engines) = (request.named, &request.observation.access.without_process);
-        let is_empty = |note: &String| note.contains("has no etcd container");
-        let empty = engines.iter().find(|note| is_empty(note))?;
-        if request.process.is_some() || !engines.iter().all(is_empty) {
+        let (name, engine_notes) = (request.named, &request.observation.access.without_process);
+        let reports_no_container = |note: &String| note.contains("has no etcd container");
+        let note = engine_notes.iter().find(|note| reports_no_container(note))?;
+        if request.process.is_some() || !engine_notes.iter().all(reports_no_container) {
             return None;
         }
         // Never advise a removal based on a member list that no quorum has confirmed.
-        let is_current = request.observation.has_current_list();
-        let remedy = if !is_current {
+        let has_current_list = request.observation.has_current_list();
+        let remedy = if !has_current_list {
             "do not remove, replace or wipe anything until a majority of the members responds"
         } else if request.is_healthy() {
             "the member is healthy and does not run in Docker, so there is nothing to \
@@ -57,14 +59,14 @@ impl NodeKind for Docker {
         };
         let refusal = Refusal::new(
             RefusalId::ProcessAbsent,
-            format!("there is no etcd container for \"{named}\": {empty}"),
+            format!("there is no etcd container for \"{name}\": {note}"),
             remedy,
         );
-        Some(refusal.with(request.removal().filter(|_| is_current)))
+        Some(refusal.with(request.removal().filter(|_| has_current_list)))
     }
 }
 
-async fn engine_of(
+async fn connect_engine(
     settings: &Settings,
     process: &ProcessObservation,
 ) -> Result<Engine, ShownError> {

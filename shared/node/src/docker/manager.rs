@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`MemberManager`] for a Docker container. Docker cannot change a container's command,
+//! so the old container is renamed (set aside) and a copy with the new settings takes its name.
+
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,12 +58,12 @@ impl MemberManager for DockerNode {
         self.cache.borrow_mut().referring = None;
     }
 
-    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
+    async fn definition(&self, join: &NewStart) -> Result<MemberDefinition, NodeError> {
         let template = self.template().await?;
         let has_file = template.file.is_some();
         let template = template.inspect;
         let process = process_from_inspect(&template, self.engine.host());
-        let host = &template["HostConfig"]["RestartPolicy"];
+        let policy = &template["HostConfig"]["RestartPolicy"];
         let source = self.source_of(&template).await?;
         let unchanged = definition::request_unchanged(&source);
         let before = unchanged.map_err(|error| self.unexpected(error))?;
@@ -68,16 +71,17 @@ impl MemberManager for DockerNode {
             // The settings are in the config file, so the container does not change.
             before.clone()
         } else {
-            definition::request(&source, new).map_err(|error| self.unexpected(error))?
+            definition::request(&source, join).map_err(|error| self.unexpected(error))?
         };
+        // Before API 1.44, a create request can name only one network.
         let all_networks = source.engine.supports_api(1, 44);
         Ok(MemberDefinition {
             name: self.container.clone(),
             id: process.id.clone(),
             rescue_before: script::create(&self.container, &before, all_networks),
             rescue_after: script::create(&self.container, &after, all_networks),
-            restart_policy: host["Name"].as_str().unwrap_or("no").to_owned(),
-            restart_maximum: host["MaximumRetryCount"].as_i64().unwrap_or(0),
+            restart_policy: policy["Name"].as_str().unwrap_or("no").to_owned(),
+            restart_maximum: policy["MaximumRetryCount"].as_i64().unwrap_or(0),
             was_running: matches!(
                 process.state,
                 ProcessState::Running | ProcessState::Restarting | ProcessState::Paused
@@ -100,13 +104,13 @@ impl MemberManager for DockerNode {
     }
 
     async fn release(&self) -> Result<(), NodeError> {
-        let found = self.containers().await?;
-        self.unlock_database(&found).await?;
+        let containers = self.containers().await?;
+        self.unlock_database(&containers).await?;
         self.remove_abandoned_helpers().await?;
-        let Some(inspect) = found.template().cloned() else {
+        let Some(inspect) = containers.template().cloned() else {
             return Ok(());
         };
-        let template = self.template_of(found, inspect).await;
+        let template = self.template_of(containers, inspect).await;
         self.invalidate();
         match self.runner(&template).await? {
             Some(runner) => data::release(&runner, &template.places).await,
@@ -135,45 +139,45 @@ impl MemberManager for DockerNode {
         }
     }
 
-    async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError> {
+    async fn write_start(&self, join: &NewStart, stamp: &str) -> Result<(), NodeError> {
         let full_template = self.template().await?;
-        let found = &full_template.containers;
-        self.unlock_database(found).await?;
-        if full_template.file.is_some() && found.current.is_some() {
+        let containers = &full_template.containers;
+        self.unlock_database(containers).await?;
+        if full_template.file.is_some() && containers.current.is_some() {
             self.invalidate();
-            return self.write_settings(&full_template, new, stamp).await;
+            return self.write_settings(&full_template, join, stamp).await;
         }
-        let template = found
+        let template = containers
             .template()
             .ok_or_else(|| self.unexpected("the container is gone"))?;
         let process = process_from_inspect(template, self.engine.host());
         // If the data is in the container's own layer, only a container that this run created is free of
         // it, even if another one has the right settings.
         let all = mounts::mounts(&full_template.inspect);
-        let has_own_data = mounts::of_places(&all, &full_template.places).is_empty();
-        let has_no_old_data = !has_own_data
-            || found
+        let is_data_in_layer = mounts::of_places(&all, &full_template.places).is_empty();
+        let has_no_old_data = !is_data_in_layer
+            || containers
                 .set_aside_names
-                .contains(&names::kept(&self.container, stamp));
-        if found.current.is_some()
+                .contains(&names::set_aside_name(&self.container, stamp));
+        if containers.current.is_some()
             && has_no_old_data
-            && command_line::is_new(&process.config.flags, new)
+            && command_line::is_new(&process.config.flags, join)
         {
             return Ok(());
         }
-        if found.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
+        if containers.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
             // After a rename it would keep running, on the same ports as the new one.
             return Err(self.unexpected("someone has started the stopped container again"));
         }
         // Build the request first, so that nothing has changed if that fails.
         let source = self.source_of(template).await?;
-        let request = definition::request(&source, new).map_err(|error| self.unexpected(error))?;
-        if let Some(current) = &found.current {
+        let request = definition::request(&source, join).map_err(|error| self.unexpected(error))?;
+        if let Some(current) = &containers.current {
             let id = current["Id"].as_str().unwrap_or_default();
             let now = base::stamp::stamp(Timestamp::now());
-            let kept =
-                names::unused_kept_name(&self.container, stamp, &found.set_aside_names, &now);
-            self.engine.rename_container(id, &kept).await?;
+            let backup_name =
+                names::unused_kept_name(&self.container, stamp, &containers.set_aside_names, &now);
+            self.engine.rename_container(id, &backup_name).await?;
         }
         let created = create(
             &self.engine,
@@ -190,9 +194,9 @@ impl MemberManager for DockerNode {
     }
 
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
-        let found = self.containers().await?;
-        self.unlock_database(&found).await?;
-        let current = found
+        let containers = self.containers().await?;
+        self.unlock_database(&containers).await?;
+        let current = containers
             .current
             .ok_or_else(|| self.unexpected("the container is gone"))?;
         let id = current["Id"].as_str().unwrap_or_default();
@@ -217,23 +221,23 @@ impl MemberManager for DockerNode {
     }
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
-        let found = self.containers().await?;
-        self.unlock_database(&found).await?;
+        let containers = self.containers().await?;
+        self.unlock_database(&containers).await?;
         let id = saved.id.as_deref().unwrap_or_default();
         let has_id = |inspect: &Option<Value>| {
             inspect
                 .as_ref()
                 .is_some_and(|i| i["Id"].as_str() == Some(id))
         };
-        if !has_id(&found.current) {
-            if found.current.is_some() || !has_id(&found.kept) {
+        if !has_id(&containers.current) {
+            if containers.current.is_some() || !has_id(&containers.kept) {
                 return Err(self.unexpected("another container now has its name"));
             }
             self.engine.rename_container(id, &self.container).await?;
         }
         self.invalidate();
         if saved.was_running {
-            if found
+            if containers
                 .current
                 .is_some_and(|current| may_be_stopping(&current, saved))
             {
@@ -274,8 +278,8 @@ impl MemberManager for DockerNode {
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let template = self.template().await?;
         let mounted = mounts::mounts(&template.inspect);
-        let has_own_data = mounts::of_places(&mounted, &template.places).is_empty();
-        let what = if has_own_data {
+        let is_data_in_layer = mounts::of_places(&mounted, &template.places).is_empty();
+        let what = if is_data_in_layer {
             "the stopped container, with the old data in it,"
         } else {
             "the stopped container"
@@ -355,9 +359,9 @@ impl DockerNode {
             if has_restart_policy {
                 // An engine rejects this between two restarts (moby: "cannot update a stopped
                 // container"), so it is repeated after the stop.
-                let asked = self.engine.set_restart_policy(id, "no", 0).await;
+                let updated = self.engine.set_restart_policy(id, "no", 0).await;
                 // This is how podman 4 responds to an unknown API path.
-                if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = asked {
+                if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated {
                     return Err(self.unexpected(
                         "this engine cannot change a restart policy, so a stopped container could come back (podman 5 can)",
                     ));
@@ -376,8 +380,8 @@ impl DockerNode {
         Ok(())
     }
 
-    pub(super) async fn unlock_database(&self, found: &Containers) -> Result<(), NodeError> {
-        for id in [&found.holder, &found.exited_holder].into_iter().flatten() {
+    pub(super) async fn unlock_database(&self, containers: &Containers) -> Result<(), NodeError> {
+        for id in [&containers.holder, &containers.exited_holder].into_iter().flatten() {
             cleanup::remove_and_wait(&self.engine, id).await?;
         }
         Ok(())
@@ -393,11 +397,11 @@ impl DockerNode {
         let now = Timestamp::now().as_second();
         for helper in self.engine.list_containers(&filter).await? {
             let is_of_this_run = helper["Labels"][helper_names::LABEL].as_str() == Some(&self.run);
-            let is_forgotten = helper["State"].as_str() == Some("created")
+            let is_abandoned = helper["State"].as_str() == Some("created")
                 && helper["Created"]
                     .as_i64()
-                    .is_some_and(|at| now - at > ABANDONED_SECONDS);
-            if !is_of_this_run && !is_forgotten {
+                    .is_some_and(|created_at| now - created_at > ABANDONED_SECONDS);
+            if !is_of_this_run && !is_abandoned {
                 continue;
             }
             let names = helper["Names"].as_array().into_iter().flatten();
@@ -429,7 +433,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_stop_that_was_begun_is_waited_for() {
+    fn a_running_container_with_restarts_disabled_may_be_stopping() {
         let saved = |policy: &str| MemberDefinition {
             restart_policy: policy.to_owned(),
             ..MemberDefinition::default()

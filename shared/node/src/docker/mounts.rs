@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the mounts of a member's container, and derives the mounts that a helper container needs to
+//! reach the same files.
+
 use serde_json::{Value, json};
 
 use crate::data::Places;
@@ -64,11 +67,11 @@ pub fn covering<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
 }
 
 /// The distinct mounts that contain the member's data. Empty if it is in the container's own layer.
-pub(crate) fn of_places<'a>(mounts: &'a [Mount], places: &Places) -> Vec<&'a Mount> {
+pub(crate) fn of_places<'a>(mounts: &'a [Mount], paths: &Places) -> Vec<&'a Mount> {
     let mut found: Vec<&Mount> = Vec::new();
-    for path in places.to_set_aside() {
+    for path in paths.to_set_aside() {
         // The parent is mounted too, so that the helper can detect a mount point at the path itself.
-        for candidate in [places.data_dir.clone(), path] {
+        for candidate in [paths.data_dir.clone(), path] {
             if let Some(mount) = covering(mounts, &candidate)
                 && !found.contains(&mount)
             {
@@ -92,21 +95,21 @@ pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) ->
 
 /// The helper's mounts: the data, the TLS files (read-only) and `--aside-dir`. They are the same for
 /// every request, so that one helper container is enough.
-pub fn requests(mounts: &[Mount], needed: &[&Mount], places: &Places) -> Vec<Value> {
-    let mut seen = needed.to_vec();
+pub fn requests(mounts: &[Mount], needed: &[&Mount], paths: &Places) -> Vec<Value> {
+    let mut included = needed.to_vec();
     let mut requests: Vec<Value> = needed.iter().map(|mount| mount.request()).collect();
-    let certificates = places.certificates.iter().map(|(_, path)| path);
-    for path in certificates.chain(&places.tls_files) {
-        if let Some(mount) = for_helper(mounts, path, &places.data_dir)
-            && !seen.contains(&mount)
+    let certificates = paths.certificates.iter().map(|(_, path)| path);
+    for path in certificates.chain(&paths.tls_files) {
+        if let Some(mount) = for_helper(mounts, path, &paths.data_dir)
+            && !included.contains(&mount)
         {
-            seen.push(mount);
+            included.push(mount);
             let mut request = mount.request();
             request["ReadOnly"] = json!(true);
             requests.push(request);
         }
     }
-    if let Some(aside) = &places.aside {
+    if let Some(aside) = &paths.aside {
         // With `Mounts`, a missing directory is an error and is never created.
         let (from, to) = (&aside.on_node, &aside.path);
         requests.push(json!({ "Type": "bind", "Source": from, "Target": to }));
@@ -178,11 +181,11 @@ mod tests {
             { "Type": "volume", "Name": "v", "Source": "/x/_data", "Destination": "/var/lib/rancher2", "RW": true },
         ]});
         let all = mounts(&inspect);
-        let of = |path: &str| covering(&all, path).map(|m| m.source.as_str());
-        assert_eq!(of("/var/lib/rancher/etcd/"), Some("/var/lib/etcd"));
-        assert_eq!(of("/var/lib/rancher/etcd/member"), Some("/var/lib/etcd"));
-        assert_eq!(of("/var/lib/rancher/etcd/member/wal/0.wal"), Some("/wal"));
-        assert_eq!(of("/var/lib/rancher/etcd-other"), None);
+        let mount_of = |path: &str| covering(&all, path).map(|m| m.source.as_str());
+        assert_eq!(mount_of("/var/lib/rancher/etcd/"), Some("/var/lib/etcd"));
+        assert_eq!(mount_of("/var/lib/rancher/etcd/member"), Some("/var/lib/etcd"));
+        assert_eq!(mount_of("/var/lib/rancher/etcd/member/wal/0.wal"), Some("/wal"));
+        assert_eq!(mount_of("/var/lib/rancher/etcd-other"), None);
         assert_eq!(
             all[0].on_node("/var/lib/rancher/etcd/member"),
             "/var/lib/etcd/member"
@@ -191,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_in_memory_and_a_part_of_a_volume_are_told_from_the_containers_own_layer() {
+    fn tmpfs_mounts_and_volume_subpaths_are_recognized() {
         let inspect = json!({
             "Mounts": [{ "Type": "volume", "Name": "v", "Source": "/x/_data", "Destination": "/a", "RW": true }],
             "HostConfig": {
@@ -203,13 +206,13 @@ mod tests {
             },
         });
         let all = mounts(&inspect);
-        let of = |path: &str| covering(&all, path).unwrap();
-        assert_eq!(of("/b/member").kind, "tmpfs");
+        let mount_of = |path: &str| covering(&all, path).unwrap();
+        assert_eq!(mount_of("/b/member").kind, "tmpfs");
         assert_eq!(
-            of("/a/member").on_node("/a/member"),
+            mount_of("/a/member").on_node("/a/member"),
             "/x/_data/n1/etcd/member"
         );
-        assert_eq!(of("/a").request()["VolumeOptions"]["Subpath"], "n1/etcd");
+        assert_eq!(mount_of("/a").request()["VolumeOptions"]["Subpath"], "n1/etcd");
     }
 
     #[test]
@@ -222,7 +225,7 @@ mod tests {
             writable: true,
             subpath: String::new(),
         };
-        let places = |certificate: &str| Places {
+        let paths = |certificate: &str| Places {
             is_nested: false,
             data_dir: "/etcd".to_owned(),
             wal_dir: None,
@@ -235,15 +238,15 @@ mod tests {
             mount("/pki", "/etcd/pki"),
             mount("/ssl", "/ssl"),
         ];
-        let seen = |certificate: &str| {
-            let places = places(certificate);
-            let made = requests(&all, &of_places(&all, &places), &places);
-            let sources = made
+        let mounted_sources = |certificate: &str| {
+            let paths = paths(certificate);
+            let specs = requests(&all, &of_places(&all, &paths), &paths);
+            let sources = specs
                 .iter()
                 .map(|request| request["Source"].as_str().unwrap().to_owned());
             sources.collect::<Vec<_>>()
         };
-        assert_eq!(seen("/ssl/a.crt"), ["/data", "/ssl"]);
-        assert_eq!(seen("/etcd/pki/a.crt"), ["/data"]);
+        assert_eq!(mounted_sources("/ssl/a.crt"), ["/data", "/ssl"]);
+        assert_eq!(mounted_sources("/etcd/pki/a.crt"), ["/data"]);
     }
 }

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The names of containers that were set aside.
+//! The names of containers that were set aside. A replacement keeps the old container as
+//! `NAME-before-STAMP`, where the stamp is a timestamp.
 
-pub use containers::recreate::kept_name as kept;
+pub use containers::recreate::kept_name as set_aside_name;
 use containers::recreate::parse_kept;
 
 /// The name for the old container. If an interrupted run has taken the usual name, it uses the stamp
@@ -13,9 +14,9 @@ pub(crate) fn unused_kept_name(
     set_aside_names: &[String],
     now: &str,
 ) -> String {
-    let name = kept(container, stamp);
+    let name = set_aside_name(container, stamp);
     if set_aside_names.contains(&name) {
-        return kept(container, now);
+        return set_aside_name(container, now);
     }
     name
 }
@@ -38,7 +39,7 @@ mod tests {
 
     /// An interrupted run re-creates the container a second time if the member list has changed.
     #[test]
-    fn a_second_container_of_one_run_does_not_want_the_first_ones_name() {
+    fn a_name_that_is_taken_gets_a_new_stamp() {
         let (stamp, now) = ("20261122T101530Z", "20261122T111530Z");
         let first = unused_kept_name("etcd", stamp, &[], now);
         assert_eq!(first, "etcd-before-20261122T101530Z");
@@ -47,8 +48,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_told_from_what_merely_looks_alike() {
-        assert!(is_kept(&kept("etcd", "20261122T101530Z"), "etcd"));
+    fn a_set_aside_name_needs_the_exact_name_and_a_valid_stamp() {
+        assert!(is_kept(&set_aside_name("etcd", "20261122T101530Z"), "etcd"));
         for name in [
             "etcd-before-upgrade",
             "etcd",

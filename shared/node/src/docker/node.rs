@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The state that all operations on a Docker member share: its engine, cached inspections, and the
+//! runners that execute the node helper next to its data.
+
 use std::cell::RefCell;
 
 use cluster::access::process_from_inspect;
@@ -72,10 +75,10 @@ impl DockerNode {
     }
 
     pub(super) async fn containers(&self) -> Result<Containers, NodeError> {
-        let known = self.cache.borrow().referring.clone();
-        let mut found = containers::find(&self.engine, &self.container, known.is_none()).await?;
-        match known {
-            Some(known) => found.referring = known,
+        let cached = self.cache.borrow().referring.clone();
+        let mut found = containers::find(&self.engine, &self.container, cached.is_none()).await?;
+        match cached {
+            Some(cached) => found.referring = cached,
             None => self.cache.borrow_mut().referring = Some(found.referring.clone()),
         }
         Ok(found)
@@ -94,28 +97,28 @@ impl DockerNode {
         let config = process_from_inspect(&inspect, self.engine.host()).config;
         let file = SettingsFile::read(&self.engine, &inspect, &config).await;
         let config = settings_file::settings(config, file.as_ref());
-        let on_node = file.as_ref().and_then(|file| file.as_ref().ok());
-        self.cache.borrow_mut().settings_file = on_node.and_then(|file| file.on_node.clone());
+        let readable_file = file.as_ref().and_then(|file| file.as_ref().ok());
+        self.cache.borrow_mut().settings_file = readable_file.and_then(|file| file.on_node.clone());
         let mut missing_flags = vec!["initial-cluster-state", "initial-cluster"];
         missing_flags.retain(|flag| config.get(flag).is_none());
         self.cache.borrow_mut().missing_flags = missing_flags;
         let folder = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
-        let mut places = Places::of(&config, if folder.is_empty() { "/" } else { folder });
-        let all = mounts::mounts(&inspect);
-        places
+        let mut paths = Places::of(&config, if folder.is_empty() { "/" } else { folder });
+        let all_mounts = mounts::mounts(&inspect);
+        paths
             .tls_files
-            .retain(|path| mounts::for_helper(&all, path, &places.data_dir).is_some());
-        places.aside = self.aside_dir.as_ref().map(|folder| {
-            let mount = mounts::covering(&all, &places.data_dir);
+            .retain(|path| mounts::for_helper(&all_mounts, path, &paths.data_dir).is_some());
+        paths.aside = self.aside_dir.as_ref().map(|folder| {
+            let mount = mounts::covering(&all_mounts, &paths.data_dir);
             AsideDir {
                 path: mounts::ASIDE.to_owned(),
                 on_node: folder.clone(),
-                origin: mount.map_or_else(String::new, |mount| mount.on_node(&places.data_dir)),
+                origin: mount.map_or_else(String::new, |mount| mount.on_node(&paths.data_dir)),
             }
         });
         Template {
             containers,
-            places,
+            places: paths,
             config,
             file,
             inspect,
@@ -124,8 +127,8 @@ impl DockerNode {
 
     /// The helper binary for the node's architecture.
     pub(super) async fn program(&self) -> Result<Vec<u8>, String> {
-        if let Some(known) = &self.cache.borrow().program {
-            return known.clone();
+        if let Some(cached) = &self.cache.borrow().program {
+            return cached.clone();
         }
         let architecture = match self.engine.info().await {
             Ok(info) => info["Architecture"].as_str().unwrap_or_default().to_owned(),
@@ -141,13 +144,13 @@ impl DockerNode {
         &self,
         template: &Template,
     ) -> Result<Option<DockerRunner<'_>>, NodeError> {
-        let all = mounts::mounts(&template.inspect);
-        let needed = mounts::of_places(&all, &template.places);
-        if needed.is_empty() {
+        let all_mounts = mounts::mounts(&template.inspect);
+        let data_mounts = mounts::of_places(&all_mounts, &template.places);
+        if data_mounts.is_empty() {
             return Ok(None);
         }
         let program = self.program().await.map_err(|why| self.unexpected(why))?;
-        let mounts = mounts::requests(&all, &needed, &template.places);
+        let mounts = mounts::requests(&all_mounts, &data_mounts, &template.places);
         Ok(Some(self.runner_with(&template.inspect, program, mounts)))
     }
 
@@ -178,13 +181,13 @@ impl DockerNode {
     pub(super) async fn write_settings(
         &self,
         template: &Template,
-        new: &NewStart,
+        join: &NewStart,
         stamp: &str,
     ) -> Result<(), NodeError> {
         let Some(Ok(file)) = &template.file else {
             return Err(self.unexpected("etcd's config file cannot be read"));
         };
-        let text = settings_text::edit(&file.text, new).map_err(|error| self.unexpected(error))?;
+        let text = settings_text::edit(&file.text, join).map_err(|error| self.unexpected(error))?;
         let Some((mount, path)) = &file.mount else {
             return Err(self.unexpected("etcd's config file is in the container's own layer"));
         };

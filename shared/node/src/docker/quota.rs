@@ -36,7 +36,7 @@ impl DockerNode {
                         rescue_after: String::new(),
                         ..self.definition(&NewStart::default()).await?
                     }),
-                    kept: names::kept(&self.container, &base::stamp::stamp(Timestamp::now())),
+                    kept: names::set_aside_name(&self.container, &base::stamp::stamp(Timestamp::now())),
                     bytes,
                 },
             };
@@ -53,18 +53,18 @@ impl DockerNode {
         direction: Direction,
     ) -> Result<(), NodeError> {
         let template = self.template().await?;
-        let (old, kept, bytes) = match change {
+        let (old, backup_name, bytes) = match change {
             QuotaChange::File(edit) => {
                 return self.restart_with_file(&template, edit, direction).await;
             }
-            QuotaChange::Container { old, kept, bytes } => (old, kept, *bytes),
+            QuotaChange::Container { old, kept: backup_name, bytes } => (old, backup_name, *bytes),
         };
-        let new = template
+        let new_id = template
             .current_id()
             .filter(|id| Some(*id) != old.id.as_deref());
-        let is_ours = template.containers.kept_name.as_ref() == Some(kept)
+        let is_created_by_this_run = template.containers.kept_name.as_ref() == Some(backup_name)
             && template.config.get(FLAG) == Some(bytes.to_string().as_str());
-        if new.is_some() && !is_ours {
+        if new_id.is_some() && !is_created_by_this_run {
             return Err(unsupported(
                 &self.name(),
                 "someone else has replaced or removed a container during this run",
@@ -72,18 +72,18 @@ impl DockerNode {
         }
         if direction == Direction::Undo {
             self.stop_container(&template).await?;
-            if let Some(id) = new {
+            if let Some(id) = new_id {
                 self.engine.remove_container(id, false, false).await?;
             }
             return self.restore(old).await;
         }
-        if new.is_none() {
+        if new_id.is_none() {
             let source = self.source_of(&old.definition).await?;
             let request = definition::request_with_quota(&source, bytes)
                 .map_err(|error| self.unexpected(error))?;
             self.stop_container(&template).await?;
             if let Some(id) = template.current_id() {
-                self.engine.rename_container(id, kept).await?;
+                self.engine.rename_container(id, backup_name).await?;
             }
             create(
                 &self.engine,

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds shell commands for a Docker member: the rescue script that re-creates its container, and
+//! the manual equivalent of each step of a replacement.
+
 use base::shell::quote;
 use containers::inspect::Request;
 use serde_json::{Value, json};
@@ -9,14 +12,15 @@ use crate::data::names::aside;
 use crate::data::set_aside_by_hand;
 use crate::{NewStart, NodeStep};
 
-/// A script that sends the create request with `curl`.
+/// Builds a script that sends the create request with `curl`. `all_networks` says whether the engine
+/// accepts several networks in that request. If not, the others are connected afterwards.
 pub fn create(container: &str, request: &Request, all_networks: bool) -> String {
     let create = post(
         &format!("containers/create?name={container}"),
         &request.body(all_networks),
     );
-    let further = request.endpoints.iter().skip(1);
-    let connect: String = further
+    let other_endpoints = request.endpoints.iter().skip(1);
+    let connect: String = other_endpoints
         .filter(|_| !all_networks)
         .map(|endpoint| {
             let body = json!({ "Container": container, "EndpointConfig": endpoint.settings });
@@ -72,7 +76,7 @@ impl ManualCommands<'_> {
             ],
             NodeStep::SetAside { view, stamp } => {
                 let commands = set_aside_by_hand(&view.data, stamp).into_iter();
-                commands.map(|command| self.on_node(&command)).collect()
+                commands.map(|command| self.wrap_for_node(&command)).collect()
             }
             NodeStep::Recreate { new, stamp } => {
                 let mut commands = match self.settings_file {
@@ -84,7 +88,7 @@ impl ManualCommands<'_> {
                 }
                 // The stop disabled restarts, and the new container inherits that.
                 let restart = self.restart;
-                let restart = restart.map(|how| format!("{docker} update --restart={how} {name}"));
+                let restart = restart.map(|policy| format!("{docker} update --restart={policy} {name}"));
                 commands.extend(restart);
                 commands
             }
@@ -92,11 +96,11 @@ impl ManualCommands<'_> {
     }
 
     fn edit_file(&self, file: &str, new: &NewStart, stamp: &str) -> Vec<String> {
-        let kept = quote(&aside(file, stamp));
+        let backup = quote(&aside(file, stamp));
         let file = quote(file);
         let mut flags = new.removed.clone();
         flags.extend(["initial-cluster", "initial-cluster-state"].map(str::to_owned));
-        let drop: Vec<_> = flags
+        let deletions: Vec<_> = flags
             .iter()
             .map(|flag| format!("-e '/^{flag}:/d'"))
             .collect();
@@ -105,18 +109,18 @@ impl ManualCommands<'_> {
             new.initial_cluster
         );
         [
-            format!("cp -a {file} {kept}"),
-            format!("sed -i {} {file}", drop.join(" ")),
+            format!("cp -a {file} {backup}"),
+            format!("sed -i {} {file}", deletions.join(" ")),
             format!("printf {} >> {file}", quote(&add)),
         ]
-        .map(|command| self.on_node(&command))
+        .map(|command| self.wrap_for_node(&command))
         .to_vec()
     }
 
     fn recreate_commands(&self, new: &NewStart, stamp: &str) -> Vec<String> {
         let (host, name) = (quote(self.host), quote(self.container));
-        let kept = quote(&names::kept(self.container, stamp));
-        let mut edit = format!("docker-inspect-run --host {host} {kept}");
+        let backup = quote(&names::set_aside_name(self.container, stamp));
+        let mut edit = format!("docker-inspect-run --host {host} {backup}");
         for (flag, value) in [
             ("initial-cluster-state", "existing"),
             ("initial-cluster", &new.initial_cluster),
@@ -134,13 +138,13 @@ impl ManualCommands<'_> {
             edit.push_str(&format!(" --unset-arg {flag}"));
         }
         vec![
-            format!("docker -H {host} rename {name} {kept}"),
+            format!("docker -H {host} rename {name} {backup}"),
             format!("{edit} --name {name} | DOCKER_HOST={host} sh"),
         ]
     }
 
     /// Wraps a command on the node's files, so that it does not act on the operator's own machine.
-    fn on_node(&self, command: &str) -> String {
+    fn wrap_for_node(&self, command: &str) -> String {
         let host = self.host;
         if host.starts_with("ssh://") {
             return format!("ssh {} {}", quote(host), quote(command));
@@ -159,12 +163,12 @@ mod tests {
 
     /// Run in sequence, the commands must have the same effect as the tool.
     #[test]
-    fn what_is_typed_by_hand_leaves_a_container_that_comes_back_after_a_reboot() {
+    fn manual_commands_restore_the_restart_policy_and_run_on_the_node() {
         let new = NewStart {
             initial_cluster: "a=https://1:2380".to_owned(),
             removed: Vec::new(),
         };
-        let typed = |host| ManualCommands {
+        let manual = |host| ManualCommands {
             container: "etcd",
             host,
             settings_file: None,
@@ -173,9 +177,9 @@ mod tests {
         };
         let stamp = "20261122T101530Z";
         let recreate = NodeStep::Recreate { new: &new, stamp };
-        let recreate = typed("ssh://root@n2").commands(recreate);
-        let made = "--set-env ETCD_INITIAL_CLUSTER_STATE=existing --set-arg initial-cluster=a=https://1:2380";
-        assert!(recreate[1].contains(made), "{recreate:?}");
+        let recreate = manual("ssh://root@n2").commands(recreate);
+        let expected = "--set-env ETCD_INITIAL_CLUSTER_STATE=existing --set-arg initial-cluster=a=https://1:2380";
+        assert!(recreate[1].contains(expected), "{recreate:?}");
         let last = recreate.last().unwrap();
         assert_eq!(
             last,
@@ -186,7 +190,7 @@ mod tests {
         view.data.paths_on_node = vec!["/var/lib/etcd/member".to_owned()];
         let aside = |host| {
             let step = NodeStep::SetAside { view: &view, stamp };
-            typed(host).commands(step).remove(0)
+            manual(host).commands(step).remove(0)
         };
         let command = format!("mv -nT /var/lib/etcd/member /var/lib/etcd/member.before-{stamp}");
         assert_eq!(aside("unix:///run/docker.sock"), command);

@@ -17,9 +17,9 @@ const MOUNT_POINT: &str = "/.kubectl-etcd-settings";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SettingsFile {
-    /// Its path in the container.
+    /// The file's path in the container.
     pub(super) path: String,
-    /// Its path on the node, unless it is in the container's own layer.
+    /// The file's path on the node, unless it is in the container's own layer.
     pub(super) on_node: Option<String>,
     /// The entry of `HostConfig.Mounts` that gives the helper access, and the file's path there.
     pub(super) mount: Option<(Value, String)>,
@@ -47,8 +47,8 @@ impl SettingsFile {
         let Some(text) = text else {
             return Some(Err("it is not text".to_owned()));
         };
-        let all = mounts::mounts(inspect);
-        let mount = mounts::covering(&all, &path);
+        let all_mounts = mounts::mounts(inspect);
+        let mount = mounts::covering(&all_mounts, &path);
         Some(Ok(Self {
             on_node: mount.map(|mount| mount.on_node(&path)),
             mount: mount.and_then(|mount| helper_mount(mount, &path)),
@@ -92,32 +92,32 @@ pub(super) fn obstacle(
     data_in_layer: bool,
     place: &str,
 ) -> Option<Obstacle> {
-    let found = |why: String, remedy: &str| Obstacle {
+    let obstacle_with = |why: String, remedy: &str| Obstacle {
         refusal: RefusalId::ConfigFile,
         sentence: format!("{place}: its settings are in \"{config_file}\", and {why}"),
         remedy: remedy.to_owned(),
     };
-    let to_flags = "move `initial-cluster` and `initial-cluster-state` into a file on a mount of the node, or all settings into flags, first";
+    let move_settings_remedy = "move `initial-cluster` and `initial-cluster-state` into a file on a mount of the node, or all settings into flags, first";
     let file = match file {
-        Err(why) => return Some(found(format!("that cannot be read: {why}"), to_flags)),
+        Err(why) => return Some(obstacle_with(format!("that cannot be read: {why}"), move_settings_remedy)),
         Ok(file) => file,
     };
     if file.mount.is_none() {
         let why = "that is in the container's own layer".to_owned();
-        return Some(found(why, to_flags));
+        return Some(obstacle_with(why, move_settings_remedy));
     }
     if data_in_layer {
         let why = "its data is in the container's own layer".to_owned();
-        return Some(found(
+        return Some(obstacle_with(
             why,
             "mount a directory of the node for the data first",
         ));
     }
-    let new = NewStart {
+    let join = NewStart {
         initial_cluster: "a=b".to_owned(),
         removed: Vec::new(),
     };
-    settings_text::edit(&file.text, &new)
+    settings_text::edit(&file.text, &join)
         .err()
-        .map(|why| found(why.to_string(), to_flags))
+        .map(|why| obstacle_with(why.to_string(), move_settings_remedy))
 }

@@ -11,6 +11,8 @@ use crate::transport::{HelperRunner as _, check};
 use crate::{MemberDefinition, NodeError};
 
 impl DockerNode {
+    /// Restores the config file, or else the container, that was backed up under the timestamp
+    /// `stamp`.
     pub(super) async fn undo_definition(
         &self,
         saved: &MemberDefinition,
@@ -23,22 +25,22 @@ impl DockerNode {
         {
             let program = self.program().await.map_err(|why| self.unexpected(why))?;
             let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
-            let kept = aside(path, stamp);
-            let lines = check(runner.place(), runner.run(&["stat", &kept], None).await?)?;
+            let backup = aside(path, stamp);
+            let lines = check(runner.place(), runner.run(&["stat", &backup], None).await?)?;
             if matches!(lines.first(), Some(Outcome::Stat(stat)) if stat.kind == Kind::File) {
-                let lines = runner.run(&["write", path, "--from", &kept], None).await?;
+                let lines = runner.run(&["write", path, "--from", &backup], None).await?;
                 check(runner.place(), lines)?;
             }
             return Ok(());
         }
         // The old container has this name only if this run created the current one.
-        let kept = names::kept(&self.container, stamp);
+        let backup = names::set_aside_name(&self.container, stamp);
         if let Some(id) = template.current_id()
             && Some(id) != saved.id.as_deref()
-            && template.containers.set_aside_names.contains(&kept)
+            && template.containers.set_aside_names.contains(&backup)
         {
             self.engine.remove_container(id, false, false).await?;
-            let old = saved.id.as_deref().unwrap_or(&kept);
+            let old = saved.id.as_deref().unwrap_or(&backup);
             self.engine.rename_container(old, &self.container).await?;
         }
         Ok(())

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Interprets a container's inspect data: its restart policy, its etcd binary, and the obstacles that
+//! make the tool refuse to re-create it.
+
 use diagnosis::model::RefusalId;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -95,12 +98,12 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
 /// (roles/etcd/templates/etcd-docker.service.j2).
 fn may_be_run_by_service(inspect: &Value, now: Timestamp) -> bool {
     const RECREATE_WINDOW: SignedDuration = SignedDuration::from_secs(30);
-    let is = |at: &str| inspect.pointer(at).and_then(Value::as_bool) == Some(true);
-    let ended = inspect.pointer("/State/FinishedAt").and_then(Value::as_str);
-    let ended = ended.and_then(|at| at.parse::<Timestamp>().ok());
-    let lives = is("/State/Running") || is("/State/Restarting");
-    (is("/Config/AttachStdout") || is("/Config/AttachStderr"))
-        && (lives || ended.is_some_and(|at| now.duration_since(at).abs() < RECREATE_WINDOW))
+    let is_true = |path: &str| inspect.pointer(path).and_then(Value::as_bool) == Some(true);
+    let finished_at = inspect.pointer("/State/FinishedAt").and_then(Value::as_str);
+    let finished_at = finished_at.and_then(|time| time.parse::<Timestamp>().ok());
+    let is_alive = is_true("/State/Running") || is_true("/State/Restarting");
+    (is_true("/Config/AttachStdout") || is_true("/Config/AttachStderr"))
+        && (is_alive || finished_at.is_some_and(|time| now.duration_since(time).abs() < RECREATE_WINDOW))
 }
 
 /// The etcd binary in this container.

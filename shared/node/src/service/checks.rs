@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Settings with which a replacement could do something other than what its plan says.
+//! Rejects systemd units with settings that could make a replacement deviate from its plan.
 
 use diagnosis::model::EtcdConfig;
 use machine::systemd::{EtcdService, RancherServer, UnitError};
@@ -9,14 +9,14 @@ use super::drop_ins::{self, JOIN_DROP_IN};
 use super::state::{Program, Service};
 use crate::NewStart;
 
-const OTHER_PATHS: &str = "gives the service paths that differ from the node's";
-const UNSUPPORTED: [(&str, &str); 9] = [
-    ("RootDirectory", OTHER_PATHS),
-    ("RootImage", OTHER_PATHS),
-    ("DynamicUser", OTHER_PATHS),
-    ("BindPaths", OTHER_PATHS),
-    ("BindReadOnlyPaths", OTHER_PATHS),
-    ("TemporaryFileSystem", OTHER_PATHS),
+const REMAPS_PATHS: &str = "gives the service paths that differ from the node's";
+const UNSUPPORTED_PROPERTIES: [(&str, &str); 9] = [
+    ("RootDirectory", REMAPS_PATHS),
+    ("RootImage", REMAPS_PATHS),
+    ("DynamicUser", REMAPS_PATHS),
+    ("BindPaths", REMAPS_PATHS),
+    ("BindReadOnlyPaths", REMAPS_PATHS),
+    ("TemporaryFileSystem", REMAPS_PATHS),
     ("PassEnvironment", "takes variables from outside the unit"),
     (
         "Transient",
@@ -44,7 +44,7 @@ const HARMLESS_HOOKS: [&str; 10] = [
 
 /// Fails at the first unsafe setting. `running` is the configuration of the unit's etcd process.
 pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(), UnitError> {
-    for (property, problem) in UNSUPPORTED {
+    for (property, problem) in UNSUPPORTED_PROPERTIES {
         if !matches!(service.unit.get(property), "" | "no") {
             return Err(UnitError::new(format!("{property}="), problem));
         }
@@ -88,7 +88,7 @@ fn check_etcd(
         .iter()
         .any(|path| service.places.member().starts_with(path));
     if is_temporary && service.unit.get("PrivateTmp") != "no" {
-        return Err(UnitError::new("PrivateTmp=", OTHER_PATHS));
+        return Err(UnitError::new("PrivateTmp=", REMAPS_PATHS));
     }
     // A drop-in could only hide it until the replacement ends.
     if etcd.config.is_true("force-new-cluster") {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Commands and file changes for one unit.
+//! Runs `systemctl` and `journalctl` for one systemd unit, and writes and removes its files.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -123,8 +123,8 @@ impl UnitControl {
         }
     }
 
-    pub async fn helper(&self, words: &[&str], input: Option<&[u8]>) -> Result<(), NodeError> {
-        check(&self.runner.place, self.runner.run(words, input).await?).map(drop)
+    pub async fn helper(&self, args: &[&str], input: Option<&[u8]>) -> Result<(), NodeError> {
+        check(&self.runner.place, self.runner.run(args, input).await?).map(drop)
     }
 
     /// Writes each file atomically and durably, in order.
@@ -138,8 +138,8 @@ impl UnitControl {
                 .like
                 .as_deref()
                 .map_or(["--mode", "644"], |like| ["--like", like]);
-            let words = ["write", &file.path, "--from", HELPER_INPUT, option, value];
-            self.helper(&words, Some(file.text.as_bytes())).await?;
+            let args = ["write", &file.path, "--from", HELPER_INPUT, option, value];
+            self.helper(&args, Some(file.text.as_bytes())).await?;
         }
         Ok(())
     }
@@ -148,7 +148,7 @@ impl UnitControl {
         self.run(&["systemctl", "daemon-reload"]).await.map(drop)
     }
 
-    /// Removes files of ours, and their directory if it is then empty, and reloads systemd.
+    /// Removes files that the tool wrote, and their directory if it is then empty, and reloads systemd.
     pub async fn remove(&self, paths: &[String]) -> Result<(), NodeError> {
         let directory = quote(&super::drop_ins::path(&self.name, ""));
         let paths = join(paths.iter().map(String::as_str));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The files that a replacement adds to a unit. No I/O.
+//! Builds the files that a replacement adds to a systemd unit, without any I/O. The *guard* drop-in
+//! keeps the unit from starting, and the *join* files make etcd join the existing cluster.
 
 use base::shell::{join, quote};
 use machine::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
@@ -15,7 +16,7 @@ pub(super) const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
 pub(super) struct NewFile {
     pub path: String,
     pub text: String,
-    /// The file whose owner and mode it gets.
+    /// The file whose owner and mode the new file gets.
     pub like: Option<String>,
 }
 
@@ -85,10 +86,10 @@ pub(super) fn join_drop_in(unit: &str, lines: &str) -> NewFile {
 pub(super) fn join_files(
     unit: &str,
     service: &EtcdService,
-    new: &NewStart,
+    settings: &NewStart,
 ) -> Result<Vec<NewFile>, UnitError> {
     let mut files = Vec::new();
-    let mut words = CommandLine {
+    let mut command_line = CommandLine {
         entrypoint: Vec::new(),
         command: service.arguments.clone(),
         environment: service.environment.clone(),
@@ -99,22 +100,22 @@ pub(super) fn join_files(
         .as_ref()
         .zip(service.config_text.as_ref())
     {
-        let text = settings_text::edit(text, new).map_err(|_| {
+        let text = settings_text::edit(text, settings).map_err(|_| {
             UnitError::new(
                 format!("--config-file={file}"),
                 "cannot be edited line by line",
             )
         })?;
         let copy = path(unit, JOIN_CONFIG);
-        if words
+        if command_line
             .command
             .iter()
             .any(|word| matches!(flag_of(word), Some(("config-file", _))))
         {
             // With a configuration file, etcd ignores all other flags.
-            words.command = vec![format!("--config-file={copy}")];
+            command_line.command = vec![format!("--config-file={copy}")];
         } else {
-            words.environment.push(format!("ETCD_CONFIG_FILE={copy}"));
+            command_line.environment.push(format!("ETCD_CONFIG_FILE={copy}"));
         }
         files.push(NewFile {
             path: copy,
@@ -122,20 +123,20 @@ pub(super) fn join_files(
             like: Some(file.clone()),
         });
     } else {
-        words
-            .change(new)
+        command_line
+            .change(settings)
             .map_err(|_| UnitError::new("ExecStart=", "has several flags in one argument"))?;
     }
 
     // A later assignment wins, and etcd ignores an empty variable.
-    let gone = service
+    let replaced = service
         .environment
         .iter()
-        .filter(|pair| !words.environment.contains(pair));
-    let mut variables: std::collections::BTreeMap<_, _> = gone
+        .filter(|pair| !command_line.environment.contains(pair));
+    let mut variables: std::collections::BTreeMap<_, _> = replaced
         .filter_map(|pair| Some((pair.split_once('=')?.0, "")))
         .collect();
-    for pair in &words.environment {
+    for pair in &command_line.environment {
         if let Some((name, value)) = pair.split_once('=')
             && (variables.contains_key(name) || !service.environment.contains(pair))
         {
@@ -153,12 +154,12 @@ pub(super) fn join_files(
         lines += &format!("EnvironmentFile={file}\n");
         files.push(NewFile::new(file, &text));
     }
-    if words.command != service.arguments {
+    if command_line.command != service.arguments {
         let command = service
             .launcher
             .iter()
             .chain([&service.binary])
-            .chain(&words.command);
+            .chain(&command_line.command);
         let command: Vec<_> = command
             .map(|word| quoted(word).replace('%', "%%").replace('$', "$$"))
             .collect();
@@ -198,11 +199,11 @@ mod tests {
             config: Default::default(),
             config_text: None,
         };
-        let new = NewStart {
+        let settings = NewStart {
             initial_cluster: "a=b".to_owned(),
             removed: vec!["discovery".to_owned()],
         };
-        let files = join_files("etcd.service", &service, &new).unwrap();
+        let files = join_files("etcd.service", &service, &settings).unwrap();
         let variables: Vec<_> = files[0].text.lines().skip(1).collect();
         assert_eq!(
             variables,

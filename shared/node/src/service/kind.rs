@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognizes a member that systemd runs, and builds its manager.
+
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ProcessKind};
@@ -16,17 +18,17 @@ pub struct SystemdService;
 #[async_trait(?Send)]
 impl NodeKind for SystemdService {
     fn is_for(&self, request: &NodeRequest<'_>) -> bool {
-        manager(request).is_some()
+        build_manager(request).is_some()
     }
 
     async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
         let manager =
-            manager(request).ok_or_else(|| ShownError::failed("the member has no systemd unit"))?;
+            build_manager(request).ok_or_else(|| ShownError::failed("the member has no systemd unit"))?;
         Ok(Box::new(manager))
     }
 }
 
-fn manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
+fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
     let node = request.discovered_node()?;
     let installation = node.installation?;
     let is_container = request
@@ -37,12 +39,12 @@ fn manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         None | Some(Distribution::Kubespray | Distribution::Etcdadm) if !is_container => None,
         _ => return None,
     };
-    let (entry, seen) = request.entry().unzip();
+    let (entry, observed) = request.entry().unzip();
     let healthy_peers = request
         .observation
         .listed()
         .filter(|(listed, _)| Some(*listed) != entry && !listed.is_learner)
-        .filter(|(_, seen)| member_health(request.observation, seen).is_healthy())
+        .filter(|(_, observed)| member_health(request.observation, observed).is_healthy())
         .flat_map(|(listed, _)| &listed.peer_urls)
         .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
     Some(ServiceManager {
@@ -52,7 +54,7 @@ fn manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         healthy_peers: healthy_peers.collect(),
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
-        version: rancher.and(seen).and_then(|seen| seen.version()).into(),
+        version: rancher.and(observed).and_then(|observed| observed.version()).into(),
         planned: Default::default(),
     })
 }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`MemberManager`] for a systemd unit. While the member is stopped, a *guard* drop-in
+//! keeps the unit from starting. A *join* drop-in then holds the settings for joining the cluster.
+
 use std::rc::Rc;
 
 use async_trait::async_trait;
@@ -38,7 +41,7 @@ impl MemberManager for ServiceManager {
     /// Every observation is fresh.
     fn clear_cache(&self) {}
 
-    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
+    async fn definition(&self, settings: &NewStart) -> Result<MemberDefinition, NodeError> {
         let (service, name) = (self.load().await?, &self.control.name);
         // The unit of an RKE2 or k3s server can contain the token.
         let text = match self.rancher {
@@ -52,9 +55,9 @@ impl MemberManager for ServiceManager {
                 "#!/bin/sh\nset -e\n[ {test} ] || {{ echo '{problem}' >&2; exit 1; }}\n{commands}\n"
             )
         };
-        let files = self.join_files(&service, new).await?;
+        let files = self.join_files(&service, settings).await?;
         let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::commands).collect();
-        join_commands.extend(self.manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
+        join_commands.extend(self.move_manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
         Ok(MemberDefinition {
             name: name.clone(),
             definition: json!({ "unit": text, "guarded": service.is_guarded() }),
@@ -74,11 +77,11 @@ impl MemberManager for ServiceManager {
     }
 
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
-        let places = match access {
+        let paths = match access {
             DataAccess::Lock | DataAccess::OwnFiles => self.places().await?,
-            DataAccess::Archive => self.stopped().await?.places,
+            DataAccess::Archive => self.ensure_stopped().await?.places,
             DataAccess::SetAside => {
-                let service = self.stopped().await?;
+                let service = self.ensure_stopped().await?;
                 // First, so that the server is never without both its data and a peer to join.
                 if let Program::Rancher(server) = &service.program {
                     self.write_join_config(server).await?;
@@ -86,18 +89,18 @@ impl MemberManager for ServiceManager {
                 service.places
             }
         };
-        if access == DataAccess::Lock && !self.control.exists(&places.data_dir).await? {
+        if access == DataAccess::Lock && !self.control.exists(&paths.data_dir).await? {
             // Someone deleted it. etcd must be able to write to the one that holds our lock file.
             let unit = self.control.unit().await?;
             let user = Some(unit.get("User"))
                 .filter(|user| !user.is_empty())
                 .unwrap_or("root");
             self.control
-                .run(&["install", "-d", "-m", "700", "-o", user, &places.data_dir])
+                .run(&["install", "-d", "-m", "700", "-o", user, &paths.data_dir])
                 .await?;
         }
         let runner = Rc::new(self.control.runner.clone());
-        Ok(Some(MemberData { runner, places }))
+        Ok(Some(MemberData { runner, places: paths }))
     }
 
     /// Removes the run's files but not a remaining guard drop-in. A rollback has then left the unit
@@ -124,19 +127,19 @@ impl MemberManager for ServiceManager {
         data::lock_database(&self.control.runner, &service.places).await
     }
 
-    async fn write_start(&self, new: &NewStart, _: &str) -> Result<(), NodeError> {
-        let service = self.stopped().await?;
+    async fn write_start(&self, settings: &NewStart, _: &str) -> Result<(), NodeError> {
+        let service = self.ensure_stopped().await?;
         if let Program::Rancher(server) = &service.program {
             self.move_manifest(server).await?;
         }
         self.control
-            .write(&self.join_files(&service, new).await?)
+            .write(&self.join_files(&service, settings).await?)
             .await?;
         self.control.reload().await?;
         // The guard is lifted only after the settings have been read back.
         let service = self.load().await?;
         let would_join = match &service.program {
-            Program::Etcd(etcd) => is_new(&etcd.config.flags, new),
+            Program::Etcd(etcd) => is_new(&etcd.config.flags, settings),
             Program::Rancher(server) => matches!(self.join_config(server).await, Ok(None)),
         };
         if !would_join || !service.is_set_to_join() {
@@ -180,19 +183,19 @@ impl MemberManager for ServiceManager {
         if self.rancher != Some(Distribution::Rke2) {
             return self.control.journal(lines, None).await;
         }
-        let (machine, mut all) = (self.control.machine(), Vec::new());
+        let (machine, mut messages) = (self.control.machine(), Vec::new());
         // The newest run may only just have begun.
         for log in pod_logs(machine).await.iter().rev().take(2).rev() {
             let tail = file_tail(machine, &log.path).await.unwrap_or_default();
             // Each line begins with a time, a stream and a tag.
-            all.extend(
+            messages.extend(
                 tail.lines
                     .iter()
                     .filter_map(|line| line.splitn(4, ' ').last())
                     .map(str::to_owned),
             );
         }
-        Ok(all.split_off(all.len().saturating_sub(lines as usize)))
+        Ok(messages.split_off(messages.len().saturating_sub(lines as usize)))
     }
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
@@ -203,9 +206,9 @@ impl MemberManager for ServiceManager {
             name: path.clone(),
             inner_path: path,
         };
-        let mut found = data::copies(runner, &service.places).await?;
+        let mut leftovers = data::copies(runner, &service.places).await?;
         for path in data::inspect(runner, &service.places).await?.view.set_aside {
-            found.push(leftover(LeftoverKind::Data, "the data in", path));
+            leftovers.push(leftover(LeftoverKind::Data, "the data in", path));
         }
         if let Program::Rancher(server) = &service.program {
             let names = runner
@@ -217,14 +220,14 @@ impl MemberManager for ServiceManager {
                 .iter()
                 .filter_map(|name| data::names::stamp_of(name, "etcd.yaml"))
             {
-                found.push(leftover(
+                leftovers.push(leftover(
                     LeftoverKind::Definition,
                     "the manifest",
                     kept_manifest(server, stamp),
                 ));
             }
         }
-        Ok(found)
+        Ok(leftovers)
     }
 
     /// A unit that runs etcd itself is ready when etcd is.
@@ -279,7 +282,7 @@ impl ServiceManager {
 
     /// The service, blocked and with only the operator's settings. It is stopped again if someone
     /// removed the guard, or if an interrupted run had already prepared the join.
-    async fn stopped(&self) -> Result<Service, NodeError> {
+    async fn ensure_stopped(&self) -> Result<Service, NodeError> {
         let service = self.load().await?;
         if service.is_guarded() && service.unit.is_down() && !service.is_set_to_join() {
             return Ok(service);
@@ -291,12 +294,12 @@ impl ServiceManager {
     async fn join_files(
         &self,
         service: &Service,
-        new: &NewStart,
+        settings: &NewStart,
     ) -> Result<Vec<NewFile>, NodeError> {
         let name = &self.control.name;
         let files = match &service.program {
             Program::Etcd(etcd) => {
-                drop_ins::join_files(name, etcd, new).map_err(|error| self.not_understood(&error))
+                drop_ins::join_files(name, etcd, settings).map_err(|error| self.not_understood(&error))
             }
             Program::Rancher(server) => {
                 let config = self.join_config(server).await;
@@ -310,7 +313,7 @@ impl ServiceManager {
         files.map_err(|obstacle| self.refuse(obstacle))
     }
 
-    fn manifest_command(&self, stamp: &str) -> Option<String> {
+    fn move_manifest_command(&self, stamp: &str) -> Option<String> {
         let Program::Rancher(server) = &self.planned.get()?.program else {
             return None;
         };

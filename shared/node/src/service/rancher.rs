@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What RKE2 and k3s need beyond a systemd unit.
+//! The extra steps for replacing a member of RKE2 or k3s.
 //!
 //! A server without etcd data joins the cluster that its `server` setting names. Without that
 //! setting it creates a new, empty cluster, and one that reaches itself through a load balancer
@@ -21,13 +21,13 @@ use crate::{NodeError, data};
 
 /// Supplies a missing `server`. It stays, or the next loss of data would create a new cluster.
 pub(super) const PERMANENT_CONFIG: &str = "99-kubectl-etcd.yaml";
-const BLOCKS_RESET: &str = "While `server` is set, `--cluster-reset` fails on this node. To reset \
+const RESET_WARNING: &str = "While `server` is set, `--cluster-reset` fails on this node. To reset \
                             the cluster or restore a snapshot here, add `--server=` to that command.";
 pub(super) const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The kubelet's default grace period.
-const GRACE: Duration = Duration::from_secs(30);
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 impl ServiceManager {
     /// The file that the server needs in order to join a healthy peer. `None` if it already would.
@@ -46,7 +46,7 @@ impl ServiceManager {
         let temporary = format!("{}/{JOIN_CONFIG}", server.drop_in_directory);
         let mut text = String::new();
         let configured = server.get("server").unwrap_or_default();
-        if self.peers_behind(configured).await.is_none() {
+        if self.resolve_healthy_peers(configured).await.is_none() {
             let (url, _) = self.find_peer(server).await.ok_or_else(|| {
                 obstacle(
                     format!("no healthy server accepts connections from it on port {}", server.join_port()),
@@ -90,7 +90,7 @@ impl ServiceManager {
         }
         Ok(
             (!text.is_empty()).then(|| match needs_permanent_config(server) {
-                true => NewFile::new(permanent_path(server), &format!("# {BLOCKS_RESET}\n{text}")),
+                true => NewFile::new(permanent_path(server), &format!("# {RESET_WARNING}\n{text}")),
                 false => NewFile::new(temporary, &text),
             }),
         )
@@ -99,7 +99,7 @@ impl ServiceManager {
     /// The hosts of the servers through which this one would join.
     pub(super) async fn join_peers(&self, server: &RancherServer) -> Vec<String> {
         let configured = server.get("server").unwrap_or_default();
-        match self.peers_behind(configured).await {
+        match self.resolve_healthy_peers(configured).await {
             Some(hosts) => hosts,
             None => self.find_peer(server).await.unwrap_or_default().1,
         }
@@ -114,7 +114,7 @@ impl ServiceManager {
                 port: server.join_port(),
             }
             .to_string();
-            if let Some(hosts) = self.peers_behind(&url).await {
+            if let Some(hosts) = self.resolve_healthy_peers(&url).await {
                 return Some((url, hosts));
             }
         }
@@ -123,7 +123,7 @@ impl ServiceManager {
 
     /// The hosts that a URL leads to from the node, if all are healthy members and it accepts
     /// connections.
-    async fn peers_behind(&self, url: &str) -> Option<Vec<String>> {
+    async fn resolve_healthy_peers(&self, url: &str) -> Option<Vec<String>> {
         let Endpoint { host, port, .. } = Endpoint::parse(url, false).ok().filter(|url| url.tls)?;
         let mut hosts = vec![host.clone()];
         if !self.healthy_peers.contains(&host) {
@@ -152,12 +152,12 @@ impl ServiceManager {
     pub(super) async fn stop_pod(&self, service: &Service) -> Result<(), NodeError> {
         let began = Instant::now();
         while let Some(process) = self.etcd_process(service).await? {
-            if began.elapsed() > 2 * GRACE {
+            if began.elapsed() > 2 * GRACE_PERIOD {
                 return Err(self
                     .control
                     .error(format!("etcd (pid {}) does not exit", process.pid)));
             }
-            let signal = if process.is_suspended || began.elapsed() > GRACE {
+            let signal = if process.is_suspended || began.elapsed() > GRACE_PERIOD {
                 "KILL"
             } else {
                 "TERM"
@@ -178,9 +178,9 @@ impl ServiceManager {
         if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {
             return Ok(());
         }
-        let kept = kept_manifest(server, &base::stamp::stamp(jiff::Timestamp::now()));
+        let backup = kept_manifest(server, &base::stamp::stamp(jiff::Timestamp::now()));
         self.control
-            .helper(&["rename", &manifest, &kept], None)
+            .helper(&["rename", &manifest, &backup], None)
             .await
     }
 }
@@ -198,16 +198,16 @@ fn needs_permanent_config(server: &RancherServer) -> bool {
         })
 }
 
-/// What the plan says about the file that stays, if the node has it or will get it.
+/// The plan's note about [`PERMANENT_CONFIG`], if the node has it or will get it.
 pub(super) fn permanent_config_note(server: &RancherServer) -> Option<String> {
     let path = permanent_path(server);
     let source = server.setting("server").map(|(_, source)| source);
-    let has_it = source == Some(&Source::File(path.clone()));
-    (has_it || needs_permanent_config(server)).then(|| {
+    let has_file = source == Some(&Source::File(path.clone()));
+    (has_file || needs_permanent_config(server)).then(|| {
         format!(
             "This node gets its `server` setting from {path}, which stays after the replacement. \
              Without it, the node would create a new, empty cluster if it lost its data. \
-             {BLOCKS_RESET}"
+             {RESET_WARNING}"
         )
     })
 }

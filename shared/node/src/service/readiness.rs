@@ -12,7 +12,7 @@ use super::state::ServiceManager;
 
 /// The server first defragments the new member's database.
 const DEADLINE: Duration = Duration::from_secs(300);
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_LINES: u32 = 5;
 
 impl ServiceManager {
@@ -28,21 +28,21 @@ impl ServiceManager {
                 "activating" if !stop.is_set() && began.elapsed() < DEADLINE => {}
                 state => break state.to_owned(),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         };
         let log = self.control.journal(LOG_LINES, None).await;
         let journalctl = join(["journalctl", "--follow", "--unit", name]);
         Err(format!(
             "etcd is healthy, but {name} has not started yet: it is {state}. Do not stop another \
              server until it is active. Its last log lines are:\n{}To follow the log, run:\n  {}",
-            quoted(&log.unwrap_or_default()),
+            format_log_lines(&log.unwrap_or_default()),
             self.control.for_operator(&journalctl)
         ))
     }
 }
 
 /// Indents log lines, without terminal control characters and without lines that may quote a malformed token.
-fn quoted(lines: &[String]) -> String {
+fn format_log_lines(lines: &[String]) -> String {
     let shown = lines
         .iter()
         .filter(|line| !line.to_lowercase().contains("token"));
@@ -57,6 +57,6 @@ mod tests {
     #[test]
     fn quoted_log_lines_have_no_token_and_no_control_characters() {
         let lines = ["invalid Token K10abc", "waiting\u{1b}[2J"].map(str::to_owned);
-        assert_eq!(super::quoted(&lines), "  waiting[2J\n");
+        assert_eq!(super::format_log_lines(&lines), "  waiting[2J\n");
     }
 }

@@ -18,7 +18,7 @@ use crate::view::Obstacle;
 /// systemd can give a service its own files here, such as credentials, and removes them when it stops.
 const PRIVATE_DIRECTORIES: [&str; 4] = ["/run/", "/var/run/", "/tmp/", "/var/tmp/"];
 
-/// What a unit runs.
+/// The program that a unit runs, with its settings.
 #[derive(Clone)]
 pub(super) enum Program {
     Etcd(EtcdService),
@@ -35,10 +35,12 @@ pub(super) struct Service {
 }
 
 impl Service {
+    /// Whether the unit has the tool's drop-in that keeps it from starting.
     pub(crate) fn is_guarded(&self) -> bool {
         self.unit.has_drop_in(GUARD_DROP_IN)
     }
 
+    /// Whether the unit has the tool's temporary drop-in for joining the cluster.
     pub(crate) fn is_set_to_join(&self) -> bool {
         self.unit.has_drop_in(JOIN_DROP_IN)
     }
@@ -75,7 +77,7 @@ impl ServiceManager {
         let (machine, runner) = (self.control.machine(), &self.control.runner);
         let unit = self.control.unit().await?;
         let refuse = |error| self.refuse(self.not_understood(&error));
-        let (config, mut places, program) = if let Some(distribution) = self.rancher {
+        let (config, mut paths, program) = if let Some(distribution) = self.rancher {
             let server = RancherServer::load(machine, distribution, Some(&unit))
                 .await
                 .map_err(refuse)?;
@@ -84,7 +86,7 @@ impl ServiceManager {
                 None => server.etcd_config_without_data(machine).await,
             };
             // The server renews its certificates when it starts, so they are not checked.
-            let places = Places {
+            let paths = Places {
                 data_dir: server.path("server/db"),
                 is_nested: true,
                 wal_dir: None,
@@ -92,7 +94,7 @@ impl ServiceManager {
                 tls_files: Vec::new(),
                 aside: None,
             };
-            (config, places, Program::Rancher(server))
+            (config, paths, Program::Rancher(server))
         } else {
             let etcd = EtcdService::load(machine, &unit).await.map_err(refuse)?;
             (
@@ -101,29 +103,29 @@ impl ServiceManager {
                 Program::Etcd(etcd),
             )
         };
-        if !places.data_dir.starts_with('/') {
+        if !paths.data_dir.starts_with('/') {
             return Err(refuse(UnitError::new(
                 "data-dir",
                 "is not an absolute path",
             )));
         }
-        places
+        paths
             .tls_files
             .retain(|path| !PRIVATE_DIRECTORIES.iter().any(|d| path.starts_with(d)));
-        places.move_data_dir(runner.real_path(&places.data_dir).await?);
+        paths.move_data_dir(runner.real_path(&paths.data_dir).await?);
         if let Some(directory) = &self.aside_dir {
             let path = runner.real_path(directory).await?;
-            places.aside = Some(AsideDir {
+            paths.aside = Some(AsideDir {
                 on_node: path.clone(),
                 path,
-                origin: places.data_dir.clone(),
+                origin: paths.data_dir.clone(),
             });
         }
         let service = Service {
             unit,
             program,
             config,
-            places,
+            places: paths,
         };
         if self
             .planned
@@ -163,6 +165,7 @@ impl ServiceManager {
         }
     }
 
+    /// Converts an obstacle to a refusal, unless a lost connection is the real cause.
     pub(super) fn refuse(&self, obstacle: Obstacle) -> NodeError {
         match self.control.machine().check_connection() {
             Err(lost) => NodeError::of_machine(lost),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a service and its data look like now.
+//! Inspects a member's systemd unit, process and data to build a [`NodeView`].
 
 use base::shell::join;
 use cluster::access::{RunningServer, running_servers};
@@ -23,7 +23,7 @@ const LOG_LINES: u32 = 1000;
 impl ServiceManager {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
-        let (seen, is_database_locked, etcd, etcd_version) = futures_util::try_join!(
+        let (inspection, is_database_locked, etcd, etcd_version) = futures_util::try_join!(
             data::inspect(runner, &service.places),
             runner.has_lock_holder(),
             self.etcd_process(&service),
@@ -46,15 +46,15 @@ impl ServiceManager {
             restarts_by_itself: !service.is_guarded(),
             settings: service.config.clone(),
             etcd_version,
-            data: seen.view,
+            data: inspection.view,
             exit_log_line: None,
-            lock: seen.lock,
-            obstacles: seen.obstacles,
+            lock: inspection.lock,
+            obstacles: inspection.obstacles,
             set_aside_definition: None,
             has_current_definition: true,
             restart_policy: String::new(),
             forbidden_flags: Vec::new(),
-            record: seen.record,
+            record: inspection.record,
             joins_itself: self.rancher.is_some(),
             dependent_api_server: None,
             notes: Vec::new(),

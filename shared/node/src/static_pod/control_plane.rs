@@ -55,8 +55,8 @@ impl ControlPlane<'_> {
     pub(crate) async fn end_back_off(&self) {
         let pod = format!("{API_SERVER}-{}", self.node);
         for socket in cri::SOCKETS {
-            let runs = cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;
-            if runs == Some(false) && self.servers.kubelet_depends_on_member(self.node).await {
+            let is_running = cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;
+            if is_running == Some(false) && self.servers.kubelet_depends_on_member(self.node).await {
                 return self.restart_kubelet().await;
             }
         }
@@ -99,15 +99,15 @@ impl ControlPlane<'_> {
             host: address.to_owned(),
             port: self.servers.own.port,
         };
-        let silent = |error: EtcdError| format!("its API server does not answer ({error})");
+        let no_answer = |error: EtcdError| format!("its API server does not answer ({error})");
         let mut connection = HttpConnection::open(&dialer, &endpoint)
             .await
-            .map_err(silent)?;
+            .map_err(no_answer)?;
         let mut get = async |path: &str| {
             let page = connection
                 .get(path, REQUEST_TIMEOUT)
                 .await
-                .map_err(silent)?;
+                .map_err(no_answer)?;
             match page.status {
                 200 => Ok(page.body),
                 status => Err(format!(

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Inspects a static pod's manifest, data and log to build a [`NodeView`]. The inspection writes only
+//! a temporary file.
+
 use diagnosis::model::{EtcdConfig, ProcessState, RefusalId, Version};
 use jiff::Timestamp;
 use kubernetes::EtcdPod;
@@ -17,12 +20,11 @@ use crate::view::{DataView, NodeTerms, NodeView, Obstacle, RuntimeState};
 use crate::{NewStart, NodeError};
 
 /// Enough log lines to include the previous exit of a process that has just restarted.
-const TWO_RUNS_LINES: u32 = 1000;
+const RESTART_LOG_LINES: u32 = 1000;
 
 /// The number of log lines that are searched for the reason of an exit.
 const LOG_LINES: u32 = 60;
 
-/// Inspection. It writes only a temporary file.
 impl StaticPodNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let manifests = self.manifests().await?;
@@ -62,19 +64,19 @@ impl StaticPodNode {
         let Some(template) = manifests.current().or(manifests.newest_backup.as_ref()) else {
             return Ok(view);
         };
-        self.note_planned(&template.text);
+        self.remember_initial_manifest(&template.text);
         view.settings = template.config().clone();
         view.forbidden_flags = forbidden(template.config());
         view.obstacles.extend(edit_obstacle(template, &view.place));
         match template.on_node() {
-            Ok(on_node) => {
-                let on_node = self.mount_paths(on_node).await?;
-                let seen = self.data(&on_node.places).await?;
-                view.data = seen.view;
-                view.data.paths_on_node = on_node.places.to_set_aside();
-                view.lock = seen.lock;
-                view.record = seen.record;
-                view.obstacles.extend(seen.obstacles);
+            Ok(host_paths) => {
+                let host_paths = self.mount_paths(host_paths).await?;
+                let inspection = self.data(&host_paths.places).await?;
+                view.data = inspection.view;
+                view.data.paths_on_node = host_paths.places.to_set_aside();
+                view.lock = inspection.lock;
+                view.record = inspection.record;
+                view.obstacles.extend(inspection.obstacles);
                 view.data.locked_by_us = manifests.is_database_locked;
             }
             Err(error) => view.obstacles.push(Obstacle {
@@ -92,7 +94,7 @@ impl StaticPodNode {
                 .watch
                 .log(match view.runtime {
                     // A SIGBUS prints a long stack trace.
-                    RuntimeState::CrashLooping => TWO_RUNS_LINES,
+                    RuntimeState::CrashLooping => RESTART_LOG_LINES,
                     _ => LOG_LINES,
                 })
                 .await
@@ -100,36 +102,36 @@ impl StaticPodNode {
             view.exit_log_line = exit_log_line(lines.iter().map(String::as_str));
         } else if let Some(pod) = &pod
             && restarted_recently(&pod.process, Timestamp::now())
-            && let Ok(lines) = self.watch.log(TWO_RUNS_LINES).await
+            && let Ok(lines) = self.watch.log(RESTART_LOG_LINES).await
         {
             view.exit_log_line = fatal_line(lines.iter().map(String::as_str));
         }
         Ok(view)
     }
 
-    pub(super) async fn data(&self, places: &data::Places) -> Result<DataInspection, NodeError> {
-        if let Some(seen) = &self.cache.borrow().data {
-            return Ok(seen.clone());
+    pub(super) async fn data(&self, paths: &data::Places) -> Result<DataInspection, NodeError> {
+        if let Some(inspection) = &self.cache.borrow().data {
+            return Ok(inspection.clone());
         }
-        let seen = data::inspect(self.runner.as_ref(), places).await?;
-        self.cache.borrow_mut().data = Some(seen.clone());
-        Ok(seen)
+        let inspection = data::inspect(self.runner.as_ref(), paths).await?;
+        self.cache.borrow_mut().data = Some(inspection.clone());
+        Ok(inspection)
     }
 
     /// Remembers the manifest of the first inspection, on which the plan is based.
-    fn note_planned(&self, text: &str) {
+    fn remember_initial_manifest(&self, text: &str) {
         let mut cache = self.cache.borrow_mut();
         cache.planned.get_or_insert_with(|| text.to_owned());
     }
 
     async fn version(&self, template: &Manifest) -> Option<Version> {
-        if let Some(known) = self.cache.borrow().version {
-            return known;
+        if let Some(cached) = self.cache.borrow().version {
+            return cached;
         }
         // With `--helper-image`, the helper's image may contain a different etcd.
-        let helpers = self.runner.image();
-        let is_own = helpers.is_none_or(|image| template.image() == Some(image));
-        let binary_version = if is_own {
+        let helper_image = self.runner.image();
+        let is_member_image = helper_image.is_none_or(|image| template.image() == Some(image));
+        let binary_version = if is_member_image {
             data::etcd_version(self.runner.as_ref(), &template.program()).await
         } else {
             None
@@ -148,15 +150,15 @@ impl StaticPodNode {
 
 /// The state of the member according to its manifests and its pod.
 fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String) {
-    let is_wanted = !manifests.of_kubelet.is_empty();
+    let has_active_manifest = !manifests.of_kubelet.is_empty();
     match pod.map(|pod| &pod.process) {
-        Some(process) if is_wanted => (runtime(process, Timestamp::now()), runtime_text(process)),
+        Some(process) if has_active_manifest => (runtime(process, Timestamp::now()), runtime_text(process)),
         // The pod exits within seconds, unless the kubelet is stuck.
         Some(process) if process.state == ProcessState::Running => (
             RuntimeState::Running,
             format!("{}, without a manifest", process.state_text),
         ),
-        _ if is_wanted => (
+        _ if has_active_manifest => (
             RuntimeState::Stopped,
             "the kubelet has not created a pod from its manifest".to_owned(),
         ),
@@ -171,7 +173,7 @@ fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String)
     }
 }
 
-/// Why its settings cannot be changed.
+/// Returns the reason why the manifest's etcd settings cannot be edited, if there is one.
 fn edit_obstacle(manifest: &Manifest, place: &str) -> Option<Obstacle> {
     let (sentence, remedy) = if let Some(file) = &manifest.config().config_file {
         (
@@ -225,8 +227,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_that_are_no_flags_of_the_manifest_are_not_changed() {
-        let of = |command: &str| {
+    fn a_config_file_or_a_shell_command_is_an_obstacle() {
+        let obstacle_for = |command: &str| {
             let text = format!(
                 "kind: Pod\nmetadata: {{name: etcd}}\nspec:\n  containers:\n  - name: etcd\n    \
                  command: {command}\n"
@@ -234,11 +236,11 @@ mod tests {
             let obstacle = edit_obstacle(&Manifest::parse(&text).unwrap(), "it");
             obstacle.map(|obstacle| (obstacle.refusal, obstacle.sentence))
         };
-        assert_eq!(of("[etcd, --name=a]"), None);
-        let (id, sentence) = of("[etcd, --config-file=/etc/etcd.yml]").unwrap();
+        assert_eq!(obstacle_for("[etcd, --name=a]"), None);
+        let (id, sentence) = obstacle_for("[etcd, --config-file=/etc/etcd.yml]").unwrap();
         assert_eq!(id, RefusalId::ConfigFile);
         assert!(sentence.contains("\"/etc/etcd.yml\""), "{sentence}");
-        let (id, sentence) = of("[sh, -c, exec etcd --name=a]").unwrap();
+        let (id, sentence) = obstacle_for("[sh, -c, exec etcd --name=a]").unwrap();
         assert_eq!(id, RefusalId::ConfigFile);
         assert!(sentence.contains("a shell command"), "{sentence}");
     }

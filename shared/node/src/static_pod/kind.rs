@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Recognizes a member in a kubeadm static pod, and opens its node either directly (over ssh or
+//! locally) or through helper pods that the Kubernetes API creates.
+
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,7 +42,7 @@ pub struct StaticPod;
 #[async_trait(?Send)]
 impl NodeKind for StaticPod {
     fn is_for(&self, request: &NodeRequest<'_>) -> bool {
-        if on_machine(request).is_some() {
+        if open_on_machine(request).is_some() {
             return true;
         }
         // A user who chose ssh has not agreed to a privileged pod.
@@ -47,49 +50,49 @@ impl NodeKind for StaticPod {
             return false;
         }
         let kubernetes = request.observation.kubernetes.as_ref();
-        let place = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
-        place.is_some_and(|place| {
-            place.distribution == Some(Distribution::Kubeadm) && place.static_pods
+        let deployment = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
+        deployment.is_some_and(|deployment| {
+            deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
         }) && request
             .process
             .is_none_or(|process| process.is_kubelet_managed())
-            && node_of(request).is_some()
+            && find_node(request).is_some()
     }
 
     async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
-        if let Some(node) = on_machine(request) {
+        if let Some(node) = open_on_machine(request) {
             return Ok(Box::new(node));
         }
         let node =
-            node_of(request).ok_or_else(|| ShownError::failed("there is no node to open"))?;
+            find_node(request).ok_or_else(|| ShownError::failed("there is no node to open"))?;
         let target = KubeTarget::load(&kube_options(request.settings)).await?;
-        let seen = request.observation.kubernetes.as_ref();
-        if let Some(seen) = seen.filter(|seen| seen.server != target.server) {
+        let observed = request.observation.kubernetes.as_ref();
+        if let Some(observed) = observed.filter(|observed| observed.server != target.server) {
             // Two clusters can have the same node names and addresses.
             return Err(ShownError::failed(format!(
                     "the members were checked through {}, and the kubeconfig leads to {} now",
-                    seen.server, target.server
+                    observed.server, target.server
                 ))
                 .hinted("someone has changed its current context: name the one that you mean with `--context`"));
         }
-        let opened = open(request, node, Arc::new(target)).await?;
+        let opened = open_through_api(request, node, Arc::new(target)).await?;
         Ok(Box::new(opened) as Box<dyn MemberManager>)
     }
 }
 
 /// The target's static pod, if its node is this machine or was reached over ssh.
-fn on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
+fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let node = request.discovered_node()?;
     let (machine, installation) = (node.machine.ok()?, node.installation?);
     let is_plain_container = request.process.is_some_and(|process| {
         process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
     });
-    let own_urls = installation.config.get("initial-advertise-peer-urls")?;
+    let advertised_urls = installation.config.get("initial-advertise-peer-urls")?;
     let urls = &request.target.peer_urls;
     let is_target = urls.is_empty()
-        || own_urls
+        || advertised_urls
             .split(',')
-            .any(|own| urls.iter().any(|url| url == own.trim()));
+            .any(|advertised| urls.iter().any(|url| url == advertised.trim()));
     if installation.distribution != Some(Distribution::Kubeadm) || is_plain_container || !is_target
     {
         return None;
@@ -104,17 +107,17 @@ fn on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
         place: format!("static pod \"etcd\" on node {name}"),
         machine: Arc::clone(&machine),
     });
-    let watch = Box::new(MachinePod { machine, member });
-    Some(StaticPodNode::new(&name, runner, watch, request.aside_dir))
+    let observer = Box::new(MachinePod { machine, member });
+    Some(StaticPodNode::new(&name, runner, observer, request.aside_dir))
 }
 
 /// Finds the target's Node by its pod, its peer address or its name. The pod and the member entry may
 /// both be gone.
-fn node_of<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
+fn find_node<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
     let nodes = &request.observation.kubernetes.as_ref()?.nodes;
     let by_name = |name: &str| nodes.iter().find(|node| node.name == name);
-    let of_process = request.process.and_then(|process| process.node.as_deref());
-    if let Some(node) = of_process.and_then(by_name) {
+    let process_node = request.process.and_then(|process| process.node.as_deref());
+    if let Some(node) = process_node.and_then(by_name) {
         return Some(node);
     }
     let hosts: Vec<String> = request
@@ -144,7 +147,7 @@ fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
 
 /// Returns the status of a Ready node. It waits briefly for a kubelet that has just started, but not for
 /// one that does not report at all.
-async fn ready_node(
+async fn wait_for_ready_node(
     request: &NodeRequest<'_>,
     node: &NodeObservation,
     target: &Arc<KubeTarget>,
@@ -156,20 +159,20 @@ async fn ready_node(
         let status = object.status.unwrap_or_default();
         let mut conditions = status.conditions.iter().flatten();
         let ready = conditions.find(|condition| condition.type_ == "Ready");
-        let word = ready.map_or("Unknown", |condition| &condition.status);
-        if word == "True" {
+        let ready_status = ready.map_or("Unknown", |condition| &condition.status);
+        if ready_status == "True" {
             return Ok(status);
         }
-        if word == "Unknown" || !retry.again() {
+        if ready_status == "Unknown" || !retry.again() {
             let why = ready.and_then(|condition| condition.message.clone());
-            let refusal = not_ready(&node.name, &why.unwrap_or_default(), request.removal());
+            let refusal = not_ready_refusal(&node.name, &why.unwrap_or_default(), request.removal());
             return Err(NodeError::Refused(Box::new(refusal)).shown());
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
-async fn open(
+async fn open_through_api(
     request: &NodeRequest<'_>,
     node: &NodeObservation,
     target: Arc<KubeTarget>,
@@ -177,7 +180,7 @@ async fn open(
     if let Some(refusal) = nospace_refusal(request) {
         return Err(NodeError::Refused(Box::new(refusal)).shown());
     }
-    let status = ready_node(request, node, &target).await?;
+    let status = wait_for_ready_node(request, node, &target).await?;
     let architecture = status.node_info.map(|info| info.architecture);
     let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
     let program = request
@@ -190,17 +193,17 @@ async fn open(
         })?;
     // Killed runs leave pods behind. If they cannot be removed now, the next run tries again.
     let _ = remove_ended(&target, NAMESPACE).await;
-    let seen = request.observation.kubernetes.as_ref();
-    let watch = MirrorPod {
+    let observed = request.observation.kubernetes.as_ref();
+    let observer = MirrorPod {
         namespace: NAMESPACE.to_owned(),
         name: format!("etcd-{}", node.name),
         node: node.clone(),
-        nodes: seen.map_or_else(Vec::new, |kubernetes| kubernetes.nodes.clone()),
+        nodes: observed.map_or_else(Vec::new, |kubernetes| kubernetes.nodes.clone()),
         obstacle: OnceCell::new(),
         run: RefCell::new(request.run.to_owned()),
         target: Arc::clone(&target),
     };
-    let mirror = watch.get().await?;
+    let mirror = observer.get().await?;
     let mirror = mirror.and_then(|pod| Manifest::of(pod, String::new()));
     let settings = request.settings;
     let others = request.observation.members.iter();
@@ -243,17 +246,17 @@ async fn open(
     Ok(StaticPodNode::new(
         &node.name,
         Box::new(runner),
-        Box::new(watch),
+        Box::new(observer),
         request.aside_dir,
     ))
 }
 
-fn not_ready(node: &str, why: &str, removal: Option<String>) -> Refusal {
+fn not_ready_refusal(node: &str, why: &str, removal: Option<String>) -> Refusal {
     let why = match why.trim_end_matches('.') {
         "" => String::new(),
         why => format!(" ({why})"),
     };
-    let gone = removal.map(|removal| format!(
+    let removal_advice = removal.map(|removal| format!(
 "\nIf the machine is permanently lost, run these commands and join a new control-plane node:\n  \
              {removal}\n  kubectl delete node {node}"));
     Refusal::new(
@@ -264,7 +267,7 @@ fn not_ready(node: &str, why: &str, removal: Option<String>) -> Refusal {
              USER@{{address}}`, or run this command on the node with `--via local`. If the cluster has \
              just regained its quorum, try again in a minute. The kubelet must be \
              running; check that on the node:\n  systemctl status kubelet{}",
-            gone.unwrap_or_default()
+            removal_advice.unwrap_or_default()
         ),
     )
 }

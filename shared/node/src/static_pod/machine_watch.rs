@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`PodObserver`] for a node that is reached over ssh or locally, without the Kubernetes
+//! API.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -150,37 +153,37 @@ impl PodWatch for MachinePod {
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
-        let mut all = Vec::new();
+        let mut messages = Vec::new();
         for log in self.logs().await.iter().rev().take(2).rev() {
             let tail = file_tail(self.machine.as_ref(), &log.path).await;
-            all.extend(
+            messages.extend(
                 tail.iter()
                     .flat_map(|tail| &tail.lines)
-                    .map(|line| unwrapped(line)),
+                    .map(|line| strip_log_wrapper(line)),
             );
         }
         self.machine
             .check_connection()
             .map_err(NodeError::of_machine)?;
-        Ok(all.split_off(all.len().saturating_sub(lines as usize)))
+        Ok(messages.split_off(messages.len().saturating_sub(lines as usize)))
     }
 
     async fn version_lines(&self) -> Vec<String> {
-        let mut all = Vec::new();
+        let mut messages = Vec::new();
         for log in self.logs().await {
             let head = self.machine.read_range(&log.path, 0, LOG_HEAD_BYTES).await;
-            all.extend(
+            messages.extend(
                 String::from_utf8_lossy(&head.unwrap_or_default())
                     .lines()
-                    .map(unwrapped),
+                    .map(strip_log_wrapper),
             );
         }
-        all
+        messages
     }
 }
 
 /// A log line without the container runtime's prefix or JSON wrapper.
-fn unwrapped(line: &str) -> String {
+fn strip_log_wrapper(line: &str) -> String {
     if let Ok(docker) = serde_json::from_str::<serde_json::Value>(line)
         && let Some(log) = docker["log"].as_str()
     {
@@ -201,10 +204,10 @@ mod tests {
     #[test]
     fn wrappers_of_both_runtimes_are_taken_off() {
         assert_eq!(
-            unwrapped("{\"log\":\"a b\\n\",\"stream\":\"stderr\",\"time\":\"t\"}"),
+            strip_log_wrapper("{\"log\":\"a b\\n\",\"stream\":\"stderr\",\"time\":\"t\"}"),
             "a b"
         );
-        assert_eq!(unwrapped("2026-11-22T09:05:49Z stderr F a b"), "a b");
-        assert_eq!(unwrapped("as it is"), "as it is");
+        assert_eq!(strip_log_wrapper("2026-11-22T09:05:49Z stderr F a b"), "a b");
+        assert_eq!(strip_log_wrapper("as it is"), "as it is");
     }
 }

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`MemberManager`] for a static pod by moving its manifest.
+//!
+//! The *active* manifest is in the kubelet's directory. Moving it out stops the member and makes it
+//! the *stopped* manifest. The new manifest is *staged* next to that one, and moving it in starts the
+//! member.
+
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -28,7 +34,7 @@ use crate::{
 /// A kubelet that cannot watch its directory polls it every 20 s, and the pod then has 30 s to exit.
 const STOP_DEADLINE: Duration = Duration::from_secs(150);
 const READY_DEADLINE: Duration = Duration::from_secs(90);
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// If the database is still locked this long after the pod disappeared, another process holds the lock.
 const UNLOCK_DEADLINE: Duration = Duration::from_secs(20);
 
@@ -52,17 +58,17 @@ impl MemberManager for StaticPodNode {
         self.invalidate();
     }
 
-    async fn definition(&self, new: &NewStart) -> Result<MemberDefinition, NodeError> {
+    async fn definition(&self, join: &NewStart) -> Result<MemberDefinition, NodeError> {
         let manifests = self.manifests().await?;
         let template = manifests
             .template()
             .ok_or_else(|| self.unexpected("its manifest is gone"))?;
-        let after = edit_manifest(template, new).map_err(|error| self.unexpected(error))?;
+        let after = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
         let file = manifests.file().to_owned();
         let member = template
             .on_node()
             .ok()
-            .map(|on_node| on_node.places.member());
+            .map(|host_paths| host_paths.places.member());
         Ok(MemberDefinition {
             id: None,
             definition: json!({ "path": names::of_kubelet(&file), "manifest": template.text }),
@@ -76,7 +82,7 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
-        let (manifests, HostPaths { places, .. }) = self.manifests_and_paths().await?;
+        let (manifests, HostPaths { places: paths, .. }) = self.manifests_and_paths().await?;
         // If the kubelet starts etcd with its old settings and no data, it may create a new cluster.
         let moves_data = matches!(access, DataAccess::SetAside | DataAccess::Archive);
         if moves_data && !manifests.of_kubelet.is_empty() {
@@ -84,7 +90,7 @@ impl MemberManager for StaticPodNode {
         }
         self.invalidate();
         let runner = Rc::clone(&self.runner);
-        Ok(Some(MemberData { runner, places }))
+        Ok(Some(MemberData { runner, places: paths }))
     }
 
     async fn release(&self) -> Result<(), NodeError> {
@@ -94,14 +100,14 @@ impl MemberManager for StaticPodNode {
         let Some(template) = manifests.template() else {
             return Ok(());
         };
-        let on_node = self.on_node(template).await?;
-        data::release(self.runner.as_ref(), &on_node.places).await?;
+        let host_paths = self.on_node(template).await?;
+        data::release(self.runner.as_ref(), &host_paths.places).await?;
         self.watch.remove_helper_pods().await;
         Ok(())
     }
 
     async fn stop(&self) -> Result<(), NodeError> {
-        let (manifests, on_node) = self.manifests_and_paths().await?;
+        let (manifests, host_paths) = self.manifests_and_paths().await?;
         self.invalidate();
         if let Some((file, manifest)) = manifests.of_kubelet.first() {
             if let Some(obstacle) = manifests.obstacles.first() {
@@ -110,21 +116,21 @@ impl MemberManager for StaticPodNode {
             }
             let planned = self.cache.borrow().planned.clone();
             if planned.is_some_and(|planned| planned != manifest.text) {
-                return Err(self.edited(file));
+                return Err(self.manifest_edited_refusal(file));
             }
             let (from, to) = (names::of_kubelet(file), names::stopped());
             self.move_manifest(&from, &to).await?;
         }
         self.watch.stop(&manifests.api_servers).await;
-        self.wait_until_stopped(&on_node.places).await?;
-        data::lock_database(self.runner.as_ref(), &on_node.places).await
+        self.wait_until_stopped(&host_paths.places).await?;
+        data::lock_database(self.runner.as_ref(), &host_paths.places).await
     }
 
     /// Stages the new manifest outside the kubelet's directory, and keeps the old one as a backup.
-    async fn write_start(&self, new: &NewStart, stamp: &str) -> Result<(), NodeError> {
+    async fn write_start(&self, join: &NewStart, stamp: &str) -> Result<(), NodeError> {
         let found = self.manifests().await?;
         let mut current = found.of_kubelet.iter().map(|(_, manifest)| manifest);
-        if current.any(|manifest| !is_new(&manifest.config().flags, new)) {
+        if current.any(|manifest| !is_new(&manifest.config().flags, join)) {
             // Keep the database locked, so that this pod cannot open it.
             return Err(self.unexpected_manifest());
         }
@@ -132,25 +138,25 @@ impl MemberManager for StaticPodNode {
         self.invalidate();
         let manifests = self.manifests().await?;
         if let Some((_, manifest)) = manifests.of_kubelet.first() {
-            if is_new(&manifest.config().flags, new) {
+            if is_new(&manifest.config().flags, join) {
                 return self.back_up_old_manifest(&manifests, stamp).await;
             }
             return Err(self.unexpected_manifest());
         }
         // A manifest that an earlier replacement staged may have an old image and old flags.
         let wanted = manifests.stopped.as_ref();
-        let wanted = wanted.and_then(|stopped| edit_manifest(stopped, new).ok());
+        let wanted = wanted.and_then(|stopped| edit_manifest(stopped, join).ok());
         let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
-            is_new(&staged.config().flags, new)
+            is_new(&staged.config().flags, join)
                 && wanted.as_ref().is_none_or(|wanted| *wanted == staged.text)
         });
         if !is_staged {
             let template = manifests
                 .template()
                 .ok_or_else(|| self.unexpected("its manifest is gone"))?;
-            let text = edit_manifest(template, new).map_err(|error| self.unexpected(error))?;
+            let text = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
             let (staged, like) = (names::staged(), names::stopped());
-            let words = [
+            let args = [
                 "mkdir",
                 names::BACKUP_DIR,
                 "--",
@@ -161,7 +167,7 @@ impl MemberManager for StaticPodNode {
                 "--like",
                 &like,
             ];
-            let lines = self.runner.run(&words, Some(text.as_bytes())).await?;
+            let lines = self.runner.run(&args, Some(text.as_bytes())).await?;
             check(self.runner.place(), lines)?;
         }
         self.back_up_old_manifest(&manifests, stamp).await
@@ -176,8 +182,8 @@ impl MemberManager for StaticPodNode {
             // The move is already done, unless a different manifest is still staged. In that case
             // someone else added this one, and with the old settings and no data it would create a new
             // cluster.
-            let waits = |staged: &Manifest| staged.config() != current.config();
-            return if manifests.staged.as_ref().is_some_and(waits) {
+            let differs = |staged: &Manifest| staged.config() != current.config();
+            return if manifests.staged.as_ref().is_some_and(differs) {
                 Err(self.unexpected_manifest())
             } else {
                 Ok(())
@@ -202,13 +208,13 @@ impl MemberManager for StaticPodNode {
             return Ok(());
         }
         // The new manifest is in one of these places, depending on how far the start came.
-        let new = [
+        let new_manifest = [
             manifests.stopped.map(|_| names::stopped()),
             manifests.staged.map(|_| names::staged()),
         ];
-        if let Some(new) = new.into_iter().flatten().next() {
+        if let Some(new_manifest) = new_manifest.into_iter().flatten().next() {
             let now = base::stamp::stamp(jiff::Timestamp::now());
-            self.run_helper(&["rename", &new, &names::kept(&now)])
+            self.run_helper(&["rename", &new_manifest, &names::kept(&now)])
                 .await?;
         }
         self.run_helper(&["rename", &old, &names::stopped()]).await
@@ -250,9 +256,9 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
-        let (manifests, on_node) = self.manifests_and_paths().await?;
+        let (manifests, host_paths) = self.manifests_and_paths().await?;
         self.invalidate();
-        let mut all: Vec<Leftover> = manifests
+        let mut leftovers: Vec<Leftover> = manifests
             .kept
             .iter()
             .map(|path| Leftover {
@@ -262,15 +268,15 @@ impl MemberManager for StaticPodNode {
                 inner_path: path.clone(),
             })
             .collect();
-        let seen = self.data(&on_node.places).await?;
-        all.extend(seen.view.set_aside.into_iter().map(|path| Leftover {
+        let inspection = self.data(&host_paths.places).await?;
+        leftovers.extend(inspection.view.set_aside.into_iter().map(|path| Leftover {
             kind: LeftoverKind::Data,
             what: "the data in".to_owned(),
             name: path.clone(),
             inner_path: path,
         }));
-        all.extend(data::copies(self.runner.as_ref(), &on_node.places).await?);
-        Ok(all)
+        leftovers.extend(data::copies(self.runner.as_ref(), &host_paths.places).await?);
+        Ok(leftovers)
     }
 
     async fn pod_image(&self) -> Result<Option<String>, NodeError> {
@@ -319,13 +325,13 @@ impl MemberManager for StaticPodNode {
                      on the node:\n  sudo systemctl restart kubelet"
                 )));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 impl StaticPodNode {
-    fn edited(&self, file: &str) -> NodeError {
+    fn manifest_edited_refusal(&self, file: &str) -> NodeError {
         Self::refused(
             RefusalId::ManifestEdited,
             format!(
@@ -338,25 +344,25 @@ impl StaticPodNode {
     }
 
     /// Waits until the pod is gone and the database is unlocked.
-    async fn wait_until_stopped(&self, places: &Places) -> Result<(), NodeError> {
+    async fn wait_until_stopped(&self, paths: &Places) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;
-        let database = places.database();
+        let database = paths.database();
         while began.elapsed() < STOP_DEADLINE {
             if self.watch.pod().await?.is_some() {
                 gone_since = None;
             } else {
                 let since: &mut Instant = gone_since.get_or_insert_with(Instant::now);
-                let may_be_its_own = since.elapsed() < UNLOCK_DEADLINE;
-                if !may_be_its_own
-                    || self.is_free(&database).await?
+                let may_be_exiting = since.elapsed() < UNLOCK_DEADLINE;
+                if !may_be_exiting
+                    || self.is_unlocked(&database).await?
                     || self.runner.has_lock_holder().await?
                 {
                     // If another process holds the lock, `lock_database` reports it.
                     return Ok(());
                 }
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Err(Self::refused(
             RefusalId::KubeletSilent,
@@ -371,7 +377,7 @@ impl StaticPodNode {
     }
 
     /// Whether the database is unlocked or missing.
-    async fn is_free(&self, database: &str) -> Result<bool, NodeError> {
+    async fn is_unlocked(&self, database: &str) -> Result<bool, NodeError> {
         let lines = self.runner.run(&["stat", database], None).await?;
         let is_absent =
             |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
@@ -435,8 +441,8 @@ impl StaticPodNode {
         self.run_helper(&commands.join(&"--")).await
     }
 
-    async fn run_helper(&self, words: &[&str]) -> Result<(), NodeError> {
-        let lines = self.runner.run(words, None).await?;
+    async fn run_helper(&self, args: &[&str]) -> Result<(), NodeError> {
+        let lines = self.runner.run(args, None).await?;
         check(self.runner.place(), lines).map(drop)
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Parses etcd's static pod manifest, and maps the paths in its container to paths on the node.
+
 use diagnosis::model::EtcdConfig;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
@@ -91,20 +93,20 @@ impl Manifest {
     /// Maps etcd's paths to the node. Fails if the data is not on a hostPath volume.
     pub fn on_node(&self) -> Result<HostPaths, NotOnHostPath> {
         let folder = self.container().and_then(|c| c.working_dir.clone());
-        let inside = Places::of(self.config(), folder.as_deref().unwrap_or("/"));
-        let data_dir = self.host_path(&inside.data_dir)?;
-        let wal_dir = inside
+        let in_container = Places::of(self.config(), folder.as_deref().unwrap_or("/"));
+        let data_dir = self.host_path(&in_container.data_dir)?;
+        let wal_dir = in_container
             .wal_dir
             .as_deref()
             .map(|path| self.host_path(path))
             .transpose()?;
         // A certificate that is not on a hostPath volume cannot be checked, which is not an obstacle.
-        let certificates = inside.certificates.iter().filter_map(|(setting, path)| {
-            let on_node = self.host_path(path).ok()?;
-            Some((setting.clone(), on_node))
+        let certificates = in_container.certificates.iter().filter_map(|(setting, path)| {
+            let node_path = self.host_path(path).ok()?;
+            Some((setting.clone(), node_path))
         });
-        let tls_files = inside.tls_files.iter();
-        let places = Places {
+        let tls_files = in_container.tls_files.iter();
+        let paths = Places {
             is_nested: false,
             data_dir,
             wal_dir,
@@ -114,20 +116,20 @@ impl Manifest {
                 .collect(),
             aside: None,
         };
-        let mut folders = vec![places.data_dir.clone()];
+        let mut folders = vec![paths.data_dir.clone()];
         // Renaming a separate WAL directory needs its parent.
-        folders.extend(places.wal_parent());
-        let certificates = places.certificates.iter().map(|(_, path)| path);
-        let files = certificates.chain(&places.tls_files);
+        folders.extend(paths.wal_parent());
+        let certificates = paths.certificates.iter().map(|(_, path)| path);
+        let files = certificates.chain(&paths.tls_files);
         folders.extend(files.filter_map(|path| Some(path.rsplit_once('/')?.0.to_owned())));
         folders.sort();
         folders.dedup();
-        Ok(HostPaths { places, folders })
+        Ok(HostPaths { places: paths, folders })
     }
 
     /// Converts a path in the container to the path on the node.
     fn host_path(&self, path: &str) -> Result<String, NotOnHostPath> {
-        let refused = || NotOnHostPath {
+        let not_on_host = || NotOnHostPath {
             path: path.to_owned(),
         };
         let mounts = self.container().and_then(|c| c.volume_mounts.as_ref());
@@ -137,26 +139,26 @@ impl Manifest {
             .filter(|mount| is_below(path, &mount.mount_path))
             .max_by_key(|mount| mount.mount_path.len())
             .filter(|mount| mount.sub_path_expr.is_none())
-            .ok_or_else(refused)?;
-        let spec = self.pod.spec.as_ref().ok_or_else(refused)?;
+            .ok_or_else(not_on_host)?;
+        let spec = self.pod.spec.as_ref().ok_or_else(not_on_host)?;
         let volume = spec.volumes.iter().flatten().find(|v| v.name == mount.name);
         let host = volume
             .and_then(|volume| volume.host_path.as_ref())
-            .ok_or_else(refused)?;
+            .ok_or_else(not_on_host)?;
         let rest = path
             .strip_prefix(mount.mount_path.trim_end_matches('/'))
             .unwrap_or_default();
         let sub = mount.sub_path.as_deref().unwrap_or_default();
-        let mut on_node = host.path.trim_end_matches('/').to_owned();
+        let mut node_path = host.path.trim_end_matches('/').to_owned();
         if !sub.is_empty() {
-            on_node.push('/');
-            on_node.push_str(sub.trim_matches('/'));
+            node_path.push('/');
+            node_path.push_str(sub.trim_matches('/'));
         }
-        on_node.push_str(rest);
-        if on_node.is_empty() {
-            return Err(refused());
+        node_path.push_str(rest);
+        if node_path.is_empty() {
+            return Err(not_on_host());
         }
-        Ok(on_node)
+        Ok(node_path)
     }
 
     fn container(&self) -> Option<&Container> {
@@ -181,14 +183,14 @@ mod tests {
                     volumeMounts:\n    - {mountPath: /d, name: data}\n    - {mountPath: /wal, name: wal}\n  \
                     volumes:\n  - {name: data, hostPath: {path: /srv}}\n  - {name: wal, hostPath: {path: /fast/wal}}\n";
         let manifest = Manifest::parse(text).unwrap();
-        let on_node = manifest.on_node().unwrap();
-        assert_eq!(on_node.places.member(), "/srv/etcd/member");
-        assert_eq!(on_node.places.wal(), "/fast/wal");
+        let host_paths = manifest.on_node().unwrap();
+        assert_eq!(host_paths.places.member(), "/srv/etcd/member");
+        assert_eq!(host_paths.places.wal(), "/fast/wal");
         // A file in the image has no path on the node.
         let certificate = ("cert-file".to_owned(), "/srv/a.crt".to_owned());
-        assert_eq!(on_node.places.certificates, [certificate]);
-        assert_eq!(on_node.places.tls_files, ["/srv/b.key"]);
-        assert_eq!(on_node.folders, ["/fast", "/srv", "/srv/etcd"]);
+        assert_eq!(host_paths.places.certificates, [certificate]);
+        assert_eq!(host_paths.places.tls_files, ["/srv/b.key"]);
+        assert_eq!(host_paths.folders, ["/fast", "/srv", "/srv/etcd"]);
         assert_eq!(manifest.program(), "etcd");
 
         let volatile = text.replace("hostPath: {path: /srv}", "emptyDir: {}");

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Edits a manifest for the new start, changing as few lines as possible.
+//! Edits etcd's flags and variables in a static pod manifest, changing as few lines as possible.
 
 use serde_json::{Value, json};
 
@@ -10,8 +10,8 @@ use crate::command_line::{CommandLine, ShellCommand, flag_of};
 
 /// Returns the manifest with the new settings. Comments and order are kept if the command has one
 /// argument on each line, as kubeadm writes it.
-pub fn edit_manifest(manifest: &Manifest, new: &NewStart) -> Result<String, ShellCommand> {
-    edit_command_line(manifest, |words| words.change(new))
+pub fn edit_manifest(manifest: &Manifest, join: &NewStart) -> Result<String, ShellCommand> {
+    edit_command_line(manifest, |words| words.change(join))
 }
 
 pub fn edit_command_line(
@@ -21,17 +21,17 @@ pub fn edit_command_line(
     let before = manifest.command_line();
     let mut after = before.clone();
     // If there is no `args`, new flags belong in `command`.
-    let one_list = before.command.is_empty();
-    if one_list {
+    let has_no_args = before.command.is_empty();
+    if has_no_args {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
     }
     change(&mut after)?;
-    if one_list {
+    if has_no_args {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
     }
     let read = |text: &str| base::yaml::parse(text).ok();
     let wanted = read(&manifest.text).map(|value| with_command_line(value, manifest, &after));
-    let (old, list) = if one_list {
+    let (old, list) = if has_no_args {
         (&before.entrypoint, &after.entrypoint)
     } else {
         (&before.command, &after.command)
@@ -51,11 +51,11 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
     let containers = value
         .pointer_mut("/spec/containers")
         .and_then(Value::as_array_mut);
-    let ours = containers
+    let etcd_container = containers
         .into_iter()
         .flatten()
         .find(|container| container["name"].as_str() == Some(manifest.container_name()));
-    let Some(container) = ours.and_then(Value::as_object_mut) else {
+    let Some(container) = etcd_container.and_then(Value::as_object_mut) else {
         return value;
     };
     for (key, list) in [("command", &words.entrypoint), ("args", &words.command)] {
@@ -74,10 +74,10 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
                 return true;
             }
             let name = variable["name"].as_str().unwrap_or_default().to_owned();
-            let Some(at) = pairs.iter().position(|(known, _)| *known == name) else {
+            let Some(index) = pairs.iter().position(|(known, _)| *known == name) else {
                 return false;
             };
-            variable["value"] = json!(pairs.remove(at).1);
+            variable["value"] = json!(pairs.remove(index).1);
             true
         });
         list.extend(
@@ -92,7 +92,7 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
 /// Replaces the consecutive list items `before` with `after`. Returns `None` if they are not found.
 fn replace_list_items(text: &str, before: &[String], after: &[String]) -> Option<String> {
     let lines: Vec<&str> = text.lines().collect();
-    let items: Vec<Option<(&str, &str)>> = lines.iter().map(|line| item(line)).collect();
+    let items: Vec<Option<(&str, &str)>> = lines.iter().map(|line| parse_list_item(line)).collect();
     let begin = items.windows(before.len().max(1)).position(|window| {
         window.len() == before.len()
             && window
@@ -107,17 +107,17 @@ fn replace_list_items(text: &str, before: &[String], after: &[String]) -> Option
         if remaining_words.next_if(|next| *next == word).is_some() {
             new_lines.push((*line).to_owned());
         } else if let Some(next) = remaining_words.next_if(|next| same_flag(next, word)) {
-            new_lines.push(format!("{indent}- {}", scalar(next)));
+            new_lines.push(format!("{indent}- {}", yaml_scalar(next)));
         }
     }
-    new_lines.extend(remaining_words.map(|word| format!("{indent}- {}", scalar(word))));
+    new_lines.extend(remaining_words.map(|word| format!("{indent}- {}", yaml_scalar(word))));
     let rest = lines.iter().skip(begin + before.len());
     new_lines.extend(rest.map(|line| (*line).to_owned()));
     Some(new_lines.join("\n") + "\n")
 }
 
 /// The indentation and content of a list item.
-fn item(line: &str) -> Option<(&str, &str)> {
+fn parse_list_item(line: &str) -> Option<(&str, &str)> {
     let rest = line.trim_start();
     let indent = line.get(..line.len() - rest.len())?;
     let word = rest.strip_prefix("- ")?.trim();
@@ -133,7 +133,7 @@ fn same_flag(a: &str, b: &str) -> bool {
 }
 
 /// Quotes an argument for YAML if necessary.
-fn scalar(word: &str) -> String {
+fn yaml_scalar(word: &str) -> String {
     let plain = word.starts_with("--")
         && word
             .chars()
@@ -156,19 +156,19 @@ mod tests {
         - command:\n    - etcd\n    # ours\n    - --name=k1\n    image: etcd:1\n    name: etcd\n  \
         hostNetwork: true\nstatus: {}\n";
 
-    fn new() -> NewStart {
+    fn join_settings() -> NewStart {
         NewStart {
             initial_cluster: "k1=https://10.78.0.1:2380,k2=https://10.78.0.2:2380".to_owned(),
             removed: vec!["force-new-cluster".to_owned()],
         }
     }
 
-    fn of(text: &str) -> String {
-        edit_manifest(&Manifest::parse(text).unwrap(), &new()).unwrap()
+    fn edit_text(text: &str) -> String {
+        edit_manifest(&Manifest::parse(text).unwrap(), &join_settings()).unwrap()
     }
 
     #[test]
-    fn only_the_lines_at_fault_are_changed() {
+    fn only_the_affected_lines_are_changed() {
         let text = KUBEADM.replace(
             "    # ours\n    - --name=k1\n",
             "    - --force-new-cluster=true\n    - --initial-cluster=k1=https://10.78.0.1:2380\n    - --name=k1\n",
@@ -178,13 +178,13 @@ mod tests {
             "    - --initial-cluster=k1=https://10.78.0.1:2380,k2=https://10.78.0.2:2380\n    - --name=k1\n    \
              - --initial-cluster-state=existing\n",
         );
-        assert_eq!(of(&text), wanted);
+        assert_eq!(edit_text(&text), wanted);
         // A second edit changes nothing.
-        assert_eq!(of(&wanted), wanted);
+        assert_eq!(edit_text(&wanted), wanted);
     }
 
     #[test]
-    fn another_style_is_written_as_data_and_means_the_same() {
+    fn other_layouts_are_rewritten_with_the_same_meaning() {
         for text in [
             KUBEADM.to_owned(),
             KUBEADM.replace(
@@ -193,14 +193,14 @@ mod tests {
                  value: \"true\"\n    - name: IP\n      valueFrom: {fieldRef: {fieldPath: status.podIP}}\n",
             ),
         ] {
-            let made = of(&text);
-            let read = Manifest::parse(&made).unwrap();
-            assert_eq!(read.config().get("initial-cluster"), Some(new().initial_cluster.as_str()));
+            let edited = edit_text(&text);
+            let read = Manifest::parse(&edited).unwrap();
+            assert_eq!(read.config().get("initial-cluster"), Some(join_settings().initial_cluster.as_str()));
             assert_eq!(read.config().get("initial-cluster-state"), Some("existing"));
             assert_eq!(read.config().get("name"), Some("k1"));
             assert_eq!(read.config().get("force-new-cluster"), None);
             assert_eq!(read.image(), Some("etcd:1"));
-            assert_eq!(made.contains("status.podIP"), text.contains("status.podIP"));
+            assert_eq!(edited.contains("status.podIP"), text.contains("status.podIP"));
         }
     }
 
@@ -210,6 +210,6 @@ mod tests {
             "    - etcd\n",
             "    - /bin/sh\n    - -c\n    - exec etcd --debug\n",
         );
-        assert!(edit_manifest(&Manifest::parse(&text).unwrap(), &new()).is_err());
+        assert!(edit_manifest(&Manifest::parse(&text).unwrap(), &join_settings()).is_err());
     }
 }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Reads the etcd manifests in the kubelet's directory and in the tool's backup directory, and
+//! reports the obstacles to moving them, such as a second manifest for the same pod.
+
 use diagnosis::model::RefusalId;
 use kubernetes::pod_from_yaml;
 use node_helper::{Kind, Outcome};
@@ -37,16 +40,16 @@ pub struct Manifests {
 impl Manifests {
     /// The manifest that is running, or that the next start would use.
     pub fn current(&self) -> Option<&Manifest> {
-        let of_kubelet = self.of_kubelet.first().map(|(_, manifest)| manifest);
-        of_kubelet
+        let active = self.of_kubelet.first().map(|(_, manifest)| manifest);
+        active
             .or(self.staged.as_ref())
             .or(self.stopped.as_ref())
     }
 
     /// The manifest that a new one is based on. An old one is preferred to the staged one.
     pub fn template(&self) -> Option<&Manifest> {
-        let of_kubelet = self.of_kubelet.first().map(|(_, manifest)| manifest);
-        of_kubelet
+        let active = self.of_kubelet.first().map(|(_, manifest)| manifest);
+        active
             .or(self.stopped.as_ref())
             .or(self.staged.as_ref())
             .or(self.newest_backup.as_ref())
@@ -60,70 +63,70 @@ impl Manifests {
 }
 
 pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
-    let words = [
+    let args = [
         &["stat", names::MANIFEST_DIR][..],
         &["tree", names::MANIFEST_DIR, "--flat", "--if-there"],
         &["tree", names::BACKUP_DIR, "--flat", "--if-there"],
         &lock_holders::FIND,
     ];
-    let lines = check(runner.place(), runner.run(&words.join(&"--"), None).await?)?;
-    let mut found = Manifests {
+    let lines = check(runner.place(), runner.run(&args.join(&"--"), None).await?)?;
+    let mut manifests = Manifests {
         is_database_locked: lock_holders::any_found(&lines),
         ..Manifests::default()
     };
-    let mut wanted: Vec<String> = Vec::new();
+    let mut paths_to_read: Vec<String> = Vec::new();
     for line in &lines {
         match line {
             Outcome::Stat(stat)
                 if stat.kind != Kind::Folder
                     || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
             {
-                found
+                manifests
                     .obstacles
                     .push(unusable_directory(runner.place(), stat.kind));
             }
             Outcome::Entry(stat)
                 if stat.kind == Kind::Symlink
-                    && in_folder(&stat.path).is_some_and(|name| name.starts_with("etcd")) =>
+                    && name_in_manifest_dir(&stat.path).is_some_and(|name| name.starts_with("etcd")) =>
             {
-                found
+                manifests
                     .obstacles
                     .push(symlink_obstacle(runner.place(), &stat.path));
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
-                if in_folder(&stat.path).is_some_and(|name| !name.starts_with('.'))
+                if name_in_manifest_dir(&stat.path).is_some_and(|name| !name.starts_with('.'))
                     || stat.path == names::stopped()
                     || stat.path == names::staged()
                 {
-                    wanted.push(stat.path.clone());
+                    paths_to_read.push(stat.path.clone());
                 } else if names::is_kept(&stat.path) {
-                    found.kept.push(stat.path.clone());
+                    manifests.kept.push(stat.path.clone());
                 }
             }
             _ => {}
         }
     }
-    found.kept.sort();
-    wanted.extend([names::KUBELET_CONFIG, names::HOSTS].map(str::to_owned));
-    let texts = texts(runner, &wanted).await?;
-    interpret(&mut found, runner.place(), texts);
-    if found.current().is_none()
-        && let Some(last) = found.kept.last()
+    manifests.kept.sort();
+    paths_to_read.extend([names::KUBELET_CONFIG, names::HOSTS].map(str::to_owned));
+    let texts = read_files(runner, &paths_to_read).await?;
+    classify_files(&mut manifests, runner.place(), texts);
+    if manifests.current().is_none()
+        && let Some(last) = manifests.kept.last()
     {
-        let texts = self::texts(runner, std::slice::from_ref(last)).await?;
+        let texts = read_files(runner, std::slice::from_ref(last)).await?;
         let text = texts.first().map(|(_, text)| text.as_str());
-        found.newest_backup = text.and_then(Manifest::parse);
+        manifests.newest_backup = text.and_then(Manifest::parse);
     }
-    Ok(found)
+    Ok(manifests)
 }
 
 /// The file name, if the path is in the kubelet's directory.
-fn in_folder(path: &str) -> Option<&str> {
+fn name_in_manifest_dir(path: &str) -> Option<&str> {
     path.strip_prefix(names::MANIFEST_DIR)?.strip_prefix('/')
 }
 
 /// Reads files, and skips those that no longer exist.
-async fn texts(
+async fn read_files(
     runner: &dyn HelperRunner,
     paths: &[String],
 ) -> Result<Vec<(String, String)>, NodeError> {
@@ -149,53 +152,53 @@ fn is_pod(text: &str) -> bool {
     spec.is_some_and(|spec| !spec.containers.is_empty())
 }
 
-fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
+fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
     let mut unreadable = Vec::new();
     for (path, text) in texts {
         if path == names::KUBELET_CONFIG {
-            found.api_servers.of_kubelet = server_in(&text);
+            manifests.api_servers.of_kubelet = server_in(&text);
             continue;
         }
         if path == names::HOSTS {
-            found.api_servers.hosts = text;
+            manifests.api_servers.hosts = text;
             continue;
         }
         let manifest = Manifest::parse(&text);
         if path == names::stopped() {
-            found.stopped = manifest;
+            manifests.stopped = manifest;
         } else if path == names::staged() {
-            found.staged = manifest;
+            manifests.staged = manifest;
         } else {
             let name = path.rsplit('/').next().unwrap_or_default().to_owned();
             match manifest {
-                Some(manifest) => found.of_kubelet.push((name, manifest)),
+                Some(manifest) => manifests.of_kubelet.push((name, manifest)),
                 // Other pods, such as a backup job, can also have a name that starts with `etcd`.
                 None if name.starts_with("etcd") && (name == names::FILE || !is_pod(&text)) => {
                     unreadable.push(name);
                 }
                 None => {
                     if let Some(own) = OwnApiServer::parse(&text) {
-                        found.api_servers.own = own;
+                        manifests.api_servers.own = own;
                     }
                 }
             }
         }
     }
     // kubeadm's file comes first. Others count only if they have the same pod name or data directory.
-    found
+    manifests
         .of_kubelet
         .sort_by_key(|(name, _)| (name != names::FILE, name.clone()));
     // Prefer the manifest that the tool moved out, because the remaining one may be a separate etcd for
     // events.
-    let kept = found.stopped.as_ref().or(found.staged.as_ref()).cloned();
-    let first = found.of_kubelet.first().map(|(_, first)| first.clone());
-    if let Some(first) = kept.or(first) {
+    let moved_out = manifests.stopped.as_ref().or(manifests.staged.as_ref()).cloned();
+    let first = manifests.of_kubelet.first().map(|(_, first)| first.clone());
+    if let Some(first) = moved_out.or(first) {
         let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
-        found.of_kubelet.retain(|(_, manifest)| {
+        manifests.of_kubelet.retain(|(_, manifest)| {
             manifest.etcd().name == first.etcd().name || data(manifest) == data(&first)
         });
     }
-    let extra: Vec<String> = found
+    let extra: Vec<String> = manifests
         .of_kubelet
         .iter()
         .skip(1)
@@ -204,7 +207,7 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
         .map(|name| format!("\"{}\"", names::of_kubelet(&name)))
         .collect();
     if !extra.is_empty() {
-        found.obstacles.push(Obstacle {
+        manifests.obstacles.push(Obstacle {
             refusal: RefusalId::ExtraManifest,
             sentence: format!(
                 "{place}: the static pod directory also contains {}",
@@ -217,8 +220,8 @@ fn interpret(found: &mut Manifests, place: &str, texts: Vec<(String, String)>) {
             ),
         });
     }
-    if found.stopped.is_some() && !found.of_kubelet.is_empty() {
-        found.obstacles.push(added_manifest_obstacle(place));
+    if manifests.stopped.is_some() && !manifests.of_kubelet.is_empty() {
+        manifests.obstacles.push(added_manifest_obstacle(place));
     }
 }
 
@@ -269,69 +272,69 @@ mod tests {
     const POD: &str = "kind: Pod\nmetadata: {name: etcd}\nspec:\n  containers:\n  - name: etcd\n    \
                        command: [etcd, --data-dir=/d]\n";
 
-    fn of(files: &[(&str, &str)]) -> Manifests {
-        let mut found = Manifests::default();
+    fn manifests_from(files: &[(&str, &str)]) -> Manifests {
+        let mut manifests = Manifests::default();
         let texts = files
             .iter()
             .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()));
-        interpret(&mut found, "here", texts.collect());
-        found
+        classify_files(&mut manifests, "here", texts.collect());
+        manifests
     }
 
-    fn refusals(found: &Manifests) -> Vec<RefusalId> {
-        found.obstacles.iter().map(|o| o.refusal).collect()
+    fn refusals(manifests: &Manifests) -> Vec<RefusalId> {
+        manifests.obstacles.iter().map(|o| o.refusal).collect()
     }
 
     #[test]
-    fn one_manifest_is_as_it_must_be_and_a_second_is_named() {
+    fn a_second_manifest_for_the_same_pod_is_an_obstacle() {
         let file = |name: &str| names::of_kubelet(name);
-        let alone = of(&[
+        let alone = manifests_from(&[
             (&file("etcd.yaml"), POD),
             (&file("kube-apiserver.yaml"), "kind: Pod\n"),
         ]);
         assert_eq!(refusals(&alone), []);
         assert!(alone.current().is_some());
-        let two = of(&[(&file("etcd.yaml.backup"), POD), (&file("etcd.yaml"), POD)]);
+        let two = manifests_from(&[(&file("etcd.yaml.backup"), POD), (&file("etcd.yaml"), POD)]);
         assert_eq!(two.file(), "etcd.yaml");
         assert_eq!(refusals(&two), [RefusalId::ExtraManifest]);
         assert!(two.obstacles[0].sentence.contains("etcd.yaml.backup"));
         let backup = POD
             .replace("[etcd, --data-dir=/d]", "[backup]")
             .replace("name: etcd", "name: backup");
-        let beside = of(&[
+        let beside = manifests_from(&[
             (&file("etcd-backup.yaml"), &backup),
             (&file("etcd.yaml"), POD),
         ]);
         assert_eq!(refusals(&beside), []);
-        let back = of(&[(&file("etcd.yaml"), POD), (&names::stopped(), POD)]);
+        let back = manifests_from(&[(&file("etcd.yaml"), POD), (&names::stopped(), POD)]);
         assert_eq!(refusals(&back), [RefusalId::ManifestEdited]);
     }
 
     #[test]
-    fn an_etcd_of_its_own_beside_it_is_nobodys_business() {
+    fn a_separate_etcd_for_events_is_ignored() {
         let events = POD.replace("name: etcd}", "name: etcd-events}");
         let events = events.replace("/d", "/events");
         let file = names::of_kubelet("etcd-events.yaml");
         for own in [names::of_kubelet(names::FILE), names::stopped()] {
-            let found = of(&[(&own, POD), (&file, &events)]);
-            assert_eq!(refusals(&found), [], "{own}");
-            let data = found.current().unwrap().config().get("data-dir");
+            let manifests = manifests_from(&[(&own, POD), (&file, &events)]);
+            assert_eq!(refusals(&manifests), [], "{own}");
+            let data = manifests.current().unwrap().config().get("data-dir");
             assert_eq!(data, Some("/d"));
         }
     }
 
     #[test]
-    fn the_new_one_is_made_from_the_old() {
-        let found = of(&[
+    fn the_template_is_the_stopped_manifest_rather_than_the_staged_one() {
+        let manifests = manifests_from(&[
             (&names::stopped(), POD),
             (&names::staged(), &POD.replace("/d", "/new")),
         ]);
         assert_eq!(
-            found.current().unwrap().config().get("data-dir"),
+            manifests.current().unwrap().config().get("data-dir"),
             Some("/new")
         );
         assert_eq!(
-            found.template().unwrap().config().get("data-dir"),
+            manifests.template().unwrap().config().get("data-dir"),
             Some("/d")
         );
     }

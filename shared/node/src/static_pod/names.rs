@@ -38,12 +38,11 @@ pub fn staged() -> String {
     format!("{BACKUP_DIR}/{FILE}.new")
 }
 
-/// The backup of the old manifest.
+/// The backup of the old manifest. `stamp` is a timestamp such as `20261122T101530Z`.
 pub fn kept(stamp: &str) -> String {
     format!("{BACKUP_DIR}/{FILE}.before-{stamp}")
 }
 
-/// Whether `path` is such a backup.
 pub fn is_kept(path: &str) -> bool {
     path.strip_prefix(&format!("{BACKUP_DIR}/{FILE}.before-"))
         .is_some_and(is_stamp)
@@ -54,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_kept_is_told_from_what_merely_looks_alike() {
+    fn a_backup_path_needs_a_valid_stamp() {
         assert!(is_kept(&kept("20261122T101530Z")));
         assert!(!is_kept(&stopped()));
         assert!(!is_kept(

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The state that all operations on a static pod share: the runner of the node helper, the pod's
+//! observer, and cached inspections.
+
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -35,13 +38,13 @@ impl StaticPodNode {
     pub fn new(
         node: &str,
         runner: Box<dyn HelperRunner>,
-        watch: Box<dyn PodWatch>,
+        observer: Box<dyn PodWatch>,
         aside_dir: Option<&str>,
     ) -> Self {
         Self {
             node: node.to_owned(),
             runner: runner.into(),
-            watch,
+            watch: observer,
             aside_dir: aside_dir.map(str::to_owned),
             cache: RefCell::default(),
         }
@@ -78,24 +81,24 @@ impl StaticPodNode {
 
     /// Returns the node's paths of the files in `manifest`, and makes them accessible to the helper.
     pub(super) async fn on_node(&self, manifest: &Manifest) -> Result<HostPaths, NodeError> {
-        let on_node = manifest.on_node().map_err(|error| self.unexpected(error))?;
-        self.mount_paths(on_node).await
+        let host_paths = manifest.on_node().map_err(|error| self.unexpected(error))?;
+        self.mount_paths(host_paths).await
     }
 
     /// Makes the directories accessible to the helper, including `--aside-dir`.
-    pub(super) async fn mount_paths(&self, mut on_node: HostPaths) -> Result<HostPaths, NodeError> {
-        let real = self.runner.real_path(&on_node.places.data_dir).await?;
-        on_node.places.move_data_dir(real);
+    pub(super) async fn mount_paths(&self, mut host_paths: HostPaths) -> Result<HostPaths, NodeError> {
+        let real_path = self.runner.real_path(&host_paths.places.data_dir).await?;
+        host_paths.places.move_data_dir(real_path);
         if let Some(folder) = &self.aside_dir {
-            on_node.folders.push(folder.clone());
-            on_node.places.aside = Some(AsideDir {
+            host_paths.folders.push(folder.clone());
+            host_paths.places.aside = Some(AsideDir {
                 path: folder.clone(),
                 on_node: folder.clone(),
-                origin: on_node.places.data_dir.clone(),
+                origin: host_paths.places.data_dir.clone(),
             });
         }
-        self.runner.mount(&on_node.folders).await?;
-        Ok(on_node)
+        self.runner.mount(&host_paths.folders).await?;
+        Ok(host_paths)
     }
 
     pub(super) async fn manifests_and_paths(&self) -> Result<(Manifests, HostPaths), NodeError> {
@@ -103,7 +106,7 @@ impl StaticPodNode {
         let template = manifests
             .template()
             .ok_or_else(|| self.unexpected("its manifest is gone"))?;
-        let on_node = self.on_node(template).await?;
-        Ok((manifests, on_node))
+        let host_paths = self.on_node(template).await?;
+        Ok((manifests, host_paths))
     }
 }

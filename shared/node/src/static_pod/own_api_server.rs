@@ -42,7 +42,7 @@ impl ApiServers {
 
     /// Whether the kubelet loses its API server when the member on this node stops.
     pub(crate) async fn kubelet_depends_on_member(&self, node: &str) -> bool {
-        self.failing_server_of_kubelet(&self.node(node))
+        self.kubelet_server_if_dependent(&self.node(node))
             .await
             .is_some()
     }
@@ -55,10 +55,10 @@ impl ApiServers {
         }
     }
 
-    async fn failing_server_of_kubelet(&self, node: &NodeObservation) -> Option<&str> {
+    async fn kubelet_server_if_dependent(&self, node: &NodeObservation) -> Option<&str> {
         let server = self.of_kubelet.as_deref()?;
-        let found = addresses(server, &self.hosts).await;
-        (self.own.depends_only_on(node) && is_own(server, &found, node, self.own.port, true))
+        let resolved = resolve_host(server, &self.hosts).await;
+        (self.own.depends_only_on(node) && leads_only_to_node(server, &resolved, node, self.own.port, true))
             .then_some(server)
     }
 }
@@ -100,25 +100,25 @@ impl OwnApiServer {
         })?;
         // etcd's parser also understands the API server's flags.
         let flags = EtcdConfig::from_command(words.iter().map(String::as_str), []);
-        let usual = Self::default();
+        let defaults = Self::default();
         let etcd = flags.get("etcd-servers");
         Some(Self {
             address: flags.get("advertise-address").map(str::to_owned),
             port: flags
                 .get("secure-port")
                 .and_then(|port| port.parse().ok())
-                .unwrap_or(usual.port),
-            etcd: etcd.map_or(usual.etcd, |all| {
+                .unwrap_or(defaults.port),
+            etcd: etcd.map_or(defaults.etcd, |all| {
                 all.split(',').map(str::to_owned).collect()
             }),
         })
     }
 
-    /// Whether it uses only the etcd on this node.
+    /// Whether the API server uses only the etcd on this node.
     fn depends_only_on(&self, node: &NodeObservation) -> bool {
-        let is_own =
+        let is_local =
             |url: &String| host_of(url).is_some_and(|host| is_node(&host, &[], node, true));
-        self.etcd.iter().all(is_own)
+        self.etcd.iter().all(is_local)
     }
 }
 
@@ -148,25 +148,25 @@ pub async fn obstacle(
         return None;
     }
     let port = node_servers.own.port;
-    if let Some(of_kubelet) = node_servers.failing_server_of_kubelet(target).await {
-        return Some(kubelet_obstacle(of_kubelet, target));
+    if let Some(kubelet_server) = node_servers.kubelet_server_if_dependent(target).await {
+        return Some(kubelet_obstacle(kubelet_server, target));
     }
-    let found = addresses(server, "").await;
-    let is_here = machine_name().eq_ignore_ascii_case(&target.name);
-    is_own(server, &found, target, port, is_here)
+    let resolved = resolve_host(server, "").await;
+    let is_client_on_node = machine_name().eq_ignore_ascii_case(&target.name);
+    leads_only_to_node(server, &resolved, target, port, is_client_on_node)
         .then(|| kubeconfig_obstacle(server, port, target, nodes))
 }
 
 /// Whether another machine, whose hosts file is `hosts`, reaches only `port` of `node` at `url`.
 pub async fn leads_to_node(url: &str, hosts: &str, node: &NodeObservation, port: u16) -> bool {
-    is_own(url, &addresses(url, hosts).await, node, port, false)
+    leads_only_to_node(url, &resolve_host(url, hosts).await, node, port, false)
 }
 
-/// Whether the URL, whose host resolves to `found`, leads only to the API server on `node`. A different
+/// Whether the URL, whose host resolves to `resolved`, leads only to the API server on `node`. A different
 /// port indicates a load balancer. If a name has several addresses, the client tries the next one.
-fn is_own(
+fn leads_only_to_node(
     url: &str,
-    found: &[IpAddr],
+    resolved: &[IpAddr],
     node: &NodeObservation,
     port: u16,
     is_client_on_node: bool,
@@ -175,12 +175,12 @@ fn is_own(
         .ok()
         .and_then(|url| url.port_or_known_default());
     url_port == Some(port)
-        && host_of(url).is_some_and(|host| is_node(&host, found, node, is_client_on_node))
+        && host_of(url).is_some_and(|host| is_node(&host, resolved, node, is_client_on_node))
 }
 
 /// Whether the host is this node, by its name or by all its addresses. A loopback address counts only if
 /// it is used on the node, because elsewhere it may be a tunnel to any server.
-fn is_node(host: &str, found: &[IpAddr], node: &NodeObservation, is_client_on_node: bool) -> bool {
+fn is_node(host: &str, resolved: &[IpAddr], node: &NodeObservation, is_client_on_node: bool) -> bool {
     let is_address = |address: &IpAddr| {
         let mut own = node.addresses.iter().filter_map(|own| own.parse().ok());
         (is_client_on_node && address.is_loopback()) || own.any(|own: IpAddr| own == *address)
@@ -191,7 +191,7 @@ fn is_node(host: &str, found: &[IpAddr], node: &NodeObservation, is_client_on_no
     let mut names = std::iter::once(&node.name).chain(&node.addresses);
     (is_client_on_node && host.eq_ignore_ascii_case("localhost"))
         || names.any(|name| name.eq_ignore_ascii_case(host))
-        || (!found.is_empty() && found.iter().all(is_address))
+        || (!resolved.is_empty() && resolved.iter().all(is_address))
 }
 
 /// The host of a URL, an IPv6 address without its brackets.
@@ -202,23 +202,23 @@ fn host_of(url: &str) -> Option<String> {
 
 /// Resolves the host of a URL with the node's hosts file, or else with the local resolver. An unknown
 /// name has no addresses and is not an obstacle.
-async fn addresses(url: &str, hosts: &str) -> Vec<IpAddr> {
+async fn resolve_host(url: &str, hosts: &str) -> Vec<IpAddr> {
     let Some(host) = host_of(url) else {
         return Vec::new();
     };
-    let listed = in_hosts(hosts, &host);
+    let listed = lookup_in_hosts_file(hosts, &host);
     if !listed.is_empty() {
         return listed;
     }
-    let found = tokio::time::timeout(RESOLVE_TIMEOUT, tokio::net::lookup_host((host, 0))).await;
-    match found {
+    let resolved = tokio::time::timeout(RESOLVE_TIMEOUT, tokio::net::lookup_host((host, 0))).await;
+    match resolved {
         Ok(Ok(all)) => all.map(|address| address.ip()).collect(),
         _ => Vec::new(),
     }
 }
 
 /// The addresses of a name in a hosts file (hosts(5)).
-fn in_hosts(hosts: &str, name: &str) -> Vec<IpAddr> {
+fn lookup_in_hosts_file(hosts: &str, name: &str) -> Vec<IpAddr> {
     let lines = hosts.lines().filter_map(|line| line.split('#').next());
     lines
         .filter_map(|line| {
@@ -307,8 +307,8 @@ mod tests {
 
     /// Each case is a server in the kubeconfig of the kubelet on cp2, with its addresses.
     #[test]
-    fn a_kubelet_that_speaks_to_its_own_nodes_api_server_is_known() {
-        for (server, found, want) in [
+    fn a_url_of_the_local_api_server_is_recognized() {
+        for (server, resolved, want) in [
             ("https://10.0.0.2:6443", &[][..], true),
             ("https://127.0.0.1:6443", &[], true),
             ("https://localhost:6443", &[], true),
@@ -328,18 +328,18 @@ mod tests {
             ("https://api.example:6443", &[], false),
             ("", &[], false),
         ] {
-            let own = is_own(server, &ips(found), &node(2), 6443, true);
-            assert_eq!(own, want, "{server} {found:?}");
+            let own = leads_only_to_node(server, &ips(resolved), &node(2), 6443, true);
+            assert_eq!(own, want, "{server} {resolved:?}");
         }
         // On a workstation, a loopback address is a tunnel.
-        assert!(!is_own(
+        assert!(!leads_only_to_node(
             "https://127.0.0.1:6443",
             &[],
             &node(2),
             6443,
             false
         ));
-        assert!(!is_own(
+        assert!(!leads_only_to_node(
             "https://localhost:6443",
             &ips(&["::1"]),
             &node(2),
@@ -351,18 +351,18 @@ mod tests {
     #[tokio::test]
     async fn only_the_targets_own_api_server_is_refused_and_the_others_are_named() {
         let nodes = [node(1), node(2), node(3)];
-        let of = async |server: &str, node_servers: &ApiServers| {
+        let obstacle_for = async |server: &str, node_servers: &ApiServers| {
             obstacle(server, &nodes[1], &nodes, node_servers).await
         };
-        let usual = ApiServers::default();
-        let own = of("https://10.0.0.2:6443", &usual).await.unwrap();
+        let defaults = ApiServers::default();
+        let own = obstacle_for("https://10.0.0.2:6443", &defaults).await.unwrap();
         assert_eq!(own.refusal, RefusalId::OwnApiServer);
         let others = "https://10.0.0.1:6443 (cp1), https://10.0.0.3:6443 (cp3)";
         assert!(own.remedy.contains(others), "{}", own.remedy);
         assert!(own.remedy.contains("--via local"), "{}", own.remedy);
-        assert_eq!(of("https://10.0.0.1:6443", &usual).await, None);
+        assert_eq!(obstacle_for("https://10.0.0.1:6443", &defaults).await, None);
         let elsewhere = "https://10.0.0.100/k8s/clusters/c-1";
-        assert_eq!(of(elsewhere, &usual).await, None);
+        assert_eq!(obstacle_for(elsewhere, &defaults).await, None);
 
         // The tool uses another server, but the hosts file points the kubelet at its own.
         let local = ApiServers {
@@ -370,7 +370,7 @@ mod tests {
             hosts: "127.0.0.1 localhost\n10.0.0.2 other api.example # ours\n".to_owned(),
             ..ApiServers::default()
         };
-        let refused = of("https://10.0.0.1:6443", &local).await.unwrap();
+        let refused = obstacle_for("https://10.0.0.1:6443", &local).await.unwrap();
         assert_eq!(refused.refusal, RefusalId::OwnApiServer);
         assert!(refused.sentence.contains("the kubelet of node cp2"));
         assert!(refused.remedy.contains("--via local"), "{}", refused.remedy);
@@ -385,11 +385,11 @@ mod tests {
             },
             ..local
         };
-        assert_eq!(of("https://10.0.0.2:6443", &several).await, None);
+        assert_eq!(obstacle_for("https://10.0.0.2:6443", &several).await, None);
     }
 
     #[test]
-    fn the_nodes_files_tell_of_its_api_server_and_of_its_kubelets() {
+    fn the_kubeconfig_and_the_api_server_manifest_are_parsed() {
         let kubelet = "apiVersion: v1\nkind: Config\nclusters:\n- name: old\n  cluster: {server: 'https://old:6443'}\n\
                        - name: kubernetes\n  cluster: {server: 'https://10.0.0.2:6443'}\ncontexts:\n\
                        - name: c\n  context: {cluster: kubernetes, user: u}\ncurrent-context: c\nusers: []\n";

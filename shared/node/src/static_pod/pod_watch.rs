@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The interface for observing etcd's static pod, and its implementation through the Kubernetes API.
+
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,7 +82,7 @@ impl MirrorPod {
 #[async_trait(?Send)]
 impl PodWatch for MirrorPod {
     async fn pod(&self) -> Result<Option<EtcdPod>, NodeError> {
-        let found = self.get().await.map_err(failed)?;
+        let found = self.get().await.map_err(access_error)?;
         Ok(found.as_ref().and_then(etcd_pod))
     }
 
@@ -88,18 +90,18 @@ impl PodWatch for MirrorPod {
         let Some(pod) = self.pod().await? else {
             return Ok(Vec::new());
         };
-        let at = ContainerRef {
+        let container = ContainerRef {
             namespace: &pod.namespace,
             pod: &pod.name,
             container: &pod.container,
         };
-        let log = log_with_previous(&self.target, &at, lines, DEADLINE).await;
-        log.map_err(failed)
+        let log = log_with_previous(&self.target, &container, lines, DEADLINE).await;
+        log.map_err(access_error)
     }
 
     async fn obstacle(&self, node_servers: &ApiServers) -> Option<Obstacle> {
-        if let Some(known) = self.obstacle.get() {
-            return known.clone();
+        if let Some(cached) = self.obstacle.get() {
+            return cached.clone();
         }
         let server = &self.target.server;
         let found = own_api_server::obstacle(server, &self.node, &self.nodes, node_servers).await;
@@ -156,6 +158,6 @@ pub(crate) fn node_readiness(node: &Node) -> Result<(), String> {
     }
 }
 
-fn failed(error: KubeError) -> NodeError {
+fn access_error(error: KubeError) -> NodeError {
     NodeError::Access(Box::new(ShownError::from(error)))
 }

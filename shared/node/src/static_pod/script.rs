@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Builds shell commands for a static pod: the rescue script that installs a manifest, and the manual
+//! equivalent of each step of a replacement.
+
 use base::shell::quote;
 
 use super::names;
@@ -10,11 +13,11 @@ use crate::transport::lock_holders;
 /// A script that writes a manifest outside the kubelet's directory and then moves it in, so that the
 /// kubelet never reads a partial file.
 ///
-/// A manifest with the old settings requires the old data in `needs`. Without that, etcd would create a
+/// A manifest with the old settings requires the old data in `required_dir`. Without that, etcd would create a
 /// new cluster and the node's API server would serve it.
-pub fn write(file: &str, manifest: &str, needs: Option<&str>) -> String {
+pub fn write(file: &str, manifest: &str, required_dir: Option<&str>) -> String {
     let target = names::of_kubelet(file);
-    let check = needs.map_or_else(String::new, |folder| {
+    let check = required_dir.map_or_else(String::new, |folder| {
         format!(
             "[ -d {} ] || {{ echo 'the data of this member was set aside: without it etcd would begin a \
              new, empty cluster' >&2; exit 1; }}\n",
@@ -29,12 +32,12 @@ pub fn write(file: &str, manifest: &str, needs: Option<&str>) -> String {
          # What an interrupted replacement left holding the database: etcd would wait for it.\n\
          pkill -f '^({holders}) lock ' || true\n\
          umask 077\n\
-         mkdir -p {kept}\n\
-         cat > {kept}/{file}.by-hand <<'END_OF_MANIFEST'\n\
+         mkdir -p {backup_dir}\n\
+         cat > {backup_dir}/{file}.by-hand <<'END_OF_MANIFEST'\n\
          {manifest}\n\
          END_OF_MANIFEST\n\
-         mv {kept}/{file}.by-hand {target}\n",
-        kept = names::BACKUP_DIR,
+         mv {backup_dir}/{file}.by-hand {target}\n",
+        backup_dir = names::BACKUP_DIR,
         holders = lock_holders::PROGRAMS.join("|"),
         manifest = manifest.trim_end_matches('\n'),
     )
@@ -44,8 +47,8 @@ pub fn write(file: &str, manifest: &str, needs: Option<&str>) -> String {
 pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
     let manifest = names::of_kubelet(names::FILE);
     let (stopped, staged) = (names::stopped(), names::staged());
-    let on = format!("# on node {node}");
-    let mut all = match step {
+    let heading = format!("# on node {node}");
+    let mut lines = match step {
         NodeStep::Save => vec![format!("cp -p {manifest} ~/")],
         NodeStep::Stop => vec![
             format!("mkdir -p -m 700 {}", names::BACKUP_DIR),
@@ -54,14 +57,14 @@ pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
         ],
         NodeStep::SetAside { view, stamp } => set_aside_by_hand(&view.data, stamp),
         NodeStep::Recreate { new, stamp } => {
-            let drop: String = new
+            let deletions: String = new
                 .removed
                 .iter()
                 .map(|flag| format!(" -e '/- --{flag}/d'"))
                 .collect();
             vec![
                 format!(
-                    "sed -e '/- --initial-cluster=/d' -e '/- --initial-cluster-state=/d'{drop} -e 's|^\\( *\\)- --name=.*|&\\n\\1- --initial-cluster={}\\n\\1- --initial-cluster-state=existing|' {stopped} > {staged}",
+                    "sed -e '/- --initial-cluster=/d' -e '/- --initial-cluster-state=/d'{deletions} -e 's|^\\( *\\)- --name=.*|&\\n\\1- --initial-cluster={}\\n\\1- --initial-cluster-state=existing|' {stopped} > {staged}",
                     new.initial_cluster
                 ),
                 format!("mv -nT {stopped} {}", names::kept(stamp)),
@@ -69,8 +72,8 @@ pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
             ]
         }
     };
-    all.insert(0, on);
-    all
+    lines.insert(0, heading);
+    lines
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::transport::{HelperRunner, lock_holders};
 use crate::view::Obstacle;
 use crate::{MemberDefinition, MemberManager as _, NewStart, NodeError};
 
-const OLD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
+const OLD_MANIFEST: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
                    - name: etcd\n    command:\n    - etcd\n    - --name=n1\n    - --data-dir=/var/lib/etcd\n    \
                    volumeMounts:\n    - mountPath: /var/lib/etcd\n      name: data\n  volumes:\n  \
                    - name: data\n    hostPath:\n      path: /var/lib/etcd\n";
@@ -39,7 +39,7 @@ struct Disk {
 impl Disk {
     fn new() -> Rc<Self> {
         let disk = Self::default();
-        disk.put(&manifest(), OLD);
+        disk.put(&manifest_path(), OLD_MANIFEST);
         Rc::new(disk)
     }
 
@@ -53,13 +53,13 @@ impl Disk {
     }
 
     /// Simulates one helper command and returns its output.
-    fn run(&self, words: &[&str]) -> String {
+    fn run(&self, args: &[&str]) -> String {
         let mut files = self.files.borrow_mut();
         let failed = |errno: i32| {
-            let did = words[0];
+            let did = args[0];
             format!(r#"{{"did":"{did}","path":"","ok":false,"tried":"{did}","errno":{errno}}}"#)
         };
-        match *words {
+        match *args {
             ["stat", path] => {
                 let kind = if path == names::MANIFEST_DIR {
                     "folder"
@@ -119,26 +119,26 @@ impl Disk {
                 }
                 format!(r#"{{"did":"holders","ok":true,"found":{found}}}"#)
             }
-            _ => panic!("{words:?}"),
+            _ => panic!("{args:?}"),
         }
     }
 }
 
-/// A runner that fails after `left` changes.
+/// A runner that fails after `changes_left` changes.
 struct TestRunner {
     disk: Rc<Disk>,
-    left: Cell<usize>,
+    changes_left: Cell<usize>,
 }
 
 impl TestRunner {
-    fn dies(&self, command: &[&str]) -> bool {
+    fn is_killed_at(&self, command: &[&str]) -> bool {
         let changes = ["mkdir", "rename", "write"].contains(&command[0]);
         if !changes && !command.contains(&"--end") {
             return false;
         }
-        let left = self.left.get();
-        self.left.set(left.saturating_sub(1));
-        left == 0
+        let changes_left = self.changes_left.get();
+        self.changes_left.set(changes_left.saturating_sub(1));
+        changes_left == 0
     }
 }
 
@@ -148,36 +148,36 @@ impl HelperRunner for TestRunner {
         "here"
     }
 
-    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         if let Some(bytes) = content {
             self.disk
                 .put(HELPER_INPUT, std::str::from_utf8(bytes).unwrap());
         }
-        let mut said = String::new();
-        for command in words.split(|word| *word == "--") {
-            if self.dies(command) {
+        let mut output = String::new();
+        for command in args.split(|word| *word == "--") {
+            if self.is_killed_at(command) {
                 return Err(NodeError::Stopped);
             }
             let lines = self.disk.run(command);
-            said.push_str(&format!("{lines}\n"));
+            output.push_str(&format!("{lines}\n"));
             if lines.contains("\"ok\":false") {
                 break;
             }
         }
-        Ok(node_helper::parse(&said).unwrap())
+        Ok(node_helper::parse(&output).unwrap())
     }
 
     async fn program_version(&self, _: &str) -> Result<String, NodeError> {
         Ok(String::new())
     }
 
-    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        let test: Vec<&str> = words.iter().copied().chain(["--test"]).collect();
-        let said = node_helper::parse(&self.disk.run(&test)).unwrap();
-        if matches!(said[..], [Outcome::Lock { .. }]) {
+    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+        let test: Vec<&str> = args.iter().copied().chain(["--test"]).collect();
+        let output = node_helper::parse(&self.disk.run(&test)).unwrap();
+        if matches!(output[..], [Outcome::Lock { .. }]) {
             self.disk.is_database_locked.set(true);
         }
-        Ok(said)
+        Ok(output)
     }
 
     async fn has_lock_holder(&self) -> Result<bool, NodeError> {
@@ -211,26 +211,26 @@ impl PodWatch for InstantKubelet {
     }
 }
 
-fn saved() -> MemberDefinition {
+fn saved_definition() -> MemberDefinition {
     MemberDefinition {
         name: names::FILE.to_owned(),
         ..MemberDefinition::default()
     }
 }
 
-fn manifest() -> String {
+fn manifest_path() -> String {
     names::of_kubelet(names::FILE)
 }
 
-fn node(disk: &Rc<Disk>, effects: usize) -> StaticPodNode {
+fn node(disk: &Rc<Disk>, allowed_changes: usize) -> StaticPodNode {
     let runner = TestRunner {
         disk: Rc::clone(disk),
-        left: Cell::new(effects),
+        changes_left: Cell::new(allowed_changes),
     };
     StaticPodNode::new("n1", Box::new(runner), Box::new(InstantKubelet), None)
 }
 
-fn new_start() -> NewStart {
+fn join_settings() -> NewStart {
     NewStart {
         initial_cluster: "n1=https://10.0.0.1:2380,n2=https://10.0.0.2:2380".to_owned(),
         removed: Vec::new(),
@@ -239,42 +239,42 @@ fn new_start() -> NewStart {
 
 /// Stops and re-creates the member, skipping what is already done.
 async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
-    let new = new_start();
-    let seen = node.manifests().await?;
-    let runs = seen.of_kubelet.first();
-    if runs.is_some_and(|(_, manifest)| is_new(&manifest.config().flags, &new)) {
+    let join = join_settings();
+    let manifests = node.manifests().await?;
+    let active = manifests.of_kubelet.first();
+    if active.is_some_and(|(_, manifest)| is_new(&manifest.config().flags, &join)) {
         return Ok(());
     }
-    if !seen.is_database_locked && seen.staged.is_none() {
+    if !manifests.is_database_locked && manifests.staged.is_none() {
         node.stop().await?;
     }
-    node.write_start(&new, STAMP).await?;
-    node.start(&saved()).await
+    node.write_start(&join, STAMP).await?;
+    node.start(&saved_definition()).await
 }
 
 #[tokio::test]
-async fn whoever_dies_between_two_effects_is_followed_by_one_who_ends_the_work() {
-    let mut deaths = 0;
-    for effects in 0.. {
+async fn a_replacement_killed_between_any_two_changes_can_be_resumed() {
+    let mut kills = 0;
+    for allowed_changes in 0.. {
         let disk = Disk::new();
         disk.put(DATABASE, "data");
-        if replace(&node(&disk, effects)).await.is_ok() {
+        if replace(&node(&disk, allowed_changes)).await.is_ok() {
             break;
         }
-        deaths += 1;
+        kills += 1;
         replace(&node(&disk, usize::MAX)).await.unwrap();
-        let seen = node(&disk, usize::MAX).manifests().await.unwrap();
-        assert!(seen.obstacles.is_empty(), "{effects}: {:?}", seen.obstacles);
-        let (_, current) = seen.of_kubelet.first().unwrap();
-        assert!(is_new(&current.config().flags, &new_start()), "{effects}");
-        assert!(!seen.is_database_locked, "{effects}");
+        let manifests = node(&disk, usize::MAX).manifests().await.unwrap();
+        assert!(manifests.obstacles.is_empty(), "{allowed_changes}: {:?}", manifests.obstacles);
+        let (_, current) = manifests.of_kubelet.first().unwrap();
+        assert!(is_new(&current.config().flags, &join_settings()), "{allowed_changes}");
+        assert!(!manifests.is_database_locked, "{allowed_changes}");
         // Only the new manifest and the backup of the old one remain.
-        let kept = names::kept(STAMP);
-        let wanted = [&kept, &manifest(), HELPER_INPUT, DATABASE].map(str::to_owned);
-        assert_eq!(disk.names(), wanted, "{effects}");
-        assert_eq!(disk.files.borrow()[&kept], OLD, "{effects}");
+        let backup = names::kept(STAMP);
+        let wanted = [&backup, &manifest_path(), HELPER_INPUT, DATABASE].map(str::to_owned);
+        assert_eq!(disk.names(), wanted, "{allowed_changes}");
+        assert_eq!(disk.files.borrow()[&backup], OLD_MANIFEST, "{allowed_changes}");
     }
-    assert!(deaths >= 6, "{deaths}");
+    assert!(kills >= 6, "{kills}");
 }
 
 #[tokio::test]
@@ -294,11 +294,11 @@ async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
     let disk = Disk::new();
     let node = node(&disk, usize::MAX);
     node.stop().await.unwrap();
-    node.write_start(&new_start(), STAMP).await.unwrap();
-    disk.put(&manifest(), OLD);
-    let refused = node.start(&saved()).await.unwrap_err();
+    node.write_start(&join_settings(), STAMP).await.unwrap();
+    disk.put(&manifest_path(), OLD_MANIFEST);
+    let refused = node.start(&saved_definition()).await.unwrap_err();
     assert!(refused.to_string().contains("someone has put a manifest"));
-    assert_eq!(disk.files.borrow()[&manifest()], OLD);
+    assert_eq!(disk.files.borrow()[&manifest_path()], OLD_MANIFEST);
 }
 
 #[tokio::test]

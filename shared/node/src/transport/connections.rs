@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! A pool of idle connections to node helpers, so that consecutive requests can share one.
+
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

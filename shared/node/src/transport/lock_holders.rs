@@ -29,6 +29,6 @@ pub async fn any_running(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
 
 /// Kills all lock holders and waits until they have exited.
 pub async fn end(runner: &dyn HelperRunner) -> Result<(), NodeError> {
-    let words: Vec<&str> = FIND.into_iter().chain(["--end"]).collect();
-    check(runner.place(), runner.run(&words, None).await?).map(drop)
+    let args: Vec<&str> = FIND.into_iter().chain(["--end"]).collect();
+    check(runner.place(), runner.run(&args, None).await?).map(drop)
 }

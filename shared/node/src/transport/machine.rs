@@ -1,4 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! Implements [`HelperRunner`] on a [`Machine`]. The Docker and pod runners also use it once they
+//! have connected to their helper.
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +18,8 @@ use crate::NodeError;
 /// Most commands take milliseconds, but walking a large directory on a slow disk does not.
 pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 
+/// The arguments that start an agent which finishes every request that it has begun.
+///
 /// In a helper container or pod, a lost connection must not interrupt a request. Moving a manifest
 /// between two mounts, for example, takes several commands.
 pub(super) const REQUEST_AGENT: [&str; 2] = ["agent", "--requests"];
@@ -33,7 +39,7 @@ impl MachineRunner {
         }
     }
 
-    async fn call<T>(&self, call: impl Future<Output = io::Result<T>>) -> Result<T, NodeError> {
+    async fn with_deadline<T>(&self, call: impl Future<Output = io::Result<T>>) -> Result<T, NodeError> {
         let result = tokio::time::timeout(DEADLINE, call).await;
         self.machine
             .check_connection()
@@ -51,8 +57,8 @@ impl MachineRunner {
         path: &str,
     ) -> Result<String, NodeError> {
         for candidate in candidates(program, path) {
-            let words = ["exec", &candidate, "--version"];
-            let output = self.call(self.machine.run_helper(&words, &[])).await?;
+            let args = ["exec", &candidate, "--version"];
+            let output = self.with_deadline(self.machine.run_helper(&args, &[])).await?;
             if output.code == Some(0) {
                 return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
             }
@@ -85,13 +91,13 @@ impl HelperRunner for MachineRunner {
 
     async fn real_path(&self, folder: &str) -> Result<String, NodeError> {
         // If the directory is missing, the helper reports that later.
-        let real = self.call(async { Ok(self.machine.real_path(folder).await) });
+        let real = self.with_deadline(async { Ok(self.machine.real_path(folder).await) });
         Ok(real.await?.unwrap_or_else(|_| folder.to_owned()))
     }
 
-    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
-        let helper = self.machine.run_helper(words, content.unwrap_or_default());
-        self.lines(&self.call(helper).await?)
+    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        let helper = self.machine.run_helper(args, content.unwrap_or_default());
+        self.lines(&self.with_deadline(helper).await?)
     }
 
     /// The binary is inside an image, so the version is taken from the log instead.
@@ -99,11 +105,11 @@ impl HelperRunner for MachineRunner {
         Ok(String::new())
     }
 
-    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         if self.has_lock_holder().await? {
             return Ok(Vec::new());
         }
-        self.parse(&self.call(self.machine.detach_helper(words)).await?)
+        self.parse(&self.with_deadline(self.machine.detach_helper(args)).await?)
     }
 
     async fn has_lock_holder(&self) -> Result<bool, NodeError> {

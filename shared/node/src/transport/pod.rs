@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`HelperRunner`] with privileged pods, for a node that is reached through the
+//! Kubernetes API.
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -26,7 +29,7 @@ const READ_DEADLINE: Duration = Duration::from_secs(15);
 /// The commands that are safe to repeat.
 const REPEATABLE: [&str; 7] = ["stat", "tree", "read", "head", "space", "probe", "holders"];
 /// The kubelet ends an abandoned helper pod after this time. A run that still needs one creates another.
-const LIFE_SECONDS: u64 = 3600;
+const POD_LIFETIME_SECONDS: u64 = 3600;
 
 /// Runs the helper in pods that are pinned to the node.
 pub struct PodRunner {
@@ -52,7 +55,7 @@ pub struct PodRunner {
 }
 
 impl PodRunner {
-    fn spec(&self, name: String, words: &[&str], deadline_seconds: Option<u64>) -> HelperPodSpec {
+    fn spec(&self, name: String, args: &[&str], deadline_seconds: Option<u64>) -> HelperPodSpec {
         HelperPodSpec {
             namespace: NAMESPACE.to_owned(),
             config_map: name.clone(),
@@ -61,7 +64,7 @@ impl PodRunner {
             image: self.image.clone(),
             may_pull: self.may_pull,
             run: self.run.clone(),
-            words: words.iter().map(|word| (*word).to_owned()).collect(),
+            words: args.iter().map(|word| (*word).to_owned()).collect(),
             folders: self.folders.borrow().iter().cloned().collect(),
             own_directories: self.own_directories.clone(),
             files: self.files.clone(),
@@ -70,30 +73,30 @@ impl PodRunner {
         }
     }
 
-    fn name(&self) -> String {
-        name(&self.run, &self.folders.borrow(), self.created)
+    fn pod_name(&self) -> String {
+        pod_name(&self.run, &self.folders.borrow(), self.created)
     }
 
-    fn holder(&self) -> String {
+    fn lock_holder_name(&self) -> String {
         format!("kubectl-etcd-lock-{}", safe_name(&self.node))
     }
 
     /// Sends a request once. Without a connection, it first creates the pod unless that is running.
-    async fn attempt(
+    async fn send_once(
         &self,
-        words: &[&str],
+        args: &[&str],
         content: &[u8],
         deadline: Duration,
     ) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
         let machine = match self.connections.take(|()| true) {
             Some(((), machine)) => machine,
             None => {
-                let spec = self.spec(self.name(), &["wait"], Some(LIFE_SECONDS));
+                let spec = self.spec(self.pod_name(), &["wait"], Some(POD_LIFETIME_SECONDS));
                 let pod = HelperPod::start(&self.target, &spec, &self.program).await?;
                 pod.machine(&REQUEST_AGENT, deadline).await?
             }
         };
-        let response = tokio::time::timeout(deadline, machine.run_helper(words, content)).await;
+        let response = tokio::time::timeout(deadline, machine.run_helper(args, content)).await;
         let node = self.node.clone();
         let Ok(Ok(output)) = response else {
             return Err(HelperPodError::NoResponse { node });
@@ -105,14 +108,14 @@ impl PodRunner {
 
     /// Sends a request that is safe to repeat. An API server that disappears never answers, so the
     /// first attempts give up early and reconnect.
-    async fn read(&self, words: &[&str]) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
+    async fn send_with_retries(&self, args: &[&str]) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
         for _ in 0..READ_ATTEMPTS {
-            match self.attempt(words, &[], READ_DEADLINE).await {
+            match self.send_once(args, &[], READ_DEADLINE).await {
                 Err(error) if error.is_unanswered() => {}
                 result => return result,
             }
         }
-        self.attempt(words, &[], DEADLINE).await
+        self.send_once(args, &[], DEADLINE).await
     }
 }
 
@@ -137,19 +140,19 @@ impl HelperRunner for PodRunner {
             return Ok(());
         }
         self.connections.close_all();
-        let old = self.name();
+        let old = self.pod_name();
         HelperPod::remove_named(&self.target, NAMESPACE, &old, &self.node).await?;
         self.folders.replace(wanted);
         Ok(())
     }
 
-    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
-        let (runner, output) = if is_repeatable(words) {
-            self.read(words).await?
+    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        let (runner, output) = if is_repeatable(args) {
+            self.send_with_retries(args).await?
         } else {
             // A change is sent only once, so first make sure that the connection still works.
-            self.read(&["version"]).await?;
-            self.attempt(words, content.unwrap_or_default(), DEADLINE)
+            self.send_with_retries(&["version"]).await?;
+            self.send_once(args, content.unwrap_or_default(), DEADLINE)
                 .await?
         };
         runner.lines(&output)
@@ -157,7 +160,7 @@ impl HelperRunner for PodRunner {
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
         let (runner, output) = self
-            .read(&["cat", "/proc/self/environ", "0", "65536"])
+            .send_with_retries(&["cat", "/proc/self/environ", "0", "65536"])
             .await?;
         let environment = String::from_utf8_lossy(&output.stdout);
         let path = environment
@@ -168,12 +171,12 @@ impl HelperRunner for PodRunner {
             .await
     }
 
-    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         if self.has_lock_holder().await? {
             return Ok(Vec::new());
         }
         self.stop_lock_holder().await?;
-        let spec = self.spec(self.holder(), words, None);
+        let spec = self.spec(self.lock_holder_name(), args, None);
         match HelperPod::start(&self.target, &spec, &self.program).await {
             Ok(pod) => {
                 // The pod outlives this process, and a later one finds it by name.
@@ -182,7 +185,7 @@ impl HelperRunner for PodRunner {
             }
             // The holder failed and exited. Repeating the attempt in the other pod gives the reason.
             Err(HelperPodError::Ended { .. }) => {
-                let mut test = words.to_vec();
+                let mut test = args.to_vec();
                 test.push("--test");
                 let output = self.run(&test, None).await?;
                 // If the lock has become free, the caller can try again.
@@ -200,18 +203,18 @@ impl HelperRunner for PodRunner {
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
         lock_holders::end(self).await?;
         // The Pod object remains after its process has exited.
-        let holder = self.holder();
+        let holder = self.lock_holder_name();
         Ok(HelperPod::remove_named(&self.target, NAMESPACE, &holder, &self.node).await?)
     }
 }
 
 /// The name of a helper pod. Commands never share a pod, because each removes its own when it exits,
 /// and `plan` in a second terminal uses the id of the run in progress.
-fn name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String {
+fn pod_name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String {
     let mut hasher = DefaultHasher::new();
     (folders, created).hash(&mut hasher);
-    let both = hasher.finish() & 0xffff_ffff;
-    format!("kubectl-etcd-{}-{both:08x}", safe_name(run))
+    let hash = hasher.finish() & 0xffff_ffff;
+    format!("kubectl-etcd-{}-{hash:08x}", safe_name(run))
 }
 
 /// Adds the directories that are not already inside one in `all`.
@@ -227,8 +230,8 @@ pub fn add(all: &mut BTreeSet<String>, folders: &[String]) {
     }
 }
 
-fn is_repeatable(words: &[&str]) -> bool {
-    words.split(|word| *word == "--").all(|command| {
+fn is_repeatable(args: &[&str]) -> bool {
+    args.split(|word| *word == "--").all(|command| {
         command
             .first()
             .is_some_and(|name| REPEATABLE.contains(name))
@@ -255,11 +258,11 @@ mod tests {
     #[test]
     fn a_helper_with_other_folders_or_of_another_command_has_another_name() {
         let folders = |all: &[&str]| all.iter().map(|path| (*path).to_owned()).collect();
-        let of = |all: &[&str], created: Timestamp| name("R 1", &folders(all), created);
-        let usual = of(&["/a"], Timestamp::MIN);
+        let name_for = |all: &[&str], created: Timestamp| pod_name("R 1", &folders(all), created);
+        let usual = name_for(&["/a"], Timestamp::MIN);
         assert!(usual.starts_with("kubectl-etcd-r-1-"), "{usual}");
-        assert_eq!(usual, of(&["/a"], Timestamp::MIN));
-        assert_ne!(usual, of(&["/a", "/b"], Timestamp::MIN));
-        assert_ne!(usual, of(&["/a"], Timestamp::MAX));
+        assert_eq!(usual, name_for(&["/a"], Timestamp::MIN));
+        assert_ne!(usual, name_for(&["/a", "/b"], Timestamp::MIN));
+        assert_ne!(usual, name_for(&["/a"], Timestamp::MAX));
     }
 }

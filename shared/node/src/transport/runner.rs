@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The interface for running the node helper, a static binary that performs file operations on a
+//! node. `shared/helper/program/src/commands` documents its commands.
+
 use async_trait::async_trait;
 use node_helper::Outcome;
 
@@ -14,7 +17,7 @@ pub trait HelperRunner {
     /// Runs commands that are separated by `--`, and stops at the first failure. Returns at least one
     /// line of output, including that of a failed command. The helper can read `content` at
     /// [`HELPER_INPUT`](machine::HELPER_INPUT).
-    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
+    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
 
     /// The helper's image, if it can differ from the member's.
     fn image(&self) -> Option<&str> {
@@ -41,7 +44,7 @@ pub trait HelperRunner {
 
     /// Starts a lock holder (`lock FILE`) that outlives this process, and returns its first output. If
     /// one is already running, it returns no lines.
-    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError>;
+    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError>;
 
     async fn has_lock_holder(&self) -> Result<bool, NodeError>;
 

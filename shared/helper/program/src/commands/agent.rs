@@ -49,14 +49,14 @@ struct Agent {
     serves_requests: bool,
 }
 
-pub fn run(words: Command) -> i32 {
+pub fn run(args: Command) -> i32 {
     let input = &raw mut INPUT;
     let mut agent = Agent {
         processes: [const { None }; CHANNELS],
         // SAFETY: the program has one thread, and this is the only reference.
         input: unsafe { &mut *input },
         buffer: [0; MAX_PAYLOAD],
-        serves_requests: words.flag(c"--requests"),
+        serves_requests: args.flag(c"--requests"),
     };
     let mut result = files::print(frames::GREETING.as_bytes());
     while result.is_ok() {
@@ -256,20 +256,20 @@ pub fn read_stdin(mut bytes: &mut [u8]) -> Result<bool> {
 /// Runs the commands in `rest`, where each argument is followed by a NUL, and ends this process.
 fn run_and_exit(mut rest: &[u8]) -> ! {
     // NULL must follow the last argument.
-    let mut words = [core::ptr::null::<c_char>(); MAX_ARGUMENTS + 1];
+    let mut args = [core::ptr::null::<c_char>(); MAX_ARGUMENTS + 1];
     let mut count = 0;
     while let Ok(word) = CStr::from_bytes_until_nul(rest) {
         if count == MAX_ARGUMENTS {
             system::exit(crate::USAGE);
         }
-        if let Some(slot) = words.get_mut(count) {
+        if let Some(slot) = args.get_mut(count) {
             *slot = word.as_ptr();
         }
         count += 1;
         rest = rest.get(word.count_bytes() + 1..).unwrap_or_default();
     }
-    let words = words.get(..count).unwrap_or_default();
+    let args = args.get(..count).unwrap_or_default();
     // SAFETY: this process never leaves this function, so the arguments stay valid.
-    let arguments = unsafe { Arguments::from_words(words) };
+    let arguments = unsafe { Arguments::from_words(args) };
     system::exit(crate::run(arguments))
 }

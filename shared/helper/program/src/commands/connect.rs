@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `connect ADDRESS PORT` or `connect PATH`: joins stdin and stdout to a TCP or Unix connection until
+//! either side closes. Success or failure is reported on stderr.
+
 use core::ffi::CStr;
 use core::net::{IpAddr, SocketAddr};
 
@@ -12,23 +15,21 @@ use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `connect ADDRESS PORT` or `connect PATH`: joins stdin and stdout to a TCP or Unix connection until
-/// either side closes. Success or failure is reported on stderr.
-pub fn run(words: Command) -> i32 {
-    let address = words
+pub fn run(args: Command) -> i32 {
+    let address = args
         .get(1)
         .and_then(|text| core::str::from_utf8(text.to_bytes()).ok())
         .and_then(|text| text.parse::<IpAddr>().ok());
-    let port = words
+    let port = args
         .get(2)
-        .and_then(|text| files::number(text, 10))
+        .and_then(|text| files::parse_number(text, 10))
         .and_then(|port| u16::try_from(port).ok());
-    let socket = match (address, port, words.get(1)) {
-        (Some(address), Some(port), _) => open(SocketAddr::new(address, port)),
+    let socket = match (address, port, args.get(1)) {
+        (Some(address), Some(port), _) => open_tcp(SocketAddr::new(address, port)),
         (_, _, Some(path)) if path.to_bytes().starts_with(b"/") => open_unix(path),
         _ => return super::usage(b"connect"),
     };
-    let line = Line::new("connect").text("path", words.get(1).unwrap_or(c"").to_bytes());
+    let line = Line::new("connect").text("path", args.get(1).unwrap_or(c"").to_bytes());
     let socket = match socket {
         Ok(socket) => socket,
         Err(error) => {
@@ -42,7 +43,7 @@ pub fn run(words: Command) -> i32 {
     crate::SUCCESS
 }
 
-fn open(to: SocketAddr) -> Result<OwnedFd, Errno> {
+fn open_tcp(to: SocketAddr) -> Result<OwnedFd, Errno> {
     let family = match to {
         SocketAddr::V4(_) => AddressFamily::INET,
         SocketAddr::V6(_) => AddressFamily::INET6,
@@ -70,7 +71,7 @@ fn bridge(socket: &OwnedFd) -> Result<(), Errno> {
                 PollFd::new(socket, PollFlags::IN),
             ];
             rustix::io::retry_on_intr(|| rustix::event::poll(&mut watched, None))?;
-            watched.map(|one| !one.revents().is_empty())
+            watched.map(|descriptor| !descriptor.revents().is_empty())
         };
         if ready[0] {
             let read = rustix::io::retry_on_intr(|| rustix::io::read(stdin, &mut buffer))?;

@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `copy-part FROM TO OFFSET LENGTH`: copies a byte range to the same offset in TO, and syncs it.
+//! Creates TO with mode 0600 if necessary. A large file takes many calls, and each can be repeated.
+
 use core::ffi::CStr;
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use super::Fault;
+use super::PathError;
 use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `copy-part FROM TO OFFSET LENGTH`: copies a byte range to the same offset in TO, and syncs it.
-/// Creates TO with mode 0600 if necessary. A large file takes many calls, and each can be repeated.
-pub fn run(words: Command) -> i32 {
+pub fn run(args: Command) -> i32 {
     let (Some(from), Some(to), Some(offset), Some(length)) = (
-        words.get(1),
-        words.get(2),
-        words.get(3).and_then(|text| files::number(text, 10)),
-        words.get(4).and_then(|text| files::number(text, 10)),
+        args.get(1),
+        args.get(2),
+        args.get(3).and_then(|text| files::parse_number(text, 10)),
+        args.get(4).and_then(|text| files::parse_number(text, 10)),
     ) else {
         return super::usage(b"copy-part");
     };
@@ -27,7 +28,7 @@ pub fn run(words: Command) -> i32 {
     super::report_result(line, copy(from, to, offset, length))
 }
 
-fn copy(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), Fault> {
+fn copy(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), PathError> {
     let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let target = rustix::fs::open(
         to,

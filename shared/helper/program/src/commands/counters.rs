@@ -13,8 +13,8 @@ use crate::files::{self, Path, print};
 
 /// `counters PATH…`: prints each path and the first 16 KiB of its text, each followed by a NUL. One
 /// `*` in a path stands for every numeric name in its directory. Unreadable files are left out.
-pub fn run(_: &CStr, words: Command) -> Result<()> {
-    for pattern in (1..words.len()).filter_map(|index| words.get(index)) {
+pub fn run(_: &CStr, args: Command) -> Result<()> {
+    for pattern in (1..args.len()).filter_map(|index| args.get(index)) {
         let mut parts = pattern.to_bytes().splitn(2, |byte| *byte == b'*');
         let mut path = Path::new(parts.next().unwrap_or_default())?;
         let Some(rest) = parts.next() else {
@@ -27,7 +27,7 @@ pub fn run(_: &CStr, words: Command) -> Result<()> {
         let (length, mut buffer) = (path.len(), [MaybeUninit::uninit(); 8192]);
         let mut entries = RawDir::new(directory, &mut buffer);
         while let Some(Ok(entry)) = entries.next() {
-            if files::number(entry.file_name(), 10).is_some() {
+            if files::parse_number(entry.file_name(), 10).is_some() {
                 path.truncate(length);
                 path.append(entry.file_name().to_bytes())?;
                 path.append(rest)?;

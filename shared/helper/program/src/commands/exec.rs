@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `exec PROGRAM ARG…`: executes a program without inheriting the environment, so that no `ETCD_*`
+//! variable affects `etcd --version`. It must be the last command.
+
 use crate::arguments::Command;
 use crate::line::Line;
 
-/// `exec PROGRAM ARG…`: executes a program without inheriting the environment, so that no `ETCD_*`
-/// variable affects `etcd --version`. It must be the last command.
-pub fn run(words: Command) -> i32 {
-    let (Some(program), Some(argv)) = (words.get(1), words.pointers(1)) else {
+pub fn run(args: Command) -> i32 {
+    let (Some(program), Some(argv)) = (args.get(1), args.pointers(1)) else {
         return super::usage(b"exec");
     };
     // etcd refuses to start on unlisted architectures without this, even for its version.
@@ -16,7 +17,7 @@ pub fn run(words: Command) -> i32 {
     let error = unsafe { crate::system::execve(program, argv, environment.as_ptr()) };
     Line::new("exec")
         .text("path", program.to_bytes())
-        .number("words", words.len() as u64)
+        .number("words", args.len() as u64)
         .failure("execve", error)
         .print();
     crate::FAILED

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `head DIRECTORY SUFFIX`: prints the first 64 KiB of the first file, by name, that ends in
+//! SUFFIX. The format is that of `read`, with `"absent":true` if there is no such file. A failure
+//! is reported but does not stop later commands, because the files are expected to be damaged.
+
 use core::mem::MaybeUninit;
 
 use rustix::fd::AsFd;
@@ -12,11 +16,8 @@ use crate::line::Line;
 
 const MAX_BYTES: usize = 64 << 10;
 
-/// `head DIRECTORY SUFFIX`: prints the first 64 KiB of the first file, by name, that ends in
-/// SUFFIX. The format is that of `read`, with `"absent":true` if there is no such file. A failure
-/// is reported but does not stop later commands, because the files are expected to be damaged.
-pub fn run(words: Command) -> i32 {
-    let (Some(directory), Some(suffix)) = (words.get(1), words.get(2)) else {
+pub fn run(args: Command) -> i32 {
+    let (Some(directory), Some(suffix)) = (args.get(1), args.get(2)) else {
         return super::usage(b"head");
     };
     let line = Line::new("head").text("path", directory.to_bytes());

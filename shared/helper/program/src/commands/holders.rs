@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `holders PROGRAM… [--end]`: counts this node's processes whose command line is exactly `PROGRAM
+//! lock FILE`. With `--end`, kills them and waits until they have exited.
+
 use core::mem::MaybeUninit;
 
 use rustix::event::Timespec;
@@ -19,11 +22,9 @@ const POLL_INTERVAL: Timespec = Timespec {
     tv_nsec: 50_000_000,
 };
 
-/// `holders PROGRAM… [--end]`: counts this node's processes whose command line is exactly `PROGRAM
-/// lock FILE`. With `--end`, kills them and waits until they have exited.
-pub fn run(words: Command) -> i32 {
+pub fn run(args: Command) -> i32 {
     let line = Line::new("holders");
-    match holders(words) {
+    match holders(args) {
         Ok(found) => {
             line.flag("ok", true).number("found", found).print();
             crate::SUCCESS
@@ -35,54 +36,54 @@ pub fn run(words: Command) -> i32 {
     }
 }
 
-fn holders(words: Command) -> Result<u64> {
-    let should_kill = words.flag(c"--end");
-    let found = count_holders(words, should_kill)?;
+fn holders(args: Command) -> Result<u64> {
+    let should_kill = args.flag(c"--end");
+    let found = count_holders(args, should_kill)?;
     if !should_kill || found == 0 {
         return Ok(found);
     }
     for _ in 0..EXIT_CHECKS {
         let _ = rustix::event::poll(&mut [], Some(&POLL_INTERVAL));
-        if count_holders(words, true)? == 0 {
+        if count_holders(args, true)? == 0 {
             return Ok(found);
         }
     }
     Err(Errno::BUSY)
 }
 
-fn count_holders(words: Command, should_kill: bool) -> Result<u64> {
-    let processes = files::open_directory(rustix::fs::CWD, c"/proc")?;
+fn count_holders(args: Command, should_kill: bool) -> Result<u64> {
+    let proc_dir = files::open_directory(rustix::fs::CWD, c"/proc")?;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
-    let mut entries = RawDir::new(processes.as_fd(), &mut buffer);
+    let mut entries = RawDir::new(proc_dir.as_fd(), &mut buffer);
     let mut found = 0;
     while let Some(entry) = entries.next() {
         let entry = entry?;
         let name = entry.file_name();
-        let id = files::number(name, 10).and_then(|id| i32::try_from(id).ok());
-        let Some(id) = id.and_then(Pid::from_raw) else {
+        let pid = files::parse_number(name, 10).and_then(|pid| i32::try_from(pid).ok());
+        let Some(pid) = pid.and_then(Pid::from_raw) else {
             continue;
         };
-        if is_holder(&processes, name.to_bytes(), words) {
+        if is_holder(&proc_dir, name.to_bytes(), args) {
             found += 1;
             if should_kill {
                 // The process may already have exited.
-                let _ = rustix::process::kill_process(id, Signal::KILL);
+                let _ = rustix::process::kill_process(pid, Signal::KILL);
             }
         }
     }
     Ok(found)
 }
 
-fn is_holder(processes: &OwnedFd, id: &[u8], words: Command) -> bool {
+fn is_holder(proc_dir: &OwnedFd, pid: &[u8], args: Command) -> bool {
     let mut chunk = [0_u8; PATH_MAX + 256];
-    let arguments = match command_line(processes, id, &mut chunk) {
+    let arguments = match command_line(proc_dir, pid, &mut chunk) {
         Ok(length) => chunk.get(..length).unwrap_or_default(),
         // The process has exited or belongs to another user.
         Err(_) => return false,
     };
     let mut arguments = arguments.split(|byte| *byte == 0);
     let program = arguments.next().unwrap_or_default();
-    let mut programs = (1..words.len()).filter_map(|at| words.get(at));
+    let mut programs = (1..args.len()).filter_map(|index| args.get(index));
     let is_helper = programs.any(|known| known.to_bytes() == program);
     is_helper
         && arguments.next() == Some(b"lock")
@@ -90,14 +91,14 @@ fn is_holder(processes: &OwnedFd, id: &[u8], words: Command) -> bool {
         // The command line ends with a NUL, so the last piece is empty.
         && arguments.next() == Some(b"")
         && arguments.next().is_none()
-        && is_of_this_node(processes, id)
+        && is_of_this_node(proc_dir, pid)
 }
 
-pub fn command_line(processes: &OwnedFd, id: &[u8], chunk: &mut [u8]) -> Result<usize> {
-    let mut path = Path::new(id)?;
+pub fn command_line(proc_dir: &OwnedFd, pid: &[u8], chunk: &mut [u8]) -> Result<usize> {
+    let mut path = Path::new(pid)?;
     path.push(b"cmdline")?;
     let file = rustix::fs::openat(
-        processes,
+        proc_dir,
         path.as_c_str(),
         OFlags::RDONLY | OFlags::CLOEXEC,
         Mode::empty(),
@@ -106,15 +107,15 @@ pub fn command_line(processes: &OwnedFd, id: &[u8], chunk: &mut [u8]) -> Result<
 }
 
 /// Excludes other PID namespaces, which may be other nodes running in containers, as with kind.
-fn is_of_this_node(processes: &OwnedFd, id: &[u8]) -> bool {
-    let theirs = namespace(processes, id);
-    theirs.is_ok() && theirs == namespace(processes, b"self")
+fn is_of_this_node(proc_dir: &OwnedFd, pid: &[u8]) -> bool {
+    let process_namespace = namespace(proc_dir, pid);
+    process_namespace.is_ok() && process_namespace == namespace(proc_dir, b"self")
 }
 
 /// Returns the device and inode of a process's PID namespace.
-fn namespace(processes: &OwnedFd, id: &[u8]) -> Result<(u64, u64)> {
-    let mut path = Path::new(id)?;
+fn namespace(proc_dir: &OwnedFd, pid: &[u8]) -> Result<(u64, u64)> {
+    let mut path = Path::new(pid)?;
     path.push(b"ns/pid")?;
-    let stat = rustix::fs::statat(processes, path.as_c_str(), AtFlags::empty())?;
+    let stat = rustix::fs::statat(proc_dir, path.as_c_str(), AtFlags::empty())?;
     Ok((stat.st_dev, stat.st_ino))
 }

@@ -1,30 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `like FROM TO [--private]`: gives a file or directory the owner, mode, times and extended attributes
+//! of another, and syncs it. With `--private`, it gets only the owner and the SELinux label, and nobody
+//! else gets access.
+
 use core::ffi::CStr;
 
 use rustix::fd::OwnedFd;
 use rustix::fs::{FileType, Gid, Mode, Stat, Timespec, Timestamps, Uid, XattrFlags};
 use rustix::io::Errno;
 
-use super::Fault;
+use super::PathError;
 use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `like FROM TO [--private]`: gives a file or directory the owner, mode, times and extended attributes
-/// of another, and syncs it. With `--private`, it gets only the owner and the SELinux label, and nobody
-/// else gets access.
-pub fn run(words: Command) -> i32 {
-    let (Some(from), Some(to)) = (words.get(1), words.get(2)) else {
+pub fn run(args: Command) -> i32 {
+    let (Some(from), Some(to)) = (args.get(1), args.get(2)) else {
         return super::usage(b"like");
     };
     let line = Line::new("like")
         .text("from", from.to_bytes())
         .text("to", to.to_bytes());
-    super::report_result(line, like(from, to, words.flag(c"--private")))
+    super::report_result(line, apply_metadata(from, to, args.flag(c"--private")))
 }
 
-fn like(from: &'static CStr, to: &'static CStr, is_private: bool) -> Result<(), Fault> {
+fn apply_metadata(from: &'static CStr, to: &'static CStr, is_private: bool) -> Result<(), PathError> {
     let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let stat = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;
     let target = files::open_no_follow(to).map_err(|error| (to, "open", error))?;

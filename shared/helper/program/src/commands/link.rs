@@ -42,14 +42,14 @@ const DATA_SEGS_OUT: usize = 39;
 const DSACK_DUPS: usize = 54;
 
 /// `link ADDRESS PORT`: connects, sends small packets and then one of full size, and prints the result.
-pub fn run(address: &CStr, words: Command) -> Result<()> {
+pub fn run(address: &CStr, args: Command) -> Result<()> {
     let address = address
         .to_str()
         .ok()
-        .and_then(|it| it.parse::<IpAddr>().ok());
-    let port = words
+        .and_then(|text| text.parse::<IpAddr>().ok());
+    let port = args
         .get(2)
-        .and_then(|it| u16::try_from(files::number(it, 10)?).ok());
+        .and_then(|text| u16::try_from(files::parse_number(text, 10)?).ok());
     let outcome: &[u8] = match connect(address.zip(port).ok_or(Errno::INVAL)?.into()) {
         Ok(socket) => return measure(&socket),
         Err(Errno::CONNREFUSED) => b"refused",
@@ -94,20 +94,20 @@ fn measure(socket: &OwnedFd) -> Result<()> {
         pause();
     }
     let has_small_arrived = is_acknowledged(socket, 50)?;
-    let (info, words) = tcp_info(socket)?;
+    let (info, info_length) = tcp_info(socket)?;
     let filler = [b'x'; 12_000];
     let mut has_large_arrived = None;
     if has_small_arrived {
         send(&filler[..filler.len().min(info[SND_MSS] as usize)])?;
         has_large_arrived = Some(is_acknowledged(socket, 120)?);
     }
-    let round_trip = info[if words > MIN_RTT { MIN_RTT } else { RTT }];
+    let round_trip = info[if info_length > MIN_RTT { MIN_RTT } else { RTT }];
     let mut line = Line::new("link")
         .text("outcome", b"connected")
         .number("round_trip_microseconds", round_trip.into())
         .number("mtu_bytes", info[PMTU].into());
     // Before Linux 4.19, a needless retransmission cannot be told from a loss.
-    if words > DSACK_DUPS {
+    if info_length > DSACK_DUPS {
         let lost = info[TOTAL_RETRANS].saturating_sub(info[DSACK_DUPS]);
         line = line
             .number("sent_packets", info[DATA_SEGS_OUT].into())
@@ -120,6 +120,7 @@ fn measure(socket: &OwnedFd) -> Result<()> {
     Ok(())
 }
 
+/// Waits up to `ticks` times [`TICK`] for the peer to acknowledge everything that was sent.
 fn is_acknowledged(socket: &OwnedFd, ticks: usize) -> Result<bool> {
     for _ in 0..ticks {
         pause();

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `lock FILE [--test]`: takes the exclusive flock that bbolt takes on its database, and holds it
+//! until this process is killed. With `--test`, releases it immediately.
+
 use rustix::fs::{FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 
 use crate::arguments::Command;
 use crate::line::Line;
 
-/// `lock FILE [--test]`: takes the exclusive flock that bbolt takes on its database, and holds it
-/// until this process is killed. With `--test`, releases it immediately.
-pub fn run(words: Command) -> i32 {
-    let Some(path) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(path) = args.get(1) else {
         return super::usage(b"lock");
     };
     let line = Line::new("lock").text("path", path.to_bytes());
@@ -30,7 +31,7 @@ pub fn run(words: Command) -> i32 {
             return crate::FAILED;
         }
     }
-    if words.flag(c"--test") {
+    if args.flag(c"--test") {
         return crate::SUCCESS;
     }
     loop {

@@ -15,12 +15,12 @@ use crate::line::Line;
 use crate::system;
 
 /// Runs `command` with its first argument, and reports a failure.
-pub fn run(words: Command, command: fn(&CStr, Command) -> Result<()>) -> i32 {
-    let name = words.get(0).unwrap_or(c"");
-    let Some(first) = words.get(1) else {
+pub fn run(args: Command, command: fn(&CStr, Command) -> Result<()>) -> i32 {
+    let name = args.get(0).unwrap_or(c"");
+    let Some(first) = args.get(1) else {
         return super::usage(name.to_bytes());
     };
-    let Err(error) = command(first, words) else {
+    let Err(error) = command(first, args) else {
         return crate::SUCCESS;
     };
     let name = name.to_str().unwrap_or_default();
@@ -28,14 +28,14 @@ pub fn run(words: Command, command: fn(&CStr, Command) -> Result<()>) -> i32 {
     crate::FAILED
 }
 
-fn number(words: Command, index: usize) -> Result<u64> {
-    let text = words.get(index).ok_or(Errno::INVAL)?;
-    files::number(text, 10).ok_or(Errno::INVAL)
+fn number(args: Command, index: usize) -> Result<u64> {
+    let text = args.get(index).ok_or(Errno::INVAL)?;
+    files::parse_number(text, 10).ok_or(Errno::INVAL)
 }
 
 /// `cat FILE OFFSET LIMIT`: prints at most LIMIT bytes, starting at OFFSET.
-pub fn cat(path: &CStr, words: Command) -> Result<()> {
-    let (mut offset, mut left) = (number(words, 2)?, number(words, 3)?);
+pub fn cat(path: &CStr, args: Command) -> Result<()> {
+    let (mut offset, mut left) = (number(args, 2)?, number(args, 3)?);
     let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty())?;
     let mut buffer = [0; 65536];
     loop {
@@ -56,18 +56,18 @@ pub fn list(path: &CStr, _: Command) -> Result<()> {
 
 /// `processes PROGRAM…`: prints the ids of the processes that were started under one of these
 /// file names, each followed by a NUL.
-pub fn processes(_: &CStr, words: Command) -> Result<()> {
+pub fn processes(_: &CStr, args: Command) -> Result<()> {
     let proc = files::open_directory(rustix::fs::CWD, c"/proc")?;
     print_names(c"/proc", |id| {
         let mut buffer = [0; PATH_MAX];
-        if files::number(id, 10).is_none()
+        if files::parse_number(id, 10).is_none()
             || super::holders::command_line(&proc, id.to_bytes(), &mut buffer).is_err()
         {
             return false;
         }
         let path = buffer.split(|byte| *byte == 0).next().unwrap_or_default();
         let program = path.rsplit(|byte| *byte == b'/').next();
-        (1..words.len()).any(|index| words.get(index).map(CStr::to_bytes) == program)
+        (1..args.len()).any(|index| args.get(index).map(CStr::to_bytes) == program)
     })
 }
 
@@ -107,9 +107,9 @@ pub fn real_path(path: &CStr, _: Command) -> Result<()> {
 
 /// `buffer BYTES`: reads that many bytes into memory and makes them the standard input of the
 /// commands that follow, so that a dropped connection cannot make one of them write half a file.
-pub fn buffer(_: &CStr, words: Command) -> Result<()> {
+pub fn buffer(_: &CStr, args: Command) -> Result<()> {
     let file = rustix::fs::memfd_create(c"input", MemfdFlags::CLOEXEC)?;
-    let mut left = number(words, 1)?;
+    let mut left = number(args, 1)?;
     let mut buffer = [0; 65536];
     while left > 0 {
         let part = &mut buffer[..left.min(65536) as usize];
@@ -125,8 +125,8 @@ pub fn buffer(_: &CStr, words: Command) -> Result<()> {
 
 /// `detach NAME COMMAND…`: runs a command under the process name NAME, in a session of its own that
 /// outlives the connection. It must be the last command.
-pub fn detach(_: &CStr, words: Command) -> Result<()> {
-    let arguments = words.pointers(1).ok_or(Errno::INVAL)?;
+pub fn detach(_: &CStr, args: Command) -> Result<()> {
+    let arguments = args.pointers(1).ok_or(Errno::INVAL)?;
     if system::fork()?.is_some() {
         return Ok(());
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `mkdir DIRECTORY`: creates a directory with mode 0700 unless it exists.
+
 use rustix::fs::Mode;
 use rustix::io::Errno;
 
@@ -7,9 +9,8 @@ use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `mkdir DIRECTORY`: creates a directory with mode 0700 unless it exists.
-pub fn run(words: Command) -> i32 {
-    let Some(path) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(path) = args.get(1) else {
         return super::usage(b"mkdir");
     };
     let line = Line::new("mkdir").text("path", path.to_bytes());

@@ -37,45 +37,45 @@ use crate::arguments::Command;
 use crate::line::Line;
 
 /// The path, the failed operation and the error number.
-type Fault = (&'static CStr, &'static str, Errno);
+type PathError = (&'static CStr, &'static str, Errno);
 
 /// Runs one command and returns its exit code.
-pub fn run(words: Command) -> i32 {
-    let name = words.get(0).unwrap_or(c"").to_bytes();
+pub fn run(args: Command) -> i32 {
+    let name = args.get(0).unwrap_or(c"").to_bytes();
     match name {
         b"version" => version::run(),
-        b"probe" => probe::run(words),
-        b"lock" => lock::run(words),
-        b"holders" => holders::run(words),
-        b"release" => release::run(words),
-        b"remove-aside" => remove_aside::run(words),
-        b"rename" => rename::run(words),
-        b"write" => write::run(words),
-        b"copy-part" => copy_part::run(words),
-        b"like" => like::run(words),
-        b"same" => same::run(words),
-        b"remove-copied" => remove_copied::run(words),
-        b"read" => read::run(words),
-        b"head" => head::run(words),
-        b"space" => space::run(words),
-        b"stat" => stat::run(words),
-        b"tree" => tree::run(words),
-        b"mkdir" => mkdir::run(words),
-        b"exec" => exec::run(words),
-        b"connect" => connect::run(words),
+        b"probe" => probe::run(args),
+        b"lock" => lock::run(args),
+        b"holders" => holders::run(args),
+        b"release" => release::run(args),
+        b"remove-aside" => remove_aside::run(args),
+        b"rename" => rename::run(args),
+        b"write" => write::run(args),
+        b"copy-part" => copy_part::run(args),
+        b"like" => like::run(args),
+        b"same" => same::run(args),
+        b"remove-copied" => remove_copied::run(args),
+        b"read" => read::run(args),
+        b"head" => head::run(args),
+        b"space" => space::run(args),
+        b"stat" => stat::run(args),
+        b"tree" => tree::run(args),
+        b"mkdir" => mkdir::run(args),
+        b"exec" => exec::run(args),
+        b"connect" => connect::run(args),
         b"wait" => wait::run(),
-        b"agent" => agent::run(words),
-        b"append" => machine::run(words, transfer::append),
-        b"data-end" => machine::run(words, transfer::data_end),
-        b"buffer" => machine::run(words, machine::buffer),
-        b"cat" => machine::run(words, machine::cat),
-        b"counters" => machine::run(words, counters::run),
-        b"link" => machine::run(words, link::run),
-        b"detach" => machine::run(words, machine::detach),
-        b"list" => machine::run(words, machine::list),
-        b"metadata" => machine::run(words, machine::metadata),
-        b"processes" => machine::run(words, machine::processes),
-        b"real-path" => machine::run(words, machine::real_path),
+        b"agent" => agent::run(args),
+        b"append" => machine::run(args, transfer::append),
+        b"data-end" => machine::run(args, transfer::data_end),
+        b"buffer" => machine::run(args, machine::buffer),
+        b"cat" => machine::run(args, machine::cat),
+        b"counters" => machine::run(args, counters::run),
+        b"link" => machine::run(args, link::run),
+        b"detach" => machine::run(args, machine::detach),
+        b"list" => machine::run(args, machine::list),
+        b"metadata" => machine::run(args, machine::metadata),
+        b"processes" => machine::run(args, machine::processes),
+        b"real-path" => machine::run(args, machine::real_path),
         _ => usage(name),
     }
 }
@@ -87,8 +87,8 @@ fn usage(name: &[u8]) -> i32 {
 }
 
 /// Prints the result of a command that uses two paths, and returns its exit code.
-fn report_result(line: Line, done: Result<(), Fault>) -> i32 {
-    match done {
+fn report_result(line: Line, result: Result<(), PathError>) -> i32 {
+    match result {
         Ok(()) => {
             line.flag("ok", true).print();
             crate::SUCCESS

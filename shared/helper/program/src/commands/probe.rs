@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `probe DIRECTORY [--like OTHER]`: tests the operations needed to set data aside, by creating,
+//! renaming and unlinking a small file. If OTHER exists, also gives the file its owner, as a copy
+//! would. A full disk gives `"full":true` instead of a failure, because a rename needs no space.
+
 use core::ffi::CStr;
 
 use rustix::fd::AsFd;
@@ -13,15 +17,12 @@ use crate::line::Line;
 const INITIAL_NAME: &[u8] = b".kubectl-etcd-probe-a";
 const FINAL_NAME: &[u8] = b".kubectl-etcd-probe-b";
 
-/// `probe DIRECTORY [--like OTHER]`: tests the operations needed to set data aside, by creating,
-/// renaming and unlinking a small file. If OTHER exists, also gives the file its owner, as a copy
-/// would. A full disk gives `"full":true` instead of a failure, because a rename needs no space.
-pub fn run(words: Command) -> i32 {
-    let Some(directory) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(directory) = args.get(1) else {
         return super::usage(b"probe");
     };
     let line = Line::new("probe").text("path", directory.to_bytes());
-    match probe(directory, words.option(c"--like")) {
+    match probe(directory, args.option(c"--like")) {
         Ok(full) => {
             line.flag("ok", true).flag("full", full).print();
             crate::SUCCESS

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `read FILE [--if-there]`: prints the file in hex, 1 KiB per line, and then its size. With
+//! `--if-there`, a missing file gives `"absent":true` instead of a failure.
+
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
@@ -9,10 +12,8 @@ use crate::line::Line;
 /// Larger files are refused instead of truncated.
 const MAX_BYTES: usize = 1 << 20;
 
-/// `read FILE [--if-there]`: prints the file in hex, 1 KiB per line, and then its size. With
-/// `--if-there`, a missing file gives `"absent":true` instead of a failure.
-pub fn run(words: Command) -> i32 {
-    let Some(path) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(path) = args.get(1) else {
         return super::usage(b"read");
     };
     let failed = |tried: &str, error: Errno| {
@@ -24,7 +25,7 @@ pub fn run(words: Command) -> i32 {
     };
     let file = match rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()) {
         Ok(file) => file,
-        Err(Errno::NOENT) if words.flag(c"--if-there") => {
+        Err(Errno::NOENT) if args.flag(c"--if-there") => {
             Line::new("read")
                 .text("path", path.to_bytes())
                 .flag("ok", true)

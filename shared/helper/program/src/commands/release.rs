@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `release FILE`: unlinks a file if it exists. Its name must start with `.kubectl-etcd-`.
+
 use rustix::io::Errno;
 
 use crate::arguments::Command;
@@ -9,9 +11,8 @@ use crate::line::Line;
 /// The name prefix of the files that the plugins create.
 const OWNED_PREFIX: &[u8] = b".kubectl-etcd-";
 
-/// `release FILE`: unlinks a file if it exists. Its name must start with `.kubectl-etcd-`.
-pub fn run(words: Command) -> i32 {
-    let Some(path) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(path) = args.get(1) else {
         return super::usage(b"release");
     };
     let line = Line::new("release").text("path", path.to_bytes());
@@ -19,7 +20,7 @@ pub fn run(words: Command) -> i32 {
     let name = bytes
         .iter()
         .rposition(|byte| *byte == b'/')
-        .and_then(|at| bytes.get(at + 1..))
+        .and_then(|slash| bytes.get(slash + 1..))
         .unwrap_or(bytes);
     if !name.starts_with(OWNED_PREFIX) {
         line.failure("not ours", Errno::PERM).print();

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `remove-aside PATH`: permanently removes data that was set aside (`NAME.before-STAMP`) or a copy
+//! of it (`etcd-before-STAMP`, with `.partial` if unfinished). STAMP is `YYYYMMDDTHHMMSSZ`. Refuses
+//! any other name, and never enters another file system.
+
 use core::ffi::CStr;
 use core::mem::MaybeUninit;
 
@@ -16,11 +20,8 @@ const MAX_DEPTH: usize = 16;
 /// A killed run's last request may still add a few files to the copy, so removal is retried.
 const MAX_RETRIES: usize = 64;
 
-/// `remove-aside PATH`: permanently removes data that was set aside (`NAME.before-STAMP`) or a copy
-/// of it (`etcd-before-STAMP`, with `.partial` if unfinished). STAMP is `YYYYMMDDTHHMMSSZ`. Refuses
-/// any other name, and never enters another file system.
-pub fn run(words: Command) -> i32 {
-    let Some(path) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(path) = args.get(1) else {
         return super::usage(b"remove-aside");
     };
     let line = Line::new("remove-aside").text("path", path.to_bytes());
@@ -73,7 +74,7 @@ fn is_copy(path: &[u8]) -> bool {
 fn strip_stamp(path: &[u8]) -> Option<&[u8]> {
     const STAMP_BYTES: usize = 16;
     let (head, stamp) = path.split_at_checked(path.len().checked_sub(STAMP_BYTES)?)?;
-    let is_stamp = stamp.iter().enumerate().all(|(at, byte)| match at {
+    let is_stamp = stamp.iter().enumerate().all(|(index, byte)| match index {
         8 => *byte == b'T',
         15 => *byte == b'Z',
         _ => byte.is_ascii_digit(),
@@ -81,11 +82,11 @@ fn strip_stamp(path: &[u8]) -> Option<&[u8]> {
     is_stamp.then_some(head)
 }
 
-fn remove_children(at: impl AsFd, path: &CStr, device: u64, depth: usize) -> Result<()> {
+fn remove_children(base_dir: impl AsFd, path: &CStr, device: u64, depth: usize) -> Result<()> {
     if depth > MAX_DEPTH {
         return Err(Errno::LOOP);
     }
-    let directory = files::open_directory(at, path)?;
+    let directory = files::open_directory(base_dir, path)?;
     let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
     let mut entries = RawDir::new(&directory, &mut buffer);
     while let Some(entry) = entries.next() {

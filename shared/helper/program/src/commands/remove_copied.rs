@@ -1,28 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `remove-copied PATH COPY`: removes a file or empty directory from data that was set aside
+//! (`NAME.before-YYYYMMDDTHHMMSSZ`). COPY must be a different inode of the same kind and, for a
+//! file, the same size. A missing PATH is not an error.
+
 use core::ffi::CStr;
 
 use rustix::fs::{AtFlags, FileType};
 use rustix::io::Errno;
 
-use super::Fault;
+use super::PathError;
 use super::remove_aside::is_aside;
 use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `remove-copied PATH COPY`: removes a file or empty directory from data that was set aside
-/// (`NAME.before-YYYYMMDDTHHMMSSZ`). COPY must be a different inode of the same kind and, for a
-/// file, the same size. A missing PATH is not an error.
-pub fn run(words: Command) -> i32 {
-    let (Some(path), Some(copy)) = (words.get(1), words.get(2)) else {
+pub fn run(args: Command) -> i32 {
+    let (Some(path), Some(copy)) = (args.get(1), args.get(2)) else {
         return super::usage(b"remove-copied");
     };
     let line = Line::new("remove-copied").text("path", path.to_bytes());
     super::report_result(line, remove(path, copy))
 }
 
-fn remove(path: &'static CStr, copy: &'static CStr) -> Result<(), Fault> {
+fn remove(path: &'static CStr, copy: &'static CStr) -> Result<(), PathError> {
     let mut parts = path.to_bytes().split(|byte| *byte == b'/');
     if !parts.any(is_aside) {
         return Err((path, "not set aside", Errno::PERM));

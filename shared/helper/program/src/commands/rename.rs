@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `rename FROM TO`: renames without overwriting, and syncs both parent directories.
+
 use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `rename FROM TO`: renames without overwriting, and syncs both parent directories.
-pub fn run(words: Command) -> i32 {
-    let (Some(from), Some(to)) = (words.get(1), words.get(2)) else {
+pub fn run(args: Command) -> i32 {
+    let (Some(from), Some(to)) = (args.get(1), args.get(2)) else {
         return super::usage(b"rename");
     };
     let line = Line::new("rename")

@@ -1,24 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `same FROM TO OFFSET LENGTH`: checks that two files have the same size and the same bytes in a
+//! range. TO is read from disk instead of the page cache. A difference is the failure `compare`.
+
 use core::ffi::CStr;
 use core::num::NonZeroU64;
 
 use rustix::fs::Advice;
 use rustix::io::Errno;
 
-use super::Fault;
+use super::PathError;
 use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// `same FROM TO OFFSET LENGTH`: checks that two files have the same size and the same bytes in a
-/// range. TO is read from disk instead of the page cache. A difference is the failure `compare`.
-pub fn run(words: Command) -> i32 {
+pub fn run(args: Command) -> i32 {
     let (Some(from), Some(to), Some(offset), Some(length)) = (
-        words.get(1),
-        words.get(2),
-        words.get(3).and_then(|text| files::number(text, 10)),
-        words.get(4).and_then(|text| files::number(text, 10)),
+        args.get(1),
+        args.get(2),
+        args.get(3).and_then(|text| files::parse_number(text, 10)),
+        args.get(4).and_then(|text| files::parse_number(text, 10)),
     ) else {
         return super::usage(b"same");
     };
@@ -28,7 +29,7 @@ pub fn run(words: Command) -> i32 {
     super::report_result(line, compare(from, to, offset, length))
 }
 
-fn compare(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), Fault> {
+fn compare(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), PathError> {
     let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let target = files::open_no_follow(to).map_err(|error| (to, "open", error))?;
     let source_stat = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;

@@ -1,25 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `space DIRECTORY`: prints the bytes and inodes available to users other than root, and whether
+//! the file system is in memory.
+
 use crate::arguments::Command;
 use crate::line::Line;
 
-/// `space DIRECTORY`: prints the bytes and inodes available to users other than root, and whether
-/// the file system is in memory.
-pub fn run(words: Command) -> i32 {
-    let Some(path) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(path) = args.get(1) else {
         return super::usage(b"space");
     };
     let line = Line::new("space").text("path", path.to_bytes());
     match rustix::fs::statvfs(path) {
-        Ok(facts) => {
+        Ok(stats) => {
             line.flag("ok", true)
-                .number("free_bytes", facts.f_bavail.saturating_mul(facts.f_frsize))
-                .number("total_bytes", facts.f_blocks.saturating_mul(facts.f_frsize))
-                .number("free_inodes", facts.f_favail)
+                .number("free_bytes", stats.f_bavail.saturating_mul(stats.f_frsize))
+                .number("total_bytes", stats.f_blocks.saturating_mul(stats.f_frsize))
+                .number("free_inodes", stats.f_favail)
                 .flag("in_memory", is_in_memory(path))
                 .flag(
                     "read_only",
-                    facts.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
+                    stats.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY),
                 )
                 .print();
             crate::SUCCESS
@@ -38,5 +39,5 @@ fn is_in_memory(path: &core::ffi::CStr) -> bool {
     const RAMFS: u32 = 0x8584_58f6;
     // `f_type` is a machine word, but the magic numbers have 32 bits.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-    rustix::fs::statfs(path).is_ok_and(|facts| matches!(facts.f_type as u32, TMPFS | RAMFS))
+    rustix::fs::statfs(path).is_ok_and(|stats| matches!(stats.f_type as u32, TMPFS | RAMFS))
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `stat PATH`: prints a path's metadata. A missing path succeeds with `"kind":"absent"`.
+
 use core::ffi::CStr;
 
 use rustix::fd::AsFd;
@@ -9,9 +11,8 @@ use rustix::io::Errno;
 use crate::arguments::Command;
 use crate::line::Line;
 
-/// `stat PATH`: prints a path's metadata. A missing path succeeds with `"kind":"absent"`.
-pub fn run(words: Command) -> i32 {
-    let Some(path) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(path) = args.get(1) else {
         return super::usage(b"stat");
     };
     let line = Line::new("stat").text("path", path.to_bytes());
@@ -28,8 +29,8 @@ pub fn run(words: Command) -> i32 {
 }
 
 /// Adds a path's metadata to `line`, without following symbolic links.
-pub fn add_metadata(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(), Errno>) {
-    let stat = match rustix::fs::statat(&at, path, AtFlags::SYMLINK_NOFOLLOW) {
+pub fn add_metadata(line: Line, base_dir: impl AsFd, path: &CStr) -> (Line, Result<(), Errno>) {
+    let stat = match rustix::fs::statat(&base_dir, path, AtFlags::SYMLINK_NOFOLLOW) {
         Ok(stat) => stat,
         Err(Errno::NOENT) => return (line.text("kind", b"absent"), Ok(())),
         Err(error) => return (line, Err(error)),
@@ -58,7 +59,7 @@ pub fn add_metadata(line: Line, at: impl AsFd, path: &CStr) -> (Line, Result<(),
         .signed("modified_seconds", stat.st_mtime);
     // STATX_ATTR_MOUNT_ROOT needs Linux 5.8. Without it, the caller compares device numbers.
     if let Ok(statx) = rustix::fs::statx(
-        &at,
+        &base_dir,
         path,
         AtFlags::SYMLINK_NOFOLLOW,
         StatxFlags::BASIC_STATS,

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `tree DIRECTORY [--sum] [--flat] [--if-there]`: prints each entry's metadata, and then the
+//! totals. `--sum` prints only the totals, `--flat` does not recurse, and `--if-there` treats a
+//! missing directory as empty.
+//!
+//! The walk stays on one file system. It skips entries that disappear, because etcd may be running.
+
 use core::mem::MaybeUninit;
 
 use rustix::fd::{AsFd, OwnedFd};
@@ -14,18 +20,13 @@ use crate::line::Line;
 /// Protects the stack. Real data directories are much shallower.
 const MAX_DEPTH: usize = 16;
 
-/// `tree DIRECTORY [--sum] [--flat] [--if-there]`: prints each entry's metadata, and then the
-/// totals. `--sum` prints only the totals, `--flat` does not recurse, and `--if-there` treats a
-/// missing directory as empty.
-///
-/// The walk stays on one file system. It skips entries that disappear, because etcd may be running.
-pub fn run(words: Command) -> i32 {
-    let Some(root) = words.get(1) else {
+pub fn run(args: Command) -> i32 {
+    let Some(root) = args.get(1) else {
         return super::usage(b"tree");
     };
     let mut walk = Walk {
-        totals_only: words.flag(c"--sum"),
-        flat: words.flag(c"--flat"),
+        totals_only: args.flag(c"--sum"),
+        flat: args.flag(c"--flat"),
         entries: 0,
         size_bytes: 0,
         disk_bytes: 0,
@@ -34,11 +35,11 @@ pub fn run(words: Command) -> i32 {
     let walked = (|| {
         let mut path = Path::new(root.to_bytes())?;
         let stat = match rustix::fs::statat(rustix::fs::CWD, root, AtFlags::SYMLINK_NOFOLLOW) {
-            Err(Errno::NOENT) if words.flag(c"--if-there") => return Ok(()),
+            Err(Errno::NOENT) if args.flag(c"--if-there") => return Ok(()),
             stat => stat?,
         };
         let directory = files::open_directory(rustix::fs::CWD, root)?;
-        walk.directory(directory, &mut path, stat.st_dev, 0)
+        walk.visit_directory(directory, &mut path, stat.st_dev, 0)
     })();
     let line = Line::new("tree").text("path", root.to_bytes());
     match walked {
@@ -68,7 +69,7 @@ struct Walk {
 }
 
 impl Walk {
-    fn directory(
+    fn visit_directory(
         &mut self,
         directory: OwnedFd,
         path: &mut Path,
@@ -111,7 +112,7 @@ impl Walk {
                 if stat.st_dev == device {
                     match files::open_directory(&directory, name) {
                         Err(Errno::NOENT) => {}
-                        inner => self.directory(inner?, path, device, depth + 1)?,
+                        inner => self.visit_directory(inner?, path, device, depth + 1)?,
                     }
                 } else {
                     self.other_file_systems += 1;

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `version`: prints the protocol version and the architecture.
+
 use crate::line::Line;
 
-/// `version`: prints the protocol version and the architecture.
 pub fn run() -> i32 {
     Line::new("version")
         .flag("ok", true)

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! `write FILE --from SOURCE [--mode OCTAL] [--like OTHER] [--new]`: writes a file atomically
+//! through a temporary file. The owner and mode come from OTHER or the replaced file, and default
+//! to root and 0600. `--new` refuses to overwrite.
+
 use core::ffi::CStr;
 
 use rustix::fs::{AtFlags, Mode, OFlags};
@@ -9,23 +13,20 @@ use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-/// `write FILE --from SOURCE [--mode OCTAL] [--like OTHER] [--new]`: writes a file atomically
-/// through a temporary file. The owner and mode come from OTHER or the replaced file, and default
-/// to root and 0600. `--new` refuses to overwrite.
-pub fn run(words: Command) -> i32 {
-    let (Some(path), Some(source)) = (words.get(1), words.option(c"--from")) else {
+pub fn run(args: Command) -> i32 {
+    let (Some(path), Some(source)) = (args.get(1), args.option(c"--from")) else {
         return super::usage(b"write");
     };
-    let mode = match words.option(c"--mode") {
+    let mode = match args.option(c"--mode") {
         None => None,
-        Some(text) => match files::number(text, 8).and_then(|mode| u32::try_from(mode).ok()) {
+        Some(text) => match files::parse_number(text, 8).and_then(|mode| u32::try_from(mode).ok()) {
             Some(mode) => Some(mode),
             None => return super::usage(b"write"),
         },
     };
-    let like = words.option(c"--like").unwrap_or(path);
+    let like = args.option(c"--like").unwrap_or(path);
     let line = Line::new("write").text("path", path.to_bytes());
-    match write(path, source, mode, like, words.flag(c"--new")) {
+    match write(path, source, mode, like, args.flag(c"--new")) {
         Ok(bytes) => {
             line.flag("ok", true).number("bytes", bytes).print();
             crate::SUCCESS
@@ -42,11 +43,11 @@ fn write(
     source: &CStr,
     mode: Option<u32>,
     like: &CStr,
-    new: bool,
+    must_be_new: bool,
 ) -> Result<u64, (&'static str, Errno)> {
     let from = rustix::fs::open(source, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())
         .map_err(|error| ("open source", error))?;
-    let model = rustix::fs::statat(rustix::fs::CWD, like, AtFlags::empty()).ok();
+    let reference = rustix::fs::statat(rustix::fs::CWD, like, AtFlags::empty()).ok();
     // The temporary name starts with a dot, so that the kubelet ignores it.
     let mut temporary =
         Path::new(files::parent(path.to_bytes())).map_err(|error| ("path", error))?;
@@ -55,7 +56,7 @@ fn write(
     let name = name
         .iter()
         .rposition(|byte| *byte == b'/')
-        .and_then(|at| name.get(at + 1..))
+        .and_then(|slash| name.get(slash + 1..))
         .unwrap_or(name);
     temporary.append(name).map_err(|error| ("path", error))?;
     temporary
@@ -70,19 +71,19 @@ fn write(
     .map_err(|error| ("create", error))?;
     let finished = (|| {
         let bytes = files::copy_bytes(&from, &file).map_err(|error| ("write", error))?;
-        if let Some(model) = &model {
+        if let Some(reference) = &reference {
             rustix::fs::fchown(
                 &file,
-                Some(rustix::fs::Uid::from_raw(model.st_uid)),
-                Some(rustix::fs::Gid::from_raw(model.st_gid)),
+                Some(rustix::fs::Uid::from_raw(reference.st_uid)),
+                Some(rustix::fs::Gid::from_raw(reference.st_gid)),
             )
             .map_err(|error| ("chown", error))?;
         }
-        let mode = mode.or_else(|| model.as_ref().map(|model| model.st_mode & 0o7777));
+        let mode = mode.or_else(|| reference.as_ref().map(|reference| reference.st_mode & 0o7777));
         rustix::fs::fchmod(&file, Mode::from_raw_mode(mode.unwrap_or(0o600)))
             .map_err(|error| ("chmod", error))?;
         rustix::fs::fsync(&file).map_err(|error| ("fsync", error))?;
-        if new {
+        if must_be_new {
             files::rename_no_replace(temporary.as_c_str(), path)
                 .map_err(|error| ("rename", error))?;
         } else {

@@ -16,7 +16,7 @@ struct TrackedContainer {
     engine: Engine,
     name: String,
     /// Whether the create request has returned. If not, the container may still appear.
-    answered: bool,
+    has_create_returned: bool,
 }
 
 thread_local! {
@@ -30,27 +30,27 @@ pub fn track(engine: &Engine, name: &str) {
         tracked.push(TrackedContainer {
             engine: engine.clone(),
             name: name.to_owned(),
-            answered: false,
+            has_create_returned: false,
         });
     });
 }
 
 pub fn mark_created(name: &str) {
     TRACKED.with_borrow_mut(|tracked| {
-        for one in tracked.iter_mut().filter(|one| one.name == name) {
-            one.answered = true;
+        for container in tracked.iter_mut().filter(|container| container.name == name) {
+            container.has_create_returned = true;
         }
     });
 }
 
 pub fn is_tracked(name: &str) -> bool {
-    TRACKED.with_borrow(|tracked| tracked.iter().any(|one| one.name == name))
+    TRACKED.with_borrow(|tracked| tracked.iter().any(|container| container.name == name))
 }
 
 /// Kills and removes a container, and stops tracking it.
 pub async fn remove(engine: &Engine, name: &str) -> Result<(), EngineError> {
     remove_and_wait(engine, name).await?;
-    TRACKED.with_borrow_mut(|tracked| tracked.retain(|one| one.name != name));
+    TRACKED.with_borrow_mut(|tracked| tracked.retain(|container| container.name != name));
     Ok(())
 }
 
@@ -76,15 +76,15 @@ pub async fn remove_and_wait(engine: &Engine, container: &str) -> Result<(), Eng
 /// container that could not be removed, with the error.
 pub async fn remove_all() -> Vec<(String, EngineError)> {
     let tracked = TRACKED.take();
-    if tracked.iter().any(|one| !one.answered) {
+    if tracked.iter().any(|container| !container.has_create_returned) {
         // The engine may still be creating a container.
         tokio::time::sleep(CREATE_WAIT).await;
     }
     let mut failed = Vec::new();
-    for one in tracked {
-        if let Err(error) = remove_and_wait(&one.engine, &one.name).await {
-            let what = format!("container \"{}\" on {}", one.name, one.engine.host());
-            failed.push((what, error));
+    for container in tracked {
+        if let Err(error) = remove_and_wait(&container.engine, &container.name).await {
+            let description = format!("container \"{}\" on {}", container.name, container.engine.host());
+            failed.push((description, error));
         }
     }
     failed

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The names and the label of the containers in which the node helper runs.
+
 /// The label on every helper container. Its value is the run ID.
 pub const LABEL: &str = "io.kubectl-etcd.run";
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Implements [`HelperRunner`] with temporary Docker containers that mount the member's data.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ use crate::transport::machine::{DEADLINE, REQUEST_AGENT};
 use crate::transport::{Connections, HelperRunner, MachineRunner};
 
 /// The path of the helper binary in its container.
-const PROGRAM: &str = "/.kubectl-etcd-helper";
+const HELPER_PATH: &str = "/.kubectl-etcd-helper";
 /// How often the lock holder's log is polled, and the pause between two polls.
 const HOLDER_POLLS: u32 = 500;
 const HOLDER_PAUSE: Duration = Duration::from_millis(20);
@@ -52,10 +54,10 @@ impl HelperRunner for DockerRunner<'_> {
         &self.place
     }
 
-    async fn run(&self, words: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         let is_suitable =
             |helper: &HelperContainer| helper.image == self.image && helper.mounts == self.mounts;
-        self.request(is_suitable, async |runner| runner.run(words, content).await)
+        self.request(is_suitable, async |runner| runner.run(args, content).await)
             .await
     }
 
@@ -67,16 +69,16 @@ impl HelperRunner for DockerRunner<'_> {
         .await
     }
 
-    async fn start_lock_holder(&self, words: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let holder = names::holder(self.container);
-        let id = match self.create(&holder, words, Lifetime::UntilRemoved).await {
+        let id = match self.create(&holder, args, Lifetime::UntilRemoved).await {
             // An earlier lock holder has the name. It may be running or have exited.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {
                 if self.has_lock_holder().await? {
                     return Ok(Vec::new());
                 }
                 self.stop_lock_holder().await?;
-                self.create(&holder, words, Lifetime::UntilRemoved).await?
+                self.create(&holder, args, Lifetime::UntilRemoved).await?
             }
             created => created?,
         };
@@ -158,7 +160,7 @@ impl DockerRunner<'_> {
 
     async fn start_agent(
         &self,
-        words: &[&str],
+        args: &[&str],
     ) -> Result<(HelperContainer, Arc<dyn Machine>), NodeError> {
         let helper = HelperContainer {
             name: names::helper(self.container),
@@ -167,7 +169,7 @@ impl DockerRunner<'_> {
         };
         cleanup::track(self.engine, &helper.name);
         let created = self
-            .create(&helper.name, words, Lifetime::UntilDisconnected)
+            .create(&helper.name, args, Lifetime::UntilDisconnected)
             .await;
         cleanup::mark_created(&helper.name);
         let connect = async {
@@ -190,14 +192,14 @@ impl DockerRunner<'_> {
     async fn create(
         &self,
         name: &str,
-        words: &[&str],
+        args: &[&str],
         lifetime: Lifetime,
     ) -> Result<String, NodeError> {
         let is_attached = lifetime == Lifetime::UntilDisconnected;
         let request = json!({
             "Image": &self.image,
-            "Entrypoint": [PROGRAM],
-            "Cmd": words,
+            "Entrypoint": [HELPER_PATH],
+            "Cmd": args,
             "User": "0",
             "WorkingDir": "/",
             "NetworkDisabled": true,
@@ -219,14 +221,14 @@ impl DockerRunner<'_> {
             },
         });
         let created = self.engine.create_container(Some(name), &request).await?;
-        let put = match archive(&self.program) {
+        let uploaded = match tar_with_helper(&self.program) {
             Ok(tar) => self.engine.put_archive(&created.id, "/", tar).await,
             Err(error) => {
                 let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
                 return Err(self.unexpected(error));
             }
         };
-        if let Err(error) = put {
+        if let Err(error) = uploaded {
             let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
             return Err(error.into());
         }
@@ -241,12 +243,12 @@ impl DockerRunner<'_> {
     }
 }
 
-fn archive(program: &[u8]) -> std::io::Result<Bytes> {
+fn tar_with_helper(program: &[u8]) -> std::io::Result<Bytes> {
     let mut tar = tar::Builder::new(Vec::new());
     let mut header = tar::Header::new_gnu();
     header.set_size(program.len() as u64);
     header.set_mode(0o755);
     header.set_cksum();
-    tar.append_data(&mut header, PROGRAM.trim_start_matches('/'), program)?;
+    tar.append_data(&mut header, HELPER_PATH.trim_start_matches('/'), program)?;
     Ok(tar.into_inner()?.into())
 }
