@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The command line of `docker-inspect-run`. Doc comments in this file are its help text.
 
 use std::path::PathBuf;
 
@@ -40,16 +41,16 @@ pub struct Cli {
     pub input: Input,
 
     #[command(flatten)]
-    pub output: Output,
+    pub output: OutputArgs,
 
     #[command(flatten)]
     pub printer: PrinterArgs,
 
     #[command(flatten)]
-    pub change: Change,
+    pub change: ChangeArgs,
 
     #[command(flatten)]
-    pub act: Act,
+    pub act: ActionArgs,
 
     #[command(flatten)]
     pub engine: EngineArgs,
@@ -91,7 +92,7 @@ pub struct Input {
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Output")]
-pub struct Output {
+pub struct OutputArgs {
     /// Output format
     #[arg(short, long, value_enum, default_value_t = Format::Shell)]
     pub output: Format,
@@ -135,7 +136,7 @@ pub enum Format {
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Changes")]
-pub struct Change {
+pub struct ChangeArgs {
     /// Set an argument: --NAME=VALUE, --NAME VALUE or ETCD_NAME=VALUE in the environment
     #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true)]
     pub set_arg: Vec<String>,
@@ -165,7 +166,7 @@ pub struct Change {
     pub name: Option<String>,
 }
 
-impl Change {
+impl ChangeArgs {
     pub fn changes(&self) -> Result<Changes, ShownError> {
         let pairs = |list: &[String]| {
             list.iter()
@@ -189,7 +190,7 @@ impl Change {
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Compare and re-create")]
-pub struct Act {
+pub struct ActionArgs {
     /// Compare with container OTHER, or with the result of the printed command; secrets are masked
     #[arg(long, value_name = "OTHER", num_args = 0..=1)]
     pub diff: Option<Option<String>>,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The confirmation prompt that precedes a change to containers.
 
 use std::io::{BufRead as _, IsTerminal as _};
 

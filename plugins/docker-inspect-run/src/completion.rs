@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Shell completion of container names and Docker contexts.
 
 use std::ffi::OsString;
 
@@ -86,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_engine_is_found_in_a_line_that_is_not_right_yet() {
+    fn engine_flags_are_parsed_from_an_incomplete_command_line() {
         for line in [
             "-H unix:///x ",
             "--host=unix:///x --start ",

@@ -21,7 +21,7 @@ pub fn acquire(engine: &str, container: &str) -> Result<ContainerLock, ShownErro
         use std::os::unix::net::{SocketAddr, UnixListener};
         // An abstract socket name is shared by all users and leaves no file behind.
         let name = format!("docker-inspect-run/{:016x}", hash(&(engine, container)));
-        match SocketAddr::from_abstract_name(name).and_then(|it| UnixListener::bind_addr(&it)) {
+        match SocketAddr::from_abstract_name(name).and_then(|address| UnixListener::bind_addr(&address)) {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(
                 ShownError::refused(format!("another run is in progress for \"{container}\""))
                     .hinted("wait for it to finish, then run this command again"),
@@ -45,9 +45,9 @@ pub fn this_machine() -> String {
     format!("{:08x}", hash(&(id.trim(), machine_name())) & 0xffff_ffff)
 }
 
-fn hash(what: &impl std::hash::Hash) -> u64 {
+fn hash(value: &impl std::hash::Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
-    what.hash(&mut hasher);
+    value.hash(&mut hasher);
     hasher.finish()
 }
 
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_one_run_has_a_container() {
+    fn a_container_can_be_locked_only_once() {
         let name = format!("test-{}", std::process::id());
         let first = acquire("engine", &name);
         assert!(first.is_ok());
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_is_eight_digits() {
+    fn the_machine_id_is_eight_stable_hex_digits() {
         let machine = this_machine();
         assert_eq!(machine.len(), 8);
         assert_eq!(machine, this_machine());

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Implements `--diff`.
 
 use base::error::ShownError;
 use cli::output::Printer;
@@ -32,7 +33,7 @@ pub async fn show(
             let right = gather::diff_target(cli, &left, other).await?;
             diff(&prepared.source, &right)
                 .into_iter()
-                .map(|one| one.line)
+                .map(|difference| difference.line)
                 .collect()
         }
         None => prepared.differences_from(&left, cli.output.fresh_volumes),

@@ -28,30 +28,30 @@ pub async fn recover_interrupted_run(
     let mut keeps_new_container = false;
     let is_remote = leftover_containers
         .iter()
-        .any(|one| one.origin().1 != container_lock::this_machine());
-    let time = first.origin().0;
+        .any(|leftover| leftover.origin().1 != container_lock::this_machine());
+    let started_at = first.origin().0;
     if is_remote {
-        require_take_over(name, time, cli)?;
+        require_take_over(name, started_at, cli)?;
     }
-    let place = if is_remote { " on another machine" } else { "" };
-    let run = format!("an earlier run for \"{name}\", started at {time}{place}, did not finish");
+    let machine_suffix = if is_remote { " on another machine" } else { "" };
+    let run_description = format!("an earlier run for \"{name}\", started at {started_at}{machine_suffix}, did not finish");
     let mut question = is_remote.then_some("Has the run on the other machine stopped?");
     match first {
         Leftover::Unused(_) => {
             refuse_last_copy(engine, name, &leftover_containers).await?;
             printer.note(&format!(
-                "{run}: removing the container that it created and never started"
+                "{run_description}: removing the container that it created and never started"
             ));
         }
         Leftover::InFlight(old) => match resolution(engine, old).await? {
             Resolution::RollBack => {
-                printer.note(&format!("{run}: the old container will be restored first"));
+                printer.note(&format!("{run_description}: the old container will be restored first"));
                 question = Some("Restore it?");
             }
             Resolution::Complete => {
                 keeps_new_container = true;
                 printer.note(&format!(
-                    "{run}, and the current container is left running; the old one is stopped and kept as \"{}\"",
+                    "{run_description}, and the current container is left running; the old one is stopped and kept as \"{}\"",
                     kept_name(&old.name, &old.time)
                 ));
             }
@@ -66,12 +66,12 @@ pub async fn recover_interrupted_run(
 
 /// Refuses if the run began on another machine, because only the user knows whether it has ended. On
 /// this machine, the lock proves that it has.
-fn require_take_over(name: &str, time: &str, cli: &Cli) -> Result<(), ShownError> {
+fn require_take_over(name: &str, started_at: &str, cli: &Cli) -> Result<(), ShownError> {
     if !cli.act.yes || cli.act.take_over {
         return Ok(());
     }
     Err(ShownError::refused(format!(
-        "a run for \"{name}\" that began at {time} on another machine may still be in progress"
+        "a run for \"{name}\" that began at {started_at} on another machine may still be in progress"
     ))
     .hinted(
         "if you are sure that it has stopped, add `--take-over`, or omit `--yes` to confirm interactively",

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Maps errors to exit codes.
 
 use std::process::ExitCode;
 

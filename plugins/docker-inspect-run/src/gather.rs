@@ -14,8 +14,8 @@ use crate::args::{Cli, EngineArgs, Input};
 
 /// Returns the engine that the flags and the environment select.
 pub fn engine(args: &EngineArgs) -> Result<Engine, ShownError> {
-    let found = resolve(&args.options(), &Environment::from_process())?;
-    Ok(Engine::new(&found.endpoint)?)
+    let resolved = resolve(&args.options(), &Environment::from_process())?;
+    Ok(Engine::new(&resolved.endpoint)?)
 }
 
 /// Reads the inspect data of the requested containers.
@@ -69,14 +69,14 @@ fn read_saved(input: &Input) -> Result<Vec<Source>, ShownError> {
         .filter(|name| *name != "-")
         .collect();
     for name in &names {
-        if !sources.iter().any(|one| one.is_named(name)) {
+        if !sources.iter().any(|candidate| candidate.is_named(name)) {
             return Err(ShownError::unknown(format!(
                 "{origin} has no container \"{name}\""
             )));
         }
     }
     if !names.is_empty() {
-        sources.retain(|one| names.iter().any(|name| one.is_named(name)));
+        sources.retain(|candidate| names.iter().any(|name| candidate.is_named(name)));
     }
     if input.image_file.is_some() && sources.iter().all(|source| source.image.is_none()) {
         return Err(ShownError::failed(format!(
@@ -107,6 +107,7 @@ fn is_stdin(file: &Path) -> bool {
     file == Path::new("-")
 }
 
+/// Names the input in messages: `stdin` or the quoted path.
 fn origin(file: &Path) -> String {
     if is_stdin(file) {
         "stdin".to_owned()

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Implements `install-plugin`, which makes this binary available as `docker inspectrun`.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -22,7 +23,7 @@ pub fn install(
         (None, Some(config)) => config.join("cli-plugins"),
         (None, None) => default_dir()?,
     };
-    let failed = |path: &Path, error: std::io::Error| {
+    let create_error = |path: &Path, error: std::io::Error| {
         ShownError::failed(format!("cannot create \"{}\"", path.display()))
             .caused_by(error)
             .hinted(
@@ -35,14 +36,14 @@ pub fn install(
         .map_err(|error| {
             ShownError::failed("cannot find the path of this binary").caused_by(error)
         })?;
-    std::fs::create_dir_all(&dir).map_err(|error| failed(&dir, error))?;
+    std::fs::create_dir_all(&dir).map_err(|error| create_error(&dir, error))?;
     let link = dir.join(format!(
         "docker-{PLUGIN_NAME}{}",
         std::env::consts::EXE_SUFFIX
     ));
-    if let Ok(found) = std::fs::symlink_metadata(&link) {
+    if let Ok(existing) = std::fs::symlink_metadata(&link) {
         let is_this_binary = link.canonicalize().is_ok_and(|real| real == program);
-        if is_this_binary && !found.is_symlink() {
+        if is_this_binary && !existing.is_symlink() {
             printer.note(&format!("\"{}\" is already this binary", link.display()));
             return Ok(());
         }
@@ -56,7 +57,7 @@ pub fn install(
         }
     }
     let program = stable_link_target(&program, &link, std::env::var_os("PATH").as_deref());
-    link_program(&program, &link).map_err(|error| failed(&link, error))?;
+    link_program(&program, &link).map_err(|error| create_error(&link, error))?;
     printer.data(&format!("docker {PLUGIN_NAME}: {}", link.display()));
     Ok(())
 }
@@ -69,14 +70,14 @@ fn is_this_plugin(plugin: &Path) -> bool {
 
 /// Chooses a link target that survives upgrades. krew and other package managers delete each version's
 /// directory, but keep a link on PATH to the newest version.
-fn stable_link_target(program: &Path, link: &Path, path: Option<&OsStr>) -> PathBuf {
-    let links_to_program = |found: &PathBuf| {
-        found.is_absolute()
-            && found != link
-            && found.is_symlink()
-            && found.canonicalize().is_ok_and(|real| real == program)
+fn stable_link_target(program: &Path, link: &Path, search_path: Option<&OsStr>) -> PathBuf {
+    let links_to_program = |candidate: &PathBuf| {
+        candidate.is_absolute()
+            && candidate != link
+            && candidate.is_symlink()
+            && candidate.canonicalize().is_ok_and(|real| real == program)
     };
-    let folders = path.into_iter().flat_map(std::env::split_paths);
+    let folders = search_path.into_iter().flat_map(std::env::split_paths);
     folders
         .flat_map(|folder| {
             [NAMES.file, KUBECTL_FILE]
@@ -102,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_tools_plugin_of_that_name_stays() -> std::io::Result<()> {
+    fn an_unrelated_plugin_with_the_same_name_is_not_replaced() -> std::io::Result<()> {
         let dir = tempfile::tempdir()?;
         let printer = Printer::new(true, true);
         let link = dir.path().join("docker-inspectrun");
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_on_the_path_outlives_the_version_it_leads_to() -> std::io::Result<()> {
+    fn a_symlink_on_path_is_preferred_to_the_versioned_binary() -> std::io::Result<()> {
         let dir = tempfile::tempdir()?;
         let dir = dir.path().canonicalize()?;
         let [bin, store, plugins] = ["bin", "store/v1", "plugins"].map(|name| dir.join(name));
@@ -138,15 +139,15 @@ mod tests {
         std::fs::write(&program, "")?;
         let link = plugins.join("docker-inspectrun");
         let path = std::env::join_paths([&store, &plugins, &bin]).unwrap_or_default();
-        let found = || stable_link_target(&program, &link, Some(&path));
-        // The file itself on PATH is no link.
-        assert_eq!(found(), program);
-        let of_krew = bin.join(KUBECTL_FILE);
-        symlink("/no/such/file", &of_krew)?;
-        assert_eq!(found(), program);
-        std::fs::remove_file(&of_krew)?;
-        symlink(&program, &of_krew)?;
-        assert_eq!(found(), of_krew);
+        let link_target = || stable_link_target(&program, &link, Some(&path));
+        // The binary's directory is on PATH, but only a symlink counts.
+        assert_eq!(link_target(), program);
+        let krew_link = bin.join(KUBECTL_FILE);
+        symlink("/no/such/file", &krew_link)?;
+        assert_eq!(link_target(), program);
+        std::fs::remove_file(&krew_link)?;
+        symlink(&program, &krew_link)?;
+        assert_eq!(link_target(), krew_link);
         assert_eq!(stable_link_target(&program, &link, None), program);
         Ok(())
     }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! A cache of container names on disk, for shell completion.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::Write as _;
@@ -18,10 +19,10 @@ impl NameCache {
     pub fn of(engine: &str) -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
         let folder = etcetera::BaseStrategy::cache_dir(&base).join("docker-inspect-run/containers");
-        Some(Self::at(&folder, engine))
+        Some(Self::in_directory(&folder, engine))
     }
 
-    fn at(folder: &Path, engine: &str) -> Self {
+    fn in_directory(folder: &Path, engine: &str) -> Self {
         let mut hasher = DefaultHasher::new();
         engine.hash(&mut hasher);
         let file = folder.join(format!("{:016x}.json", hasher.finish()));
@@ -56,10 +57,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_engine_has_its_names() -> std::io::Result<()> {
+    fn each_engine_has_a_separate_cache() -> std::io::Result<()> {
         let dir = tempfile::tempdir()?;
         let folder = dir.path().join("new");
-        let [one, other] = ["unix:///a", "unix:///b"].map(|host| NameCache::at(&folder, host));
+        let [one, other] = ["unix:///a", "unix:///b"].map(|host| NameCache::in_directory(&folder, host));
         assert_eq!(one.load(), []);
         let names = [("web".to_owned(), "nginx".to_owned())];
         one.save(&names)?;

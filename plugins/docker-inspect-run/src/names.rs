@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The names of this program as a standalone binary, a docker plugin and a kubectl plugin.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -35,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_way_of_calling_has_its_name() {
+    fn the_invoked_name_depends_on_the_file_name() {
         let cases = [
             (
                 "/root/.docker/cli-plugins/docker-inspectrun",

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Predicts how `--image` changes the settings that a container inherits from its image.
 
 use base::error::ShownError;
 use cli::output::Printer;
@@ -29,7 +30,7 @@ pub async fn apply(
     let predicted = with_image(&prepared.source, &prepared.request, &image);
     let mut differences = diff(&prepared.source, &predicted);
     // The user asked for these differences.
-    differences.retain(|one| !matches!(one.field.as_str(), "Image" | "Config.Image"));
+    differences.retain(|difference| !matches!(difference.field.as_str(), "Image" | "Config.Image"));
     prepared.source = predicted;
     Ok(differences)
 }

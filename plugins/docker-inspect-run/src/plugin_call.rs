@@ -27,6 +27,7 @@ const OPTIONS_WITH_VALUE: [&str; 9] = [
     "--tlscert",
 ];
 
+/// The purpose for which this program was invoked.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Call {
     /// `docker-cli-plugin-metadata`.
@@ -111,8 +112,8 @@ pub fn metadata() -> String {
 }
 
 /// Whether the metadata belongs to any version of this plugin.
-pub fn is_own_metadata(answer: &[u8]) -> bool {
-    serde_json::from_slice(answer).is_ok_and(|answer: serde_json::Value| answer["Vendor"] == VENDOR)
+pub fn is_own_metadata(response: &[u8]) -> bool {
+    serde_json::from_slice(response).is_ok_and(|response: serde_json::Value| response["Vendor"] == VENDOR)
 }
 
 #[cfg(test)]
@@ -120,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_earlier_version_is_known_by_its_answer() {
+    fn this_plugin_is_recognised_by_its_vendor() {
         assert!(is_own_metadata(metadata().as_bytes()));
         for other in ["", "theirs", r#"{"SchemaVersion":"0.1.0","Vendor":"x"}"#] {
             assert!(!is_own_metadata(other.as_bytes()), "{other}");
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn dockers_way_of_calling_is_understood() {
+    fn invocations_by_the_docker_cli_are_parsed() {
         let plugin = "/x/docker-inspectrun";
         assert_eq!(
             call(&[plugin, "docker-cli-plugin-metadata"]),

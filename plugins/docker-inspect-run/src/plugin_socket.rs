@@ -18,7 +18,7 @@ pub struct PluginSocket(UnixStream);
 pub fn connect() -> Option<PluginSocket> {
     let address = std::env::var(SOCKET_VARIABLE)
         .ok()
-        .filter(|it| !it.is_empty())?;
+        .filter(|value| !value.is_empty())?;
     let stream = open(&address).ok()?;
     stream.set_nonblocking(true).ok()?;
     UnixStream::from_std(stream).ok().map(PluginSocket)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The default action: prints the command that creates each container.
 
 use base::error::ShownError;
 use base::terminal::{visible, visible_json};
@@ -10,9 +11,11 @@ use containers::inspect::{
 
 use crate::args::{Cli, Format};
 
+/// Prints the containers in the requested format, and warns about each loss, which is a setting
+/// that the format cannot express. With `--strict`, a loss that affects the container is an error.
 pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), ShownError> {
     let changes = cli.change.changes()?;
-    let many = cli.input.all || sources.len() != 1;
+    let is_list = cli.input.all || sources.len() != 1;
     let mut texts = Vec::new();
     let mut losses: Vec<(String, Loss)> = Vec::new();
     let mut requests = Vec::new();
@@ -23,7 +26,7 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
             changed,
             ..
         } = match prepare(source, &changes, cli.output.fresh_volumes) {
-            Err(error @ InspectError::NoImage { .. }) if many && !cli.output.strict => {
+            Err(error @ InspectError::NoImage { .. }) if is_list && !cli.output.strict => {
                 printer.warning(&format!("{error}; it is skipped"));
                 continue;
             }
@@ -42,6 +45,7 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
         }
         let mut spec = run_spec(&request, &engine);
         spec.redacted = cli.output.redact;
+        // From API 1.44, a create request can name several networks. Saved output has no version.
         let all_networks = engine.api.is_none() || engine.supports_api(1, 44);
         let text = render(cli, &request, all_networks, &mut spec);
         losses.extend(spec.losses.into_iter().map(|loss| (name.clone(), loss)));
@@ -54,19 +58,19 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
                 .map(|(_, engine)| engine.clone())
                 .unwrap_or_default();
             let requests: Vec<Request> = requests.into_iter().map(|(request, _)| request).collect();
-            let (text, lost) = compose(&requests, &engine, cli.output.redact);
-            losses.extend(lost.into_iter().map(|loss| ("compose".to_owned(), loss)));
+            let (text, compose_losses) = compose(&requests, &engine, cli.output.redact);
+            losses.extend(compose_losses.into_iter().map(|loss| ("compose".to_owned(), loss)));
             text
         }
         Format::Shell => texts.join(if cli.output.oneline { "\n" } else { "\n\n" }),
-        Format::Argv | Format::Json if many => format!("[\n{}\n]", texts.join(",\n")),
+        Format::Argv | Format::Json if is_list => format!("[\n{}\n]", texts.join(",\n")),
         Format::Argv | Format::Json => texts.concat(),
     };
-    let serious = losses.iter().filter(|(_, loss)| !loss.harmless).count();
+    let serious_losses = losses.iter().filter(|(_, loss)| !loss.harmless).count();
     print_losses(&losses, printer);
-    if cli.output.strict && serious > 0 {
+    if cli.output.strict && serious_losses > 0 {
         return Err(ShownError::failed(format!(
-            "the command cannot express {serious} of the container's fields (listed above)"
+            "the command cannot express {serious_losses} of the container's fields (listed above)"
         ))
         .hinted("omit `--strict` to print it anyway"));
     }
@@ -76,6 +80,7 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
     Ok(())
 }
 
+/// Renders one container in any format except Compose, and updates `spec.losses` for that format.
 fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) -> String {
     let verb = if cli.output.create {
         Verb::Create
@@ -91,7 +96,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
             // The JSON request also holds the settings that a command cannot express.
             spec.losses.clone_from(&request.losses);
             let others = request.endpoints.iter().skip(1);
-            let others: Vec<&str> = others.map(|one| one.network.as_str()).collect();
+            let others: Vec<&str> = others.map(|endpoint| endpoint.network.as_str()).collect();
             if !all_networks && !others.is_empty() {
                 spec.losses.push(Loss {
                     field: "NetworkSettings.Networks".to_owned(),

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Implements `--recreate`: the checks, messages and prompt around [`containers::recreate`].
 
 use std::time::Duration;
 
@@ -23,8 +24,8 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         return Err(ShownError::usage("--recreate needs exactly one container"));
     };
     if container == "-" {
-        let what = "--recreate cannot be used with saved inspect output";
-        return Err(ShownError::usage(what));
+        let message = "--recreate cannot be used with saved inspect output";
+        return Err(ShownError::usage(message));
     }
     let changes = cli.change.changes()?;
     let engine = gather::engine(&cli.engine)?;
@@ -49,8 +50,8 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         printer.data(&format!("container/{name} recreated"));
         return Ok(());
     }
-    let found = engine.inspect_named(&name).await?;
-    let source = Source::fetch(&engine, text(&found, "Id")).await?;
+    let inspected = engine.inspect_named(&name).await?;
+    let source = Source::fetch(&engine, text(&inspected, "Id")).await?;
     if let Some(warning) = check_owner(&source.container, cli.act.remove_old)? {
         printer.warning(&visible(&warning));
     }
@@ -68,13 +69,13 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if !cli.act.yes {
         ask::confirm(&format!("Re-create \"{}\"?", plan.name), printer, &stop).await?;
     }
-    let done = recreate_container(&engine, &plan, &|step| steps.next(step), &stop).await;
+    let outcome = recreate_container(&engine, &plan, &|step| steps.next(step), &stop).await;
     steps.done();
-    let done = done?;
-    for warning in &done.warnings {
+    let outcome = outcome?;
+    for warning in &outcome.warnings {
         printer.warning(&visible(warning));
     }
-    match &done.old {
+    match &outcome.old {
         Some(old) => {
             printer.note(&format!(
                 "the old container is stopped and kept as \"{old}\"; remove it with `docker rm {old}`"
@@ -129,17 +130,18 @@ async fn build_plan(
     Ok(plan)
 }
 
+/// Refuses if other containers depend on this one, unless `--allow-references` is set.
 async fn refuse_references(
     engine: &Engine,
     source: &Source,
     cli: &Cli,
     printer: Printer,
 ) -> Result<(), ShownError> {
-    let found = dependents(engine, source).await?;
-    if found.is_empty() {
+    let dependent_containers = dependents(engine, source).await?;
+    if dependent_containers.is_empty() {
         return Ok(());
     }
-    let list = found.join(", ");
+    let list = dependent_containers.join(", ");
     if cli.act.allow_references {
         printer.warning(&format!(
             "these refer to the old container and must be re-created too: {list}"
@@ -212,12 +214,12 @@ fn print_plan(plan: &Plan, printer: Printer) {
         );
     }
     for volume in &plan.request.anonymous_volumes {
-        let what = if plan.fresh_volumes {
+        let volume_action = if plan.fresh_volumes {
             "gets a new, empty volume"
         } else {
             "keeps its volume"
         };
-        printer.note(&format!("{} {what}", volume.destination));
+        printer.note(&format!("{} {volume_action}", volume.destination));
     }
     if plan.auto_removed.is_some() {
         printer.note(
@@ -233,7 +235,7 @@ mod tests {
     use super::engine_identity;
 
     #[test]
-    fn two_runs_name_one_engine_alike() {
+    fn an_engine_is_identified_by_its_stable_id_or_else_its_address() {
         let docker = json!({ "ID": "ABCD", "Name": "n1" });
         assert_eq!(engine_identity(&docker, "unix:///a"), "ABCD");
         let podman = json!({ "ID": "made up", "BuildahVersion": "1.28" });

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Implements `--remove-old` as a separate action.
 
 use base::error::ShownError;
 use cli::output::{Printer, Steps};
@@ -61,19 +62,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_not_be_done_is_seen() {
-        let more = |words: &[&str]| {
+    fn flags_that_would_be_ignored_are_detected() {
+        let has_unrelated = |words: &[&str]| {
             let words = [&["x", "--remove-old", "web"], words].concat();
-            has_unrelated_flags(&Cli::parse_from(words)).is_ok_and(|more| more)
+            has_unrelated_flags(&Cli::parse_from(words)).is_ok_and(|has_unrelated| has_unrelated)
         };
-        assert!(!more(&[]) && !more(&["--yes", "--quiet"]));
+        assert!(!has_unrelated(&[]) && !has_unrelated(&["--yes", "--quiet"]));
         for words in [
             &["--diff", "other"][..],
             &["--set-arg", "a=b"],
             &["-o", "json"],
             &["--name", "new"],
         ] {
-            assert!(more(words), "{words:?}");
+            assert!(has_unrelated(words), "{words:?}");
         }
     }
 }

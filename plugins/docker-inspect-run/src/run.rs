@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The entry point: parses the command line and dispatches to the requested action.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -47,8 +48,8 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
         }
     };
     let printer = Printer::new(cli.output.quiet, cli.printer.plain);
-    let done = runtime().and_then(|runtime| runtime.block_on(dispatch(&cli, printer)));
-    match done {
+    let result = runtime().and_then(|runtime| runtime.block_on(dispatch(&cli, printer)));
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             printer.error(&error);
@@ -89,8 +90,8 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
 
 /// Returns the arguments if the binary was invoked as kubectl's completion helper.
 fn completion_words(argv: &[OsString]) -> Option<Vec<OsString>> {
-    let by_name = argv.get(..1)?;
-    cli::completion::requested_words(by_name)?;
+    let program_only = argv.get(..1)?;
+    cli::completion::requested_words(program_only)?;
     cli::completion::requested_words(argv)
 }
 

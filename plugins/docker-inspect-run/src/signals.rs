@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Turns termination signals into the cancellation of a re-creation.
 
 use cli::output::Steps;
 use containers::recreate::Cancellation;
@@ -12,16 +13,16 @@ pub fn stop_on_signal(steps: Steps) -> Cancellation {
     let (sender, stop) = Cancellation::new();
     tokio::spawn(async move {
         let mut signals = Signals::new();
-        let mut first = true;
+        let mut is_first_signal = true;
         loop {
             signals.next().await;
-            let text = if first {
+            let text = if is_first_signal {
                 "stopping: the old container will be restored after this step"
             } else {
                 "still restoring the old container"
             };
             steps.note(text);
-            first = false;
+            is_first_signal = false;
             // The receiver is gone once the work is done.
             let _ = sender.send(true);
         }
@@ -31,7 +32,7 @@ pub fn stop_on_signal(steps: Steps) -> Cancellation {
 
 #[cfg(unix)]
 struct Signals {
-    all: Vec<tokio::signal::unix::Signal>,
+    listeners: Vec<tokio::signal::unix::Signal>,
     docker: Option<plugin_socket::PluginSocket>,
 }
 
@@ -45,7 +46,7 @@ impl Signals {
             SignalKind::hangup(),
         ];
         Self {
-            all: kinds
+            listeners: kinds
                 .into_iter()
                 .filter_map(|kind| signal(kind).ok())
                 .collect(),
@@ -57,9 +58,9 @@ impl Signals {
     async fn next(&mut self) {
         std::future::poll_fn(|context| {
             let has_signal = self
-                .all
+                .listeners
                 .iter_mut()
-                .any(|one| one.poll_recv(context).is_ready());
+                .any(|listener| listener.poll_recv(context).is_ready());
             let has_docker_exited = self
                 .docker
                 .as_mut()

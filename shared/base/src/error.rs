@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The errors that the programs print, with their causes, hints and exit code classes.
 
 use std::error::Error;
 use std::fmt;
@@ -23,7 +24,7 @@ pub trait Explain: Error {
     /// The class, which determines the exit code.
     fn kind(&self) -> Kind;
 
-    /// What the user can do next, as one sentence, with a command where there is one.
+    /// Returns the user's next step, as one sentence, with a command where there is one.
     fn hint(&self) -> Option<String> {
         None
     }
@@ -86,7 +87,7 @@ impl ShownError {
         self
     }
 
-    /// Adds what to do next.
+    /// Adds a hint that tells the user what to do next.
     #[must_use]
     pub fn hinted(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());
@@ -133,15 +134,15 @@ impl ShownError {
 impl<E: Explain> From<E> for ShownError {
     fn from(error: E) -> Self {
         let mut causes = Vec::new();
-        let mut last = error.to_string();
+        let mut outer_message = error.to_string();
         let mut source = error.source();
         while let Some(inner) = source {
             let text = inner.to_string();
             // Client crates often repeat the inner message in the outer one.
-            if !last.contains(&text) {
+            if !outer_message.contains(&text) {
                 causes.push(text.clone());
             }
-            last = text;
+            outer_message = text;
             source = inner.source();
         }
         Self {

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Formats times, counts and sizes for people, and detects characters that are unsafe to print.
 
 use jiff::{RoundMode, Timestamp, TimestampRound, Unit};
 
 /// Formats a time in UTC, to the second.
-pub fn human_time(at: Timestamp) -> String {
+pub fn human_time(time: Timestamp) -> String {
     let seconds = TimestampRound::new()
         .smallest(Unit::Second)
         .mode(RoundMode::Trunc);
-    at.round(seconds).unwrap_or(at).to_string()
+    time.round(seconds).unwrap_or(time).to_string()
 }
 
 /// Whether `c` is a control character (C0, DEL, C1), a line or paragraph separator, or changes the
@@ -43,9 +44,9 @@ pub fn human_bytes(bytes: i64) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn times_end_with_the_second() {
-        let at = "2026-12-22T15:16:34.925953566Z".parse().expect("a time");
-        assert_eq!(super::human_time(at), "2026-12-22T15:16:34Z");
+    fn times_are_truncated_to_seconds() {
+        let time = "2026-12-22T15:16:34.925953566Z".parse().expect("a time");
+        assert_eq!(super::human_time(time), "2026-12-22T15:16:34Z");
     }
 
     #[test]

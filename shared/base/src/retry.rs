@@ -11,30 +11,30 @@ pub const PAUSE: Duration = Duration::from_millis(250);
 /// failures therefore do not shorten the period, and attempts that time out still get repeated.
 #[derive(Debug)]
 pub struct Retry {
-    attempts: u32,
-    until: Instant,
+    guaranteed_attempts: u32,
+    deadline: Instant,
 }
 
 impl Retry {
     pub fn for_seconds(seconds: u32) -> Self {
-        Self::since(Instant::now(), seconds)
+        Self::starting_at(Instant::now(), seconds)
     }
 
-    fn since(now: Instant, seconds: u32) -> Self {
+    fn starting_at(now: Instant, seconds: u32) -> Self {
         Self {
-            attempts: seconds / 5,
-            until: now + Duration::from_secs(seconds.into()),
+            guaranteed_attempts: seconds / 5,
+            deadline: now + Duration::from_secs(seconds.into()),
         }
     }
 
     /// Whether another attempt is allowed. Each call counts as one.
     pub fn again(&mut self) -> bool {
-        self.again_at(Instant::now())
+        self.next_attempt_at(Instant::now())
     }
 
-    fn again_at(&mut self, now: Instant) -> bool {
-        let is_allowed = self.attempts > 0 || now < self.until;
-        self.attempts = self.attempts.saturating_sub(1);
+    fn next_attempt_at(&mut self, now: Instant) -> bool {
+        let is_allowed = self.guaranteed_attempts > 0 || now < self.deadline;
+        self.guaranteed_attempts = self.guaranteed_attempts.saturating_sub(1);
         is_allowed
     }
 }
@@ -43,13 +43,13 @@ impl Retry {
 mod tests {
     use super::*;
 
-    fn attempts(apart: Duration) -> usize {
+    fn attempts(interval: Duration) -> usize {
         let mut now = Instant::now();
-        let mut retry = Retry::since(now, 15);
+        let mut retry = Retry::starting_at(now, 15);
         let mut attempts = 0;
-        while retry.again_at(now) {
+        while retry.next_attempt_at(now) {
             attempts += 1;
-            now += apart;
+            now += interval;
         }
         attempts
     }

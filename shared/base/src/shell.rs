@@ -12,22 +12,22 @@ use std::fmt::Write as _;
 pub fn quote(word: &str) -> String {
     // Shells leave these placeholders of our own flags alone, so they stay as the user typed them.
     let rest = word.replace("{address}", "").replace("{node}", "");
-    if !word.is_empty() && rest.chars().all(is_plain) && !word.starts_with(['~', '=']) {
+    if !word.is_empty() && rest.chars().all(is_safe_unquoted) && !word.starts_with(['~', '=']) {
         return word.to_owned();
     }
     let mut out = String::with_capacity(word.len() + 2);
-    let mut run = String::new();
-    let mut hidden = false;
+    let mut segment = String::new();
+    let mut uses_printf = false;
     for c in word.chars() {
-        if is_hidden(c) != hidden && !run.is_empty() {
-            push_quoted_run(&mut out, &run, hidden);
-            run.clear();
+        if needs_printf(c) != uses_printf && !segment.is_empty() {
+            push_quoted_segment(&mut out, &segment, uses_printf);
+            segment.clear();
         }
-        hidden = is_hidden(c);
-        run.push(c);
+        uses_printf = needs_printf(c);
+        segment.push(c);
     }
-    if !run.is_empty() || out.is_empty() {
-        push_quoted_run(&mut out, &run, hidden);
+    if !segment.is_empty() || out.is_empty() {
+        push_quoted_segment(&mut out, &segment, uses_printf);
     }
     out
 }
@@ -37,21 +37,22 @@ pub fn join<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
     words.into_iter().map(quote).collect::<Vec<_>>().join(" ")
 }
 
-fn push_quoted_run(out: &mut String, run: &str, hidden: bool) {
-    if hidden {
+/// Appends part of a word, either as octal escapes for `printf` or in single quotes.
+fn push_quoted_segment(out: &mut String, segment: &str, uses_printf: bool) {
+    if uses_printf {
         out.push_str("\"$(printf '");
-        for byte in run.bytes() {
+        for byte in segment.bytes() {
             let _ = write!(out, "\\{byte:03o}");
         }
         out.push_str("')\"");
         return;
     }
     // A single quote is escaped outside the quoted pieces: 'a'\''b'.
-    for (index, piece) in run.split('\'').enumerate() {
+    for (index, piece) in segment.split('\'').enumerate() {
         if index > 0 {
             out.push_str("\\'");
         }
-        if !piece.is_empty() || run.is_empty() {
+        if !piece.is_empty() || segment.is_empty() {
             out.push('\'');
             out.push_str(piece);
             out.push('\'');
@@ -59,12 +60,13 @@ fn push_quoted_run(out: &mut String, run: &str, hidden: bool) {
     }
 }
 
-fn is_plain(c: char) -> bool {
+fn is_safe_unquoted(c: char) -> bool {
     c.is_ascii_alphanumeric()
         || matches!(c, '_' | '-' | '.' | '/' | ':' | '=' | ',' | '+' | '@' | '%')
 }
 
-fn is_hidden(c: char) -> bool {
+/// Whether `c` is a control character other than a newline, is invisible, or sets the direction.
+fn needs_printf(c: char) -> bool {
     (c.is_control() && c != '\n')
         || matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
@@ -77,8 +79,8 @@ mod tests {
 
     use super::*;
 
-    /// What a shell makes of the quoted words, NUL between them.
-    fn through_sh(words: &[String]) -> std::io::Result<Vec<u8>> {
+    /// Quotes the words and returns them as `sh` parses them, each followed by a NUL.
+    fn parsed_by_sh(words: &[String]) -> std::io::Result<Vec<u8>> {
         let line = join(words.iter().map(String::as_str));
         let out = Command::new("sh")
             .arg("-c")
@@ -88,7 +90,7 @@ mod tests {
         Ok(out.stdout)
     }
 
-    fn as_given(words: &[String]) -> Vec<u8> {
+    fn nul_terminated(words: &[String]) -> Vec<u8> {
         words
             .iter()
             .flat_map(|word| word.bytes().chain([0]))
@@ -96,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_words_come_back_as_they_are() -> std::io::Result<()> {
+    fn special_characters_round_trip_through_sh() -> std::io::Result<()> {
         let words: Vec<String> = [
             "",
             "'",
@@ -137,7 +139,7 @@ mod tests {
         ]
         .map(str::to_owned)
         .to_vec();
-        assert_eq!(through_sh(&words)?, as_given(&words));
+        assert_eq!(parsed_by_sh(&words)?, nul_terminated(&words));
         Ok(())
     }
 
@@ -154,7 +156,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
         fn any_words_come_back(words in prop::collection::vec("[^\\x00]{0,12}", 1..20)) {
-            prop_assert_eq!(through_sh(&words)?, as_given(&words));
+            prop_assert_eq!(parsed_by_sh(&words)?, nul_terminated(&words));
         }
     }
 }

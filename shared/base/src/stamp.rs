@@ -20,7 +20,7 @@ pub fn parse_stamp(stamp: &str) -> Option<Timestamp> {
 /// Whether the text has the form of a [`stamp`].
 pub fn is_stamp(text: &str) -> bool {
     text.len() == 16
-        && text.chars().enumerate().all(|(at, c)| match at {
+        && text.chars().enumerate().all(|(index, c)| match index {
             8 => c == 'T',
             15 => c == 'Z',
             _ => c.is_ascii_digit(),

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! A cancellation flag that the tasks of one thread share.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -10,28 +10,28 @@ use crate::human::controls_terminal;
 
 /// Replaces each unsafe character with a numeric escape such as `\u{1b}`.
 pub fn printable(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         if controls_terminal(c) {
-            shown.extend(c.escape_unicode());
+            escaped.extend(c.escape_unicode());
         } else {
-            shown.push(c);
+            escaped.push(c);
         }
     }
-    shown
+    escaped
 }
 
 /// Escapes the unsafe characters in JSON text, without changing its meaning or its line breaks.
 pub fn printable_json(json: &str) -> String {
-    let mut shown = String::with_capacity(json.len());
+    let mut escaped = String::with_capacity(json.len());
     for c in json.chars() {
         if c != '\n' && controls_terminal(c) {
-            let _ = write!(shown, "\\u{:04x}", u32::from(c));
+            let _ = write!(escaped, "\\u{:04x}", u32::from(c));
         } else {
-            shown.push(c);
+            escaped.push(c);
         }
     }
-    shown
+    escaped
 }
 
 /// Like [`printable`], but uses short escapes such as `\n`, and keeps Unicode line separators.
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_steers_a_terminal_is_shown_as_an_escape() {
+    fn control_characters_are_escaped() {
         let text = "a\u{1b}[2J\u{7f}\u{9b}31m\u{202e}\u{2067}\r\n\tü…日";
         assert_eq!(
             printable(text),
@@ -85,10 +85,10 @@ mod tests {
     fn json_keeps_its_meaning() {
         let value = serde_json::json!({ "key": "\u{9b}31m\u{1b}\u{202e}\nü" });
         let json = serde_json::to_string_pretty(&value).unwrap();
-        let shown = printable_json(&json);
-        assert!(!shown.chars().any(|c| c != '\n' && controls_terminal(c)));
+        let escaped = printable_json(&json);
+        assert!(!escaped.chars().any(|c| c != '\n' && controls_terminal(c)));
         assert_eq!(
-            serde_json::from_str::<serde_json::Value>(&shown).unwrap(),
+            serde_json::from_str::<serde_json::Value>(&escaped).unwrap(),
             value
         );
     }

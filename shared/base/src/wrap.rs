@@ -17,17 +17,17 @@ impl Room {
 
     /// Whether a line of this width fits.
     pub fn takes(self, columns: usize) -> bool {
-        self.0.is_none_or(|room| columns <= room)
+        self.0.is_none_or(|max_width| columns <= max_width)
     }
 
     /// Wraps text at spaces to fit beside the indentation. Long words stay whole, because a split path
     /// or address cannot be copied.
     pub fn lines(self, text: &str, indentation: usize) -> Vec<String> {
-        let Some(room) = self.0.map(|room| room.saturating_sub(indentation)) else {
+        let Some(max_width) = self.0.map(|max_width| max_width.saturating_sub(indentation)) else {
             return text.lines().map(str::to_owned).collect();
         };
         text.lines()
-            .flat_map(|line| wrap_line(line, room))
+            .flat_map(|line| wrap_line(line, max_width))
             .collect()
     }
 }
@@ -37,7 +37,7 @@ pub fn one_line(text: &str) -> String {
     text.trim_end().replace(char::is_control, " ")
 }
 
-fn wrap_line(line: &str, room: usize) -> Vec<String> {
+fn wrap_line(line: &str, max_width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut current = String::new();
     let hanging_indent = if line.starts_with("- ") { "  " } else { "" };
@@ -45,7 +45,7 @@ fn wrap_line(line: &str, room: usize) -> Vec<String> {
         let width_with_word = current.chars().count() + 1 + word.chars().count();
         if current.is_empty() {
             current.push_str(word);
-        } else if width_with_word <= room {
+        } else if width_with_word <= max_width {
             current.push(' ');
             current.push_str(word);
         } else {
@@ -64,11 +64,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_is_broken_at_blanks_and_long_words_stay_whole() {
-        let room = Room::of(Some(40));
+    fn text_wraps_at_spaces_and_long_words_are_not_split() {
+        let max_width = Room::of(Some(40));
         let text = "the database refers to one page twice: https://example.org/a/very/long/address/of/a/page ends";
         assert_eq!(
-            room.lines(text, 10),
+            max_width.lines(text, 10),
             [
                 "the database refers to one",
                 "page twice:",
@@ -76,7 +76,7 @@ mod tests {
                 "ends"
             ]
         );
-        assert_eq!(room.lines("one\ntwo", 0), ["one", "two"]);
+        assert_eq!(max_width.lines("one\ntwo", 0), ["one", "two"]);
     }
 
     #[test]
@@ -86,9 +86,9 @@ mod tests {
     }
 
     #[test]
-    fn without_a_terminal_nothing_is_broken() {
+    fn text_is_not_wrapped_if_the_width_is_unknown() {
         let text = "word ".repeat(100);
-        // A width of 0 is what a terminal says that does not know.
+        // A terminal reports 0 if it does not know its width.
         for columns in [None, Some(0)] {
             let lines = Room::of(columns).lines(&text, 10);
             assert_eq!(lines.len(), 1);

@@ -40,8 +40,8 @@ static RUNS_WITHOUT_KUBECTL: OnceLock<bool> = OnceLock::new();
 impl Names {
     /// Returns the name that this process was invoked by, and records it for all later output.
     pub fn remember(&self, argv0: Option<&OsStr>) -> &'static str {
-        let found = which::which(self.file).ok();
-        let direct = !is_plugin_call(argv0.unwrap_or_default(), found);
+        let on_path = which::which(self.file).ok();
+        let direct = !is_plugin_call(argv0.unwrap_or_default(), on_path);
         // Only tests call this twice. The first result is kept.
         if *RUNS_WITHOUT_KUBECTL.get_or_init(|| direct) {
             self.file
@@ -52,17 +52,17 @@ impl Names {
 }
 
 /// Returns whether `argv0` is the absolute path found on PATH, which is what kubectl passes.
-fn is_plugin_call(argv0: &OsStr, found: Option<PathBuf>) -> bool {
-    let called = Path::new(argv0);
-    called.is_absolute() && found.is_some_and(|found| is_same_path(&found, called))
+fn is_plugin_call(argv0: &OsStr, on_path: Option<PathBuf>) -> bool {
+    let invoked_path = Path::new(argv0);
+    invoked_path.is_absolute() && on_path.is_some_and(|on_path| is_same_path(&on_path, invoked_path))
 }
 
 /// Compares paths. Ignores case on Windows, where `which` appends `.EXE` and kubectl `.exe`.
-fn is_same_path(found: &Path, called: &Path) -> bool {
+fn is_same_path(on_path: &Path, invoked_path: &Path) -> bool {
     if cfg!(windows) {
-        found.as_os_str().eq_ignore_ascii_case(called)
+        on_path.as_os_str().eq_ignore_ascii_case(invoked_path)
     } else {
-        found == called
+        on_path == invoked_path
     }
 }
 
@@ -107,8 +107,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kubectl_calls_by_the_path_it_found_and_people_by_what_they_typed() {
-        let found = Some(PathBuf::from("/home/me/.krew/bin/kubectl-etcd_health"));
+    fn only_the_absolute_path_from_a_path_search_counts_as_a_kubectl_call() {
+        let on_path = Some(PathBuf::from("/home/me/.krew/bin/kubectl-etcd_health"));
         let cases = [
             ("/home/me/.krew/bin/kubectl-etcd_health", true),
             ("kubectl-etcd_health", false),
@@ -117,7 +117,7 @@ mod tests {
             ("", false),
         ];
         for (argv0, want) in cases {
-            let got = is_plugin_call(OsStr::new(argv0), found.clone());
+            let got = is_plugin_call(OsStr::new(argv0), on_path.clone());
             assert_eq!(got, want, "{argv0:?}");
         }
         assert!(!is_plugin_call(
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn called_directly_both_plugins_go_by_their_files() {
+    fn kubectl_commands_are_replaced_with_binary_names() {
         assert_eq!(
             with_binary_names("`kubectl etcd-replace node n2`, then `kubectl etcd-health`"),
             "`kubectl-etcd_replace node n2`, then `kubectl-etcd_health`"

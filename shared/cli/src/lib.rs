@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-
-//! What every binary needs: terminal output, shell completion and operating system differences.
+//! Code that every binary needs: terminal output, shell completion and operating system access.
 
 #[cfg(target_env = "musl")]
 mod allocator;

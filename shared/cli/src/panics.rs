@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The panic hook of all programs.
 
 use std::io::IsTerminal as _;
 use std::panic::Location;
@@ -27,12 +28,12 @@ pub fn report_panics() {
 
 /// Reports only the location, because a panic message could contain a password.
 fn internal_error(location: Option<&Location<'_>>) -> ShownError {
-    let place = location.map_or_else(
+    let position = location.map_or_else(
         || "unknown location".to_owned(),
-        |at| format!("{}:{}", strip_registry_directory(at.file()), at.line()),
+        |source| format!("{}:{}", strip_registry_directory(source.file()), source.line()),
     );
     ShownError::failed(format!(
-        "internal error (version {}, {place})",
+        "internal error (version {}, {position})",
         env!("CARGO_PKG_VERSION")
     ))
     .hinted("this is a bug; please report this message and the command that you ran")
@@ -53,11 +54,11 @@ mod tests {
     use super::*;
 
     /// Set in the process that is to panic.
-    const CHILD: &str = "KUBECTL_ETCD_TEST_OF_PANICS";
+    const CHILD_VARIABLE: &str = "KUBECTL_ETCD_TEST_OF_PANICS";
 
     #[test]
     fn a_panic_is_one_sentence_and_exit_code_1() {
-        if std::env::var_os(CHILD).is_some() {
+        if std::env::var_os(CHILD_VARIABLE).is_some() {
             report_panics();
             panic!("hunter2");
         }
@@ -65,23 +66,23 @@ mod tests {
         let name = format!("{module}::a_panic_is_one_sentence_and_exit_code_1");
         let output = Command::new(std::env::current_exe().unwrap())
             .args([name.as_str(), "--exact", "--nocapture"])
-            .env(CHILD, "1")
+            .env(CHILD_VARIABLE, "1")
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{said}");
-        assert!(said.starts_with("error: internal error"), "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{stderr}");
+        assert!(stderr.starts_with("error: internal error"), "{stderr}");
         assert!(
-            said.contains("panics.rs:") && said.contains("please report"),
-            "{said}"
+            stderr.contains("panics.rs:") && stderr.contains("please report"),
+            "{stderr}"
         );
-        for never in ["panicked at", "RUST_BACKTRACE", "hunter2"] {
-            assert!(!said.contains(never), "{said}");
+        for forbidden in ["panicked at", "RUST_BACKTRACE", "hunter2"] {
+            assert!(!stderr.contains(forbidden), "{stderr}");
         }
     }
 
     #[test]
-    fn the_building_machines_folders_are_left_out() {
+    fn the_cargo_registry_directory_is_stripped() {
         for (file, want) in [
             ("shared/src/lib.rs", "shared/src/lib.rs"),
             (

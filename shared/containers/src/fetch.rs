@@ -19,7 +19,7 @@ impl Source {
         engine: &Engine,
         containers: &[String],
     ) -> Result<Vec<Self>, EngineError> {
-        sources_of(engine, containers, false).await
+        fetch_sources(engine, containers, false).await
     }
 
     /// Fetches every container, skipping those that are removed in the meantime.
@@ -29,7 +29,7 @@ impl Source {
             .iter()
             .map(|container| text(container, "Id").to_owned())
             .collect();
-        sources_of(engine, &ids, true).await
+        fetch_sources(engine, &ids, true).await
     }
 
     pub async fn fetch(engine: &Engine, container: &str) -> Result<Self, EngineError> {
@@ -40,16 +40,16 @@ impl Source {
     }
 }
 
-async fn sources_of(
+async fn fetch_sources(
     engine: &Engine,
     containers: &[String],
-    may_vanish: bool,
+    skip_missing: bool,
 ) -> Result<Vec<Source>, EngineError> {
     let inspects = async {
         let replies: Vec<Option<Reply>> = stream::iter(containers)
             .map(async |name| match engine.inspect_reply(name).await {
                 Ok(reply) => Ok(Some(reply)),
-                Err(EngineError::NotFound { .. }) if may_vanish => Ok(None),
+                Err(EngineError::NotFound { .. }) if skip_missing => Ok(None),
                 Err(error) => Err(error),
             })
             .buffered(MAX_CONCURRENT_CALLS)
@@ -59,13 +59,13 @@ async fn sources_of(
     };
     let inspects = async {
         let replies = inspects.await?;
-        let images = images_of(engine, &replies).await?;
+        let images = fetch_images(engine, &replies).await?;
         let names = referenced_names(engine, &replies).await?;
         Ok::<_, EngineError>((replies, images, names))
     };
     // `info` is slow, so request it concurrently.
-    let (found, info) = tokio::join!(inspects, engine.info());
-    let (replies, images, names) = found?;
+    let (fetched, info) = tokio::join!(inspects, engine.info());
+    let (replies, images, names) = fetched?;
     let info = info?;
     let mut sources = Vec::with_capacity(replies.len());
     for reply in replies {
@@ -111,7 +111,7 @@ async fn add_bounding_capabilities(engine: &Engine, container: &mut Value) {
 }
 
 /// Fetches the containers' images by ID. A removed image maps to `None`.
-async fn images_of(
+async fn fetch_images(
     engine: &Engine,
     replies: &[Reply],
 ) -> Result<BTreeMap<String, Option<Value>>, EngineError> {
@@ -132,6 +132,7 @@ async fn images_of(
         .await
 }
 
+/// Maps the IDs of the containers and networks that `replies` refer to, to their names.
 async fn referenced_names(
     engine: &Engine,
     replies: &[Reply],

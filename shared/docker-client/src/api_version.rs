@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Parses and compares versions of the Docker Engine API.
 
 use std::fmt;
 

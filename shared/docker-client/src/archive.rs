@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Copies files into and out of containers as tar archives, as `docker cp` does.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -31,17 +32,17 @@ impl Engine {
             }
             other => other?,
         };
-        let bad = |why: &str| EngineError::InvalidResponse {
+        let invalid_response = |why: &str| EngineError::InvalidResponse {
             what: format!("{} {url}", Method::HEAD),
             why: why.to_owned(),
         };
         let header = headers
             .get("x-docker-container-path-stat")
-            .ok_or_else(|| bad("the header X-Docker-Container-Path-Stat is missing"))?;
+            .ok_or_else(|| invalid_response("the header X-Docker-Container-Path-Stat is missing"))?;
         let json = BASE64_STANDARD
             .decode(header.as_bytes())
-            .map_err(|error| bad(&error.to_string()))?;
-        let json: Value = serde_json::from_slice(&json).map_err(|error| bad(&error.to_string()))?;
+            .map_err(|error| invalid_response(&error.to_string()))?;
+        let json: Value = serde_json::from_slice(&json).map_err(|error| invalid_response(&error.to_string()))?;
         Ok(json["size"].as_u64().unwrap_or_default())
     }
 
@@ -59,7 +60,7 @@ impl Engine {
         let container = segment(container);
         Ok(docker
             .download_from_container(&container, Some(options))
-            .map(move |part| part.map_err(|error| engine.bollard_error("archive", error))))
+            .map(move |chunk| chunk.map_err(|error| engine.bollard_error("archive", error))))
     }
 
     /// Reads a file or directory tree from a running or stopped container into memory. Fails if the
@@ -71,17 +72,17 @@ impl Engine {
         limit_bytes: u64,
     ) -> Result<Vec<ArchiveEntry>, EngineError> {
         let work = async {
-            let mut parts = std::pin::pin!(self.archive_stream(container, path).await?);
+            let mut chunks = std::pin::pin!(self.archive_stream(container, path).await?);
             let mut tar = Vec::new();
-            while let Some(part) = parts.next().await {
-                let part = part?;
-                if (tar.len() + part.len()) as u64 > limit_bytes {
+            while let Some(chunk) = chunks.next().await {
+                let chunk = chunk?;
+                if (tar.len() + chunk.len()) as u64 > limit_bytes {
                     return Err(EngineError::TooLarge {
                         what: format!("\"{path}\" in the container \"{container}\""),
                         limit_bytes,
                     });
                 }
-                tar.extend_from_slice(&part);
+                tar.extend_from_slice(&chunk);
             }
             tar_entries::read(&tar).map_err(|error| EngineError::InvalidResponse {
                 what: format!("the archive of \"{path}\""),
@@ -103,14 +104,14 @@ impl Engine {
         let options = UploadToContainerOptionsBuilder::default()
             .path(path)
             .build();
-        let done = docker
+        let result = docker
             .upload_to_container(
                 &segment(container),
                 Some(options),
                 bollard::body_try_stream(tar),
             )
             .await;
-        done.map_err(|error| self.bollard_error("archive", error))
+        result.map_err(|error| self.bollard_error("archive", error))
     }
 
     /// Unpacks `tar` into the directory `path` of a running or stopped container.
@@ -125,9 +126,9 @@ impl Engine {
             .path(path)
             .build();
         let body = bollard::body_full(tar);
-        let done = docker
+        let result = docker
             .upload_to_container(&segment(container), Some(options), body)
             .await;
-        done.map_err(|error| self.bollard_error("archive", error))
+        result.map_err(|error| self.bollard_error("archive", error))
     }
 }

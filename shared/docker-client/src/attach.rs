@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Connects to a container's standard streams, as `docker attach` does.
 
 use std::pin::Pin;
 
@@ -27,19 +28,19 @@ impl Engine {
             .attach_container(&segment(container), Some(options))
             .await
             .map_err(|error| self.bollard_error("attach", error))?;
-        let (output, remote) = tokio::io::duplex(256 << 10);
-        let (mut dropped, mut writer) = tokio::io::split(remote);
-        let mut parts = attached.output;
+        let (output, task_end) = tokio::io::duplex(256 << 10);
+        let (mut drop_detector, mut writer) = tokio::io::split(task_end);
+        let mut chunks = attached.output;
         tokio::spawn(async move {
             let forward = async {
-                while let Some(Ok(part)) = parts.next().await
-                    && writer.write_all(&part.into_bytes()).await.is_ok()
+                while let Some(Ok(chunk)) = chunks.next().await
+                    && writer.write_all(&chunk.into_bytes()).await.is_ok()
                 {}
             };
             tokio::select! {
                 () = forward => {}
                 // The caller never writes to `output`, so this completes when it is dropped.
-                _ = dropped.read_u8() => {}
+                _ = drop_detector.read_u8() => {}
             }
         });
         Ok((output, attached.input))

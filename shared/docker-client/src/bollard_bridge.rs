@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Runs the calls of bollard, a Docker client library, over this crate's transports.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ const BOLLARD_API: super::ApiVersion = super::ApiVersion::new(1, 53);
 
 impl Engine {
     /// Returns a bollard client that uses this engine's connections and a common API version.
-    pub(super) async fn bollard(&self, deadline: Duration) -> Result<Docker, EngineError> {
+    pub(super) async fn bollard(&self, timeout: Duration) -> Result<Docker, EngineError> {
         let version = self.api_version().await?.min(BOLLARD_API);
         let version = ClientVersion {
             major_version: usize::from(version.major),
@@ -29,7 +30,7 @@ impl Engine {
             }
         };
         // bollard's timeout includes the time spent connecting.
-        let seconds = (deadline + self.http.connect_timeout()).as_secs().max(1);
+        let seconds = (timeout + self.http.connect_timeout()).as_secs().max(1);
         Docker::connect_with_custom_transport(transport, Some("http://docker"), seconds, &version)
             .map_err(|error| self.bollard_error("connecting", error))
     }
@@ -58,7 +59,7 @@ impl Engine {
                         why,
                     }
                 }
-                typed => typed,
+                engine_error => engine_error,
             },
         }
     }

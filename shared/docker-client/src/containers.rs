@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The read-only calls that list containers and inspect containers, images and networks.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -82,7 +83,7 @@ impl Engine {
     /// which names such as `db` or `cafe` can match.
     pub async fn inspect_named(&self, name: &str) -> Result<Value, EngineError> {
         let list = self.all_containers().await?;
-        match id_of(&list, name) {
+        match find_id_by_name(&list, name) {
             Some(id) => self.inspect_container(id).await,
             None => Err(EngineError::NotFound {
                 message: format!("No such container: {name:?}"),
@@ -134,11 +135,11 @@ fn inspect_path(container: &str) -> Result<String, EngineError> {
 }
 
 /// Finds a container's ID by name. Aliases from links contain a second slash and do not match.
-fn id_of<'a>(list: &'a [Value], name: &str) -> Option<&'a str> {
+fn find_id_by_name<'a>(list: &'a [Value], name: &str) -> Option<&'a str> {
     let is_named = |container: &&Value| {
         let names = container.get("Names").and_then(Value::as_array);
         let mut names = names.into_iter().flatten().filter_map(Value::as_str);
-        names.any(|one| one.strip_prefix('/').unwrap_or(one) == name)
+        names.any(|listed| listed.strip_prefix('/').unwrap_or(listed) == name)
     };
     list.iter().find(is_named)?.get("Id")?.as_str()
 }
@@ -148,12 +149,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_no_beginning_of_an_id() {
+    fn a_name_does_not_match_an_id_prefix_or_a_link_alias() {
         let list = [
             json!({ "Id": "db01", "Names": ["/web", "/shop/db"] }),
             json!({ "Id": "ca02", "Names": ["/db-before-20261122T100000Z"] }),
         ];
-        assert_eq!(id_of(&list, "web"), Some("db01"));
-        assert_eq!(id_of(&list, "db"), None);
+        assert_eq!(find_id_by_name(&list, "web"), Some("db01"));
+        assert_eq!(find_id_by_name(&list, "db"), None);
     }
 }

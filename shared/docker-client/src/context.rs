@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Loads a context that `docker context create` stored.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Lists the contexts in Docker's configuration directory.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,12 +17,12 @@ pub fn context_names(environment: &Environment) -> Vec<String> {
         directory.and_then(|directory| fs::read_dir(directory.join("contexts/meta")).ok());
     for entry in entries.into_iter().flatten().flatten() {
         let text = fs::read_to_string(entry.path().join("meta.json"));
-        names.extend(text.ok().and_then(|text| name_in(&text)));
+        names.extend(text.ok().and_then(|text| parse_context_name(&text)));
     }
     names.into_iter().collect()
 }
 
-fn name_in(meta: &str) -> Option<String> {
+fn parse_context_name(meta: &str) -> Option<String> {
     let value: serde_json::Value = serde_json::from_str(meta).ok()?;
     value.get("Name")?.as_str().map(str::to_owned)
 }
@@ -31,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_contexts_are_named_and_damaged_ones_passed_over() {
+    fn stored_contexts_are_listed_and_invalid_ones_skipped() {
         let home = tempfile::tempdir().unwrap();
         for (directory, meta) in [("a", r#"{"Name":"node-1"}"#), ("b", "{"), ("c", "{}")] {
             let directory = home.path().join("contexts/meta").join(directory);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The [`Engine`] client and its generic JSON calls. Other modules add the specific calls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use super::http_client::Http;
 use super::{Endpoint, EngineError};
 
 /// The default timeout of one call.
-const DEFAULT_DEADLINE: Duration = Duration::from_secs(60);
+const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The default connection timeout, which is the one that the docker CLI uses for ssh.
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -49,7 +50,7 @@ impl Engine {
         let http = Http::new(endpoint, limit)?;
         Ok(Self {
             http,
-            deadline: DEFAULT_DEADLINE,
+            deadline: DEFAULT_CALL_TIMEOUT,
             version: Arc::new(OnceCell::new()),
         })
     }
@@ -66,7 +67,7 @@ impl Engine {
         );
         Self {
             http: Http::over(connector),
-            deadline: DEFAULT_DEADLINE,
+            deadline: DEFAULT_CALL_TIMEOUT,
             version: Arc::default(),
         }
     }
@@ -83,7 +84,7 @@ impl Engine {
         self.http.name()
     }
 
-    /// Makes a JSON call. `path` must start with a slash and be escaped with [`segment`]. If it has
+    /// Makes a JSON call. `path` must start with a slash and be escaped with [`escape_segment`]. If it has
     /// no version, the engine responds in its newest API.
     pub async fn call(
         &self,
@@ -122,8 +123,8 @@ impl Engine {
     pub async fn api_version(&self) -> Result<ApiVersion, EngineError> {
         self.version
             .get_or_try_init(async || {
-                let found = self.http.ping(self.deadline).await?;
-                found.ok_or_else(|| EngineError::NotAnEngine {
+                let reported = self.http.ping(self.deadline).await?;
+                reported.ok_or_else(|| EngineError::NotAnEngine {
                     host: self.host().to_owned(),
                     why: "it reports no API version".to_owned(),
                 })

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The errors of the Docker client, with hints for the user.
 
 use base::error::{Explain, Kind};
 use net::TlsError;
@@ -122,10 +123,10 @@ impl Explain for EngineError {
 
 /// Strips the socket path from an address, so that ssh accepts it.
 fn ssh_destination(host: &str) -> &str {
-    let begin = host.find("://").map_or(0, |at| at + 3);
+    let begin = host.find("://").map_or(0, |index| index + 3);
     let end = host
         .get(begin..)
         .and_then(|rest| rest.find('/'))
-        .map(|at| begin + at);
+        .map(|index| begin + index);
     host.get(..end.unwrap_or(host.len())).unwrap_or(host)
 }

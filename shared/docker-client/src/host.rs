@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Parses and formats the addresses of Docker engines.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -47,13 +48,13 @@ impl DockerHost {
 
     /// Parses an address. As in docker's `--host`, a bare `host:port` means `tcp://`.
     pub fn parse(value: &str) -> Result<Self, EngineError> {
-        let bad = |why: &str| EngineError::BadHost {
+        let invalid = |why: &str| EngineError::BadHost {
             value: without_password(value),
             why: why.to_owned(),
         };
         let value_trimmed = value.trim();
         if value_trimmed.is_empty() {
-            return Err(bad("it is empty"));
+            return Err(invalid("it is empty"));
         }
         let (scheme, rest) = match value_trimmed.split_once("://") {
             Some((scheme, rest)) => (scheme, rest),
@@ -63,37 +64,37 @@ impl DockerHost {
             "unix" if rest.starts_with('/') => Ok(Self::Unix {
                 path: PathBuf::from(rest),
             }),
-            "unix" => Err(bad("a unix socket needs an absolute path")),
+            "unix" => Err(invalid("a unix socket needs an absolute path")),
             "tcp" | "http" | "https" => {
                 let rest = rest.strip_suffix('/').unwrap_or(rest);
                 if rest.contains('/') {
-                    return Err(bad("a path after the port is not supported"));
+                    return Err(invalid("a path after the port is not supported"));
                 }
-                let (host, port) = host_and_port(rest).map_err(bad)?;
+                let (host, port) = host_and_port(rest).map_err(invalid)?;
                 Ok(Self::Tcp {
                     host,
                     port,
                     https: scheme == "https",
                 })
             }
-            "ssh" => parse_ssh(rest).map_err(bad),
-            "npipe" if !cfg!(windows) => Err(bad("named pipes are available only on Windows")),
+            "ssh" => parse_ssh(rest).map_err(invalid),
+            "npipe" if !cfg!(windows) => Err(invalid("named pipes are available only on Windows")),
             "npipe" if rest.starts_with("//./pipe/") => Ok(Self::NamedPipe {
                 path: PathBuf::from(rest),
             }),
-            "npipe" => Err(bad(
+            "npipe" => Err(invalid(
                 "a named pipe must have the form `npipe:////./pipe/NAME`",
             )),
-            "fd" => Err(bad("fd:// is for the engine, not for its clients")),
-            _ => Err(bad("the scheme must be unix, ssh, tcp, http or https")),
+            "fd" => Err(invalid("fd:// is for the engine, not for its clients")),
+            _ => Err(invalid("the scheme must be unix, ssh, tcp, http or https")),
         }
     }
 }
 
 /// Masks the password in an address.
 fn without_password(value: &str) -> String {
-    let at = value.find("://").map_or(0, |at| at + 3);
-    let (scheme, rest) = value.split_at(at);
+    let scheme_end = value.find("://").map_or(0, |index| index + 3);
+    let (scheme, rest) = value.split_at(scheme_end);
     match rest.rsplit_once('@') {
         Some((login, host)) => match login.split_once(':') {
             Some((user, _)) => format!("{scheme}{user}:…@{host}"),
@@ -105,7 +106,7 @@ fn without_password(value: &str) -> String {
 
 fn parse_ssh(rest: &str) -> Result<DockerHost, &'static str> {
     let (authority, path) = match rest.find('/') {
-        Some(at) => rest.split_at(at),
+        Some(index) => rest.split_at(index),
         None => (rest, ""),
     };
     let (user, address) = match authority.rsplit_once('@') {
@@ -215,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_understood_and_shown_as_given() {
+    fn valid_addresses_round_trip() {
         for text in [
             "unix:///var/run/docker.sock",
             "tcp://10.0.0.1:2376",
@@ -235,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_addresses_are_errors_that_name_them() {
+    fn errors_quote_the_invalid_address_without_its_password() {
         for text in [
             "",
             "  ",

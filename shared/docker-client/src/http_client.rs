@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Sends HTTP requests to an engine, and converts failures to [`EngineError`]. A parameter named
+//! `what` describes the call in error messages, as in `GET /info`.
 
 use std::time::Duration;
 
@@ -71,8 +73,8 @@ impl Http {
     }
 
     /// Reads the API version from `/_ping`, the engine's cheapest call.
-    pub(super) async fn ping(&self, deadline: Duration) -> Result<Option<ApiVersion>, EngineError> {
-        let headers = self.headers(Method::GET, "/_ping", deadline).await?;
+    pub(super) async fn ping(&self, timeout: Duration) -> Result<Option<ApiVersion>, EngineError> {
+        let headers = self.headers(Method::GET, "/_ping", timeout).await?;
         Ok(header(&headers, "api-version")
             .as_deref()
             .and_then(ApiVersion::parse))
@@ -81,16 +83,16 @@ impl Http {
     pub(super) async fn head(
         &self,
         path: &str,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<http::HeaderMap, EngineError> {
-        self.headers(Method::HEAD, path, deadline).await
+        self.headers(Method::HEAD, path, timeout).await
     }
 
     async fn headers(
         &self,
         method: Method,
         path: &str,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<http::HeaderMap, EngineError> {
         let what = format!("{method} {path}");
         let is_head = method == Method::HEAD;
@@ -107,23 +109,23 @@ impl Http {
                 status => Err(self.status_error(status, &what, &bytes)),
             }
         };
-        self.with_timeout(&what, deadline, work).await
+        self.with_timeout(&what, timeout, work).await
     }
 
     /// Runs `work` with a timeout that excludes the time spent connecting.
     pub(super) async fn with_timeout<T>(
         &self,
         what: &str,
-        deadline: Duration,
+        timeout: Duration,
         work: impl Future<Output = Result<T, EngineError>>,
     ) -> Result<T, EngineError> {
         tokio::select! {
             biased;
             result = work => result,
-            () = self.connector.sleep_excluding_connects(deadline) => Err(EngineError::TimedOut {
+            () = self.connector.sleep_excluding_connects(timeout) => Err(EngineError::TimedOut {
                 host: self.name().to_owned(),
                 what: what.to_owned(),
-                seconds: deadline.as_secs(),
+                seconds: timeout.as_secs(),
             }),
         }
     }
@@ -134,7 +136,7 @@ impl Http {
         method: Method,
         path: &str,
         body: Option<&Value>,
-        deadline: Duration,
+        timeout: Duration,
     ) -> Result<Reply, EngineError> {
         let what = format!("{method} {path}");
         let work = async {
@@ -168,7 +170,7 @@ impl Http {
                 json,
             })
         };
-        self.with_timeout(&what, deadline, work).await
+        self.with_timeout(&what, timeout, work).await
     }
 
     fn request(
@@ -236,18 +238,18 @@ impl Http {
 
     /// Extracts the [`EngineError`] from hyper's chain of errors, or else classifies the chain.
     pub(super) fn transport_error(&self, error: &(dyn std::error::Error + 'static)) -> EngineError {
-        let mut last = error.to_string();
+        let mut innermost_message = error.to_string();
         let mut current = Some(error);
         while let Some(inner) = current {
-            if let Some(TransportError(typed)) = inner.downcast_ref::<TransportError>() {
-                return typed.clone();
+            if let Some(TransportError(engine_error)) = inner.downcast_ref::<TransportError>() {
+                return engine_error.clone();
             }
             if let Some(io) = inner.downcast_ref::<std::io::Error>()
-                && let Some(TransportError(typed)) = io
+                && let Some(TransportError(engine_error)) = io
                     .get_ref()
                     .and_then(|inside| inside.downcast_ref::<TransportError>())
             {
-                return typed.clone();
+                return engine_error.clone();
             }
             if let Some(http) = inner.downcast_ref::<hyper::Error>() {
                 if http.is_parse() {
@@ -260,12 +262,12 @@ impl Http {
                     };
                 }
             }
-            last = inner.to_string();
+            innermost_message = inner.to_string();
             current = inner.source();
         }
         EngineError::Connection {
             host: self.name().to_owned(),
-            why: last,
+            why: innermost_message,
         }
     }
 }

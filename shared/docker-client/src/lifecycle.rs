@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The calls that create, start, stop, change and remove containers.
 
 use std::time::Duration;
 
@@ -68,8 +69,8 @@ impl Engine {
     /// Starts a container unless it is already running.
     pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
         let docker = self.bollard(self.deadline).await?;
-        let done = docker.start_container(&segment(container), None).await;
-        done.map_err(|error| self.bollard_error("start", error))
+        let result = docker.start_container(&segment(container), None).await;
+        result.map_err(|error| self.bollard_error("start", error))
     }
 
     /// Sends a running container its stop signal, and kills it after `grace`. The default is the
@@ -86,17 +87,17 @@ impl Engine {
         if let Some(grace) = grace {
             options = options.t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
         }
-        let done = docker
+        let result = docker
             .stop_container(&segment(container), Some(options.build()))
             .await;
-        done.map_err(|error| self.bollard_error("stop", error))
+        result.map_err(|error| self.bollard_error("stop", error))
     }
 
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
         let docker = self.bollard(self.deadline).await?;
         let options = RenameContainerOptionsBuilder::default().name(name).build();
-        let done = docker.rename_container(&segment(container), options).await;
-        done.map_err(|error| self.bollard_error("rename", error))
+        let result = docker.rename_container(&segment(container), options).await;
+        result.map_err(|error| self.bollard_error("rename", error))
     }
 
     /// Removes a container, with its anonymous volumes if `volumes` is set. `force` kills it first.
@@ -111,35 +112,35 @@ impl Engine {
             .v(volumes)
             .force(force)
             .build();
-        let done = docker
+        let result = docker
             .remove_container(&segment(container), Some(options))
             .await;
-        done.map_err(|error| self.bollard_error("remove", error))
+        result.map_err(|error| self.bollard_error("remove", error))
     }
 
-    /// Waits until a container has stopped or, with `removed`, has been removed.
+    /// Waits until a container has stopped or, with `until_removed`, has been removed.
     pub async fn wait_container(
         &self,
         container: &str,
-        removed: bool,
-        deadline: Duration,
+        until_removed: bool,
+        timeout: Duration,
     ) -> Result<ExitState, EngineError> {
-        let docker = self.bollard(deadline).await?;
-        let condition = if removed { "removed" } else { "not-running" };
+        let docker = self.bollard(timeout).await?;
+        let condition = if until_removed { "removed" } else { "not-running" };
         let options = WaitContainerOptionsBuilder::default()
             .condition(condition)
             .build();
         let work = async {
             let container = segment(container);
-            let mut answers = docker.wait_container(&container, Some(options));
-            match answers.next().await {
-                Some(Ok(answer)) => {
-                    let error = answer
+            let mut responses = docker.wait_container(&container, Some(options));
+            match responses.next().await {
+                Some(Ok(response)) => {
+                    let error = response
                         .error
                         .and_then(|error| error.message)
                         .unwrap_or_default();
                     Ok(ExitState {
-                        code: answer.status_code,
+                        code: response.status_code,
                         error,
                     })
                 }
@@ -154,7 +155,7 @@ impl Engine {
                 }),
             }
         };
-        self.http.with_timeout("wait", deadline, work).await
+        self.http.with_timeout("wait", timeout, work).await
     }
 
     /// Sets only the restart policy: `no`, `always`, `unless-stopped` or `on-failure`.

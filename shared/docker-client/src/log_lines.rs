@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Reads a container's log as timestamped lines.
 
 use bollard::container::LogOutput;
 use bollard::query_parameters::LogsOptionsBuilder;
@@ -75,7 +76,7 @@ impl Engine {
 struct LineAssembler {
     lines: Vec<LogLine>,
     /// The indexes in `lines` of the unfinished lines of stdout and stderr.
-    open: [Option<usize>; 2],
+    unfinished: [Option<usize>; 2],
     bytes: usize,
 }
 
@@ -89,18 +90,18 @@ impl LineAssembler {
     }
 
     fn add_fragment(&mut self, stream: LogStream, piece: &str) {
-        let ended = piece.ends_with('\n');
+        let ends_line = piece.ends_with('\n');
         let piece = piece.strip_suffix('\n').unwrap_or(piece);
         let piece = piece.strip_suffix('\r').unwrap_or(piece);
         let (time, text) = split_time(piece);
         let slot = usize::from(stream == LogStream::Stderr);
-        let Some(open) = self.open.get_mut(slot) else {
+        let Some(unfinished) = self.unfinished.get_mut(slot) else {
             return;
         };
-        match open.and_then(|index| self.lines.get_mut(index)) {
+        match unfinished.and_then(|index| self.lines.get_mut(index)) {
             Some(line) => line.text.push_str(text),
             None => {
-                *open = Some(self.lines.len());
+                *unfinished = Some(self.lines.len());
                 self.lines.push(LogLine {
                     time,
                     stream,
@@ -108,8 +109,8 @@ impl LineAssembler {
                 });
             }
         }
-        if ended {
-            *open = None;
+        if ends_line {
+            *unfinished = None;
         }
     }
 

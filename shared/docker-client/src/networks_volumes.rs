@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The calls that create, list and remove labelled networks and volumes.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -39,15 +40,15 @@ impl Engine {
 
     /// Lists the networks that have a label, given as `key` or `key=value`.
     pub async fn networks_with_label(&self, label: &str) -> Result<Vec<Value>, EngineError> {
-        let found = self.list_with_label("/networks", label).await?;
-        Ok(found.as_array().cloned().unwrap_or_default())
+        let response = self.list_with_label("/networks", label).await?;
+        Ok(response.as_array().cloned().unwrap_or_default())
     }
 
     /// Lists the volumes that have a label, given as `key` or `key=value`.
     pub async fn volumes_with_label(&self, label: &str) -> Result<Vec<Value>, EngineError> {
-        let found = self.list_with_label("/volumes", label).await?;
+        let response = self.list_with_label("/volumes", label).await?;
         // An engine without volumes returns null.
-        Ok(found["Volumes"].as_array().cloned().unwrap_or_default())
+        Ok(response["Volumes"].as_array().cloned().unwrap_or_default())
     }
 
     async fn list_with_label(&self, path: &str, label: &str) -> Result<Value, EngineError> {
@@ -57,8 +58,8 @@ impl Engine {
     }
 }
 
-fn ignore_not_found(answer: Result<Value, EngineError>) -> Result<(), EngineError> {
-    match answer {
+fn ignore_not_found(result: Result<Value, EngineError>) -> Result<(), EngineError> {
+    match result {
         Ok(_) | Err(EngineError::NotFound { .. }) => Ok(()),
         Err(error) => Err(error),
     }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Pulls images from a registry.
 
 use std::time::Duration;
 
@@ -18,9 +19,9 @@ impl Engine {
             .from_image(image)
             .build();
         let work = async {
-            let mut parts = docker.create_image(Some(options), None, None);
-            while let Some(part) = parts.next().await {
-                part.map_err(|error| self.bollard_error("pull", error))?;
+            let mut progress = docker.create_image(Some(options), None, None);
+            while let Some(update) = progress.next().await {
+                update.map_err(|error| self.bollard_error("pull", error))?;
             }
             Ok(())
         };

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Selects an engine from flags, environment variables and Docker's configuration.
 
 use std::path::{Path, PathBuf};
 
@@ -120,7 +121,7 @@ pub fn resolve(
             };
             let tls = match host {
                 DockerHost::Tcp { https, .. } => {
-                    tls_of_options(options, environment, config_dir.as_deref(), https)?
+                    tls_from_options(options, environment, config_dir.as_deref(), https)?
                 }
                 _ => None,
             };
@@ -157,21 +158,21 @@ fn current_context(config_dir: &Path) -> Result<Option<String>, EngineError> {
 
 /// Applies the CLI's rules for `--tls…` and `DOCKER_TLS_VERIFY` (docker/cli
 /// `cli/flags/options.go`). The default certificate and key files are optional.
-fn tls_of_options(
+fn tls_from_options(
     options: &EngineOptions,
     environment: &Environment,
     config_dir: Option<&Path>,
     https: bool,
 ) -> Result<Option<TlsMaterial>, EngineError> {
     let verify = options.tls_verify || environment.docker_tls_verify;
-    let named = options.tls_ca.is_some() || options.tls_cert.is_some() || options.tls_key.is_some();
-    if !(verify || options.tls || environment.docker_tls || https || named) {
+    let has_tls_files = options.tls_ca.is_some() || options.tls_cert.is_some() || options.tls_key.is_some();
+    if !(verify || options.tls || environment.docker_tls || https || has_tls_files) {
         return Ok(None);
     }
     let insecure = !verify && (options.tls || environment.docker_tls) && options.tls_ca.is_none();
     let directory = environment.docker_cert_path.as_deref().or(config_dir);
-    let load = |role: &'static str, named: &Option<PathBuf>, name: &str| {
-        let path = match named {
+    let load = |role: &'static str, explicit_path: &Option<PathBuf>, name: &str| {
+        let path = match explicit_path {
             Some(path) => path.clone(),
             None => match directory
                 .map(|directory| directory.join(name))
@@ -196,7 +197,7 @@ mod tests {
     use super::*;
 
     fn address(options: &EngineOptions, environment: &Environment) -> Result<String, EngineError> {
-        resolve(options, environment).map(|found| found.endpoint.host.to_string())
+        resolve(options, environment).map(|resolved| resolved.endpoint.host.to_string())
     }
 
     #[test]

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Unpacks a tar archive in memory.
 
 use std::io::{self, Cursor, Read as _};
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Removes a rehearsal's disposable cluster from the Docker engine. `id` is the rehearsal's id.
 
 use std::time::Duration;
 
@@ -58,17 +59,17 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut last_error = None;
     let mut empty_passes = 0;
     for _ in 0..MAX_PASSES {
-        match remove_once(engine, id).await {
+        match removal_pass(engine, id).await {
             Ok(Removed {
                 containers: 0,
                 networks: 0,
                 volumes: 0,
             }) => empty_passes += 1,
-            Ok(more) => {
+            Ok(in_this_pass) => {
                 empty_passes = 0;
-                removed.containers += more.containers;
-                removed.networks += more.networks;
-                removed.volumes += more.volumes;
+                removed.containers += in_this_pass.containers;
+                removed.networks += in_this_pass.networks;
+                removed.volumes += in_this_pass.volumes;
             }
             // For example, a new container has just mounted a volume.
             Err(error) => {
@@ -76,6 +77,7 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
                 last_error = Some(error);
             }
         }
+        // A second empty pass confirms that no resource appeared late.
         if empty_passes == 2 {
             return Ok(removed);
         }
@@ -87,9 +89,9 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     }))
 }
 
-async fn remove_once(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
+async fn removal_pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
-    for container in containers(engine, id).await? {
+    for container in container_ids(engine, id).await? {
         match engine.remove_container(&container, true, true).await {
             Ok(()) | Err(EngineError::NotFound { .. }) => removed.containers += 1,
             Err(error) => return Err(error),
@@ -118,11 +120,12 @@ async fn remove_once(engine: &Engine, id: &str) -> Result<Removed, EngineError> 
     Ok(removed)
 }
 
-/// Returns the IDs of the members' containers, including those set aside, and of the helpers.
-async fn containers(engine: &Engine, id: &str) -> Result<Vec<String>, EngineError> {
+/// Returns the IDs of the members' containers, including replaced ones, and of the helper
+/// containers that an operation starts to work on a member's files.
+async fn container_ids(engine: &Engine, id: &str) -> Result<Vec<String>, EngineError> {
     let listed = engine.all_containers().await?;
-    let ours = listed.iter().filter(|entry| belongs_to(entry, id));
-    Ok(ours
+    let matching = listed.iter().filter(|entry| belongs_to(entry, id));
+    Ok(matching
         .filter_map(|entry| entry["Id"].as_str().map(str::to_owned))
         .collect())
 }
@@ -155,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_of_this_rehearsal_is_taken() {
+    fn only_this_rehearsals_containers_match() {
         let entry = |key: &str, value: &str| json!({ "Labels": { key: value } });
         for (entry, want) in [
             (entry(names::LABEL, "1125t100000p7"), true),

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Creates and starts a rehearsal's disposable etcd cluster. `id` is the rehearsal's id.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -39,7 +40,7 @@ pub fn settings(
 ) -> Result<Settings, ShownError> {
     let defaults = Settings::merge(&AccessArgs::default(), &Environment::default(), None)?;
     let numbers = 1..=ports.len();
-    let by_host: BTreeMap<String, u16> = numbers
+    let ports_by_host: BTreeMap<String, u16> = numbers
         .clone()
         .map(|number| names::member(id, number))
         .zip(ports.iter().copied())
@@ -55,7 +56,7 @@ pub fn settings(
         via: Some(Via::Endpoints),
         disposable: Some(DisposableCluster {
             label: names::label(id),
-            ports: by_host,
+            ports: ports_by_host,
         }),
         ..defaults
     })
@@ -109,7 +110,7 @@ pub async fn wait_healthy(
     settings: &Settings,
     members: usize,
 ) -> Result<(), RehearsalError> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let cluster = Cluster::new(std::rc::Rc::new(engine::Network), settings.clone());
         let healthy = match cluster.observe_fully().await {
@@ -126,7 +127,7 @@ pub async fn wait_healthy(
         if healthy == members {
             return Ok(());
         }
-        if begun.elapsed() > START_TIMEOUT {
+        if started.elapsed() > START_TIMEOUT {
             return Err(RehearsalError::NotUp {
                 seconds: START_TIMEOUT.as_secs(),
                 why: describe_failure(engine, id, healthy, members).await,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Derives the size, version and flags of a rehearsal's cluster from a real cluster.
 
 use base::error::ShownError;
 use diagnosis::model::{EtcdConfig, Observation, Version};
@@ -96,31 +97,31 @@ impl ClusterSpec {
         } else {
             voters.len()
         };
-        let found = name
+        let selected = name
             .map(|name| target::find(observation, name, false))
             .transpose()?;
-        let target_index = found.as_ref().and_then(|found| {
+        let target_index = selected.as_ref().and_then(|selected| {
             voters.iter().position(|member| {
                 member.listed.as_ref().is_some_and(|listed| {
-                    listed.name == found.target.name
+                    listed.name == selected.target.name
                         || listed
                             .peer_urls
                             .iter()
-                            .any(|url| found.target.peer_urls.contains(url))
+                            .any(|url| selected.target.peer_urls.contains(url))
                 })
             })
         });
-        let process = found
+        let process = selected
             .as_ref()
-            .and_then(|found| found.process.as_ref())
+            .and_then(|selected| selected.process.as_ref())
             .or_else(|| {
-                let mut all = voters.iter().filter_map(|member| member.process.as_ref());
-                all.next()
+                let mut processes = voters.iter().filter_map(|member| member.process.as_ref());
+                processes.next()
             });
         Ok(Self {
             members,
             target: target_index.unwrap_or(defaults.target.min(members - 1)),
-            stands_for: found.as_ref().map(|found| found.target.name.clone()),
+            stands_for: selected.as_ref().map(|selected| selected.target.name.clone()),
             version: voters
                 .iter()
                 .filter_map(|member| member.status.value()?.version.parse().ok())
@@ -143,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_it_works_comes_along_and_who_it_is_does_not() {
+    fn only_tuning_flags_are_copied() {
         let config = EtcdConfig::from_command(
             [
                 "--name=a",

@@ -9,13 +9,16 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
-const PAGE_HEADER: u64 = 16;
+const PAGE_HEADER_BYTES: u64 = 16;
 const ELEMENT_BYTES: u64 = 16;
 const META_MAGIC: u32 = 0xED0C_DAED;
-const IS_BRANCH: u16 = 1;
-const IS_LEAF: u16 = 2;
+const META_PAGE_SIZE_OFFSET: u64 = 8;
+const META_ROOT_OFFSET: u64 = 16;
+const META_TXID_OFFSET: u64 = 48;
+const BRANCH_PAGE_FLAG: u16 = 1;
+const LEAF_PAGE_FLAG: u16 = 2;
 /// The offset of the page id in a branch element, after `pos` and `ksize`.
-const ID_IN_ELEMENT: u64 = 8;
+const CHILD_ID_OFFSET: u64 = 8;
 /// The largest page size that bbolt uses in practice.
 const LARGEST_PAGE: u32 = 1 << 16;
 
@@ -25,26 +28,28 @@ pub(crate) fn duplicate_page_reference(path: &Path, offset: u64) -> io::Result<(
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let database = Database::open(file, offset)?;
     let root = database.bucket_root(b"key")?;
-    let (flags, count) = database.page_head(root)?;
-    if flags & IS_BRANCH == 0 || count < 2 {
+    let (flags, count) = database.page_header(root)?;
+    if flags & BRANCH_PAGE_FLAG == 0 || count < 2 {
         return Err(cannot_corrupt(
             "its bucket \"key\" is too small to have a branch page",
         ));
     }
-    let element = |index: u64| {
-        database.page_offset(root) + PAGE_HEADER + index * ELEMENT_BYTES + ID_IN_ELEMENT
+    let child_id_position = |index: u64| {
+        database.page_offset(root) + PAGE_HEADER_BYTES + index * ELEMENT_BYTES + CHILD_ID_OFFSET
     };
-    let first = database.u64_at(element(0))?;
+    let first_child = database.u64_at(child_id_position(0))?;
     let mut file = &database.file;
-    file.seek(SeekFrom::Start(offset + element(1)))?;
-    file.write_all(&first.to_le_bytes())?;
+    file.seek(SeekFrom::Start(offset + child_id_position(1)))?;
+    file.write_all(&first_child.to_le_bytes())?;
     file.sync_all()
 }
 
+/// A bbolt database that starts at `offset` in a file. All positions are relative to that offset.
 struct Database {
     file: File,
     offset: u64,
     page_size: u64,
+    /// The page that lists the top-level buckets.
     root: u64,
 }
 
@@ -57,18 +62,18 @@ impl Database {
             page_size: 0,
             root: 0,
         };
-        let page_size = database.u32_at(PAGE_HEADER + 8)?;
+        let page_size = database.u32_at(PAGE_HEADER_BYTES + META_PAGE_SIZE_OFFSET)?;
         if !page_size.is_power_of_two() || page_size > LARGEST_PAGE {
             return Err(cannot_corrupt("it does not begin with a meta page"));
         }
         database.page_size = page_size.into();
         let mut newest = None;
         for page in 0..2 {
-            let meta = database.page_offset(page) + PAGE_HEADER;
-            let txid = database.u64_at(meta + 48)?;
-            if database.u32_at(meta)? == META_MAGIC && newest.is_none_or(|(known, _)| txid > known)
+            let meta = database.page_offset(page) + PAGE_HEADER_BYTES;
+            let txid = database.u64_at(meta + META_TXID_OFFSET)?;
+            if database.u32_at(meta)? == META_MAGIC && newest.is_none_or(|(newest_txid, _)| txid > newest_txid)
             {
-                newest = Some((txid, database.u64_at(meta + 16)?));
+                newest = Some((txid, database.u64_at(meta + META_ROOT_OFFSET)?));
             }
         }
         database.root = newest
@@ -79,23 +84,23 @@ impl Database {
 
     /// Finds the root page of a top-level bucket.
     fn bucket_root(&self, name: &[u8]) -> io::Result<u64> {
-        let (flags, count) = self.page_head(self.root)?;
-        if flags & IS_LEAF == 0 {
+        let (flags, count) = self.page_header(self.root)?;
+        if flags & LEAF_PAGE_FLAG == 0 {
             return Err(cannot_corrupt("its list of buckets is not a leaf page"));
         }
         for index in 0..u64::from(count) {
-            // flags u32, pos u32, ksize u32, vsize u32
-            let element = self.page_offset(self.root) + PAGE_HEADER + index * ELEMENT_BYTES;
+            // A leaf element has four u32 fields: flags, pos, ksize and vsize.
+            let element = self.page_offset(self.root) + PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
             let key = element + u64::from(self.u32_at(element + 4)?);
             let length = self.u32_at(element + 8)?;
             if usize::try_from(length).ok() != Some(name.len()) {
                 continue;
             }
-            let mut found = vec![0; name.len()];
-            self.read(&mut found, key)?;
+            let mut bucket_name = vec![0; name.len()];
+            self.read(&mut bucket_name, key)?;
             // An inline bucket has the root page 0.
             let root = self.u64_at(key + u64::from(length))?;
-            if found == name && root != 0 {
+            if bucket_name == name && root != 0 {
                 return Ok(root);
             }
         }
@@ -109,29 +114,30 @@ impl Database {
     }
 
     /// Returns a page's flags and its number of elements.
-    fn page_head(&self, page: u64) -> io::Result<(u16, u16)> {
-        let at = self.page_offset(page);
-        let number = |at| self.array(at).map(u16::from_le_bytes);
-        Ok((number(at + 8)?, number(at + 10)?))
+    fn page_header(&self, page: u64) -> io::Result<(u16, u16)> {
+        let position = self.page_offset(page);
+        let number = |position| self.array(position).map(u16::from_le_bytes);
+        // A page header starts with id (u64), flags (u16) and count (u16).
+        Ok((number(position + 8)?, number(position + 10)?))
     }
 
-    fn u32_at(&self, at: u64) -> io::Result<u32> {
-        self.array(at).map(u32::from_le_bytes)
+    fn u32_at(&self, position: u64) -> io::Result<u32> {
+        self.array(position).map(u32::from_le_bytes)
     }
 
-    fn u64_at(&self, at: u64) -> io::Result<u64> {
-        self.array(at).map(u64::from_le_bytes)
+    fn u64_at(&self, position: u64) -> io::Result<u64> {
+        self.array(position).map(u64::from_le_bytes)
     }
 
-    fn array<const N: usize>(&self, at: u64) -> io::Result<[u8; N]> {
+    fn array<const N: usize>(&self, position: u64) -> io::Result<[u8; N]> {
         let mut bytes = [0; N];
-        self.read(&mut bytes, at)?;
+        self.read(&mut bytes, position)?;
         Ok(bytes)
     }
 
-    fn read(&self, bytes: &mut [u8], at: u64) -> io::Result<()> {
+    fn read(&self, bytes: &mut [u8], position: u64) -> io::Result<()> {
         let mut file = &self.file;
-        file.seek(SeekFrom::Start(self.offset.saturating_add(at)))?;
+        file.seek(SeekFrom::Start(self.offset.saturating_add(position)))?;
         file.read_exact(bytes)
     }
 }
@@ -145,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_database_is_left_alone() {
+    fn a_file_that_is_not_a_database_is_unchanged() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("db");
         for content in [Vec::new(), vec![0; 9000], vec![0xFF; 9000]] {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The local state directory of a rehearsal. Its lock shows whether the rehearsal is running.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
@@ -91,7 +92,7 @@ pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     entries
         .filter(|entry| {
-            fs::read_to_string(entry.path().join(ENGINE_FILE)).is_ok_and(|known| known == engine)
+            fs::read_to_string(entry.path().join(ENGINE_FILE)).is_ok_and(|recorded| recorded == engine)
         })
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect()
@@ -130,16 +131,16 @@ mod tests {
     use super::*;
 
     /// Retries, because another test's forked child holds our locks until it calls exec.
-    fn soon<T>(look: impl Fn() -> Option<T>) -> T {
-        let mut looks = (0..500).map(|_| {
+    fn eventually<T>(attempt: impl Fn() -> Option<T>) -> T {
+        let mut attempts = (0..500).map(|_| {
             std::thread::sleep(std::time::Duration::from_millis(10));
-            look()
+            attempt()
         });
-        looks.find_map(|found| found).unwrap()
+        attempts.find_map(|found| found).unwrap()
     }
 
     #[test]
-    fn a_killed_rehearsal_is_told_from_one_that_goes_on_and_from_one_that_was_kept() {
+    fn status_distinguishes_running_killed_and_kept_rehearsals() {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
         assert_eq!(status(root, "a"), Status::Unknown);
@@ -152,14 +153,14 @@ mod tests {
         drop(directory);
         let ended = || Some(status(root, "a")).filter(|status| *status != Status::Running);
         let take = || Directory::take(root, "a").ok();
-        assert_eq!(soon(ended), Status::LeftOver);
+        assert_eq!(eventually(ended), Status::LeftOver);
         assert_eq!(ids_on_engine(root, "unix:///x"), ["a"]);
         assert!(ids_on_engine(root, "unix:///y").is_empty());
-        let directory = soon(take);
+        let directory = eventually(take);
         directory.keep().unwrap();
         drop(directory);
-        assert_eq!(soon(ended), Status::Kept);
-        soon(take).remove().unwrap();
+        assert_eq!(eventually(ended), Status::Kept);
+        eventually(take).remove().unwrap();
         assert_eq!(status(root, "a"), Status::Unknown);
     }
 }

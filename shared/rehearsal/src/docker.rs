@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Selects the Docker engine on which a rehearsal runs.
 
 use cluster::access::args::DockerHostArg;
 use docker_client::{DockerHost, Engine, EngineOptions, Environment, resolve};
@@ -7,12 +8,12 @@ use super::error::RehearsalError;
 
 /// Returns the given engine or docker's default, with its address as `--docker-host` takes it. The
 /// engine must be local, because the members publish their ports on its 127.0.0.1.
-pub fn local_engine(given: Option<&str>) -> Result<(Engine, DockerHostArg), RehearsalError> {
+pub fn local_engine(requested_host: Option<&str>) -> Result<(Engine, DockerHostArg), RehearsalError> {
     if cfg!(windows) {
         return Err(RehearsalError::UnsupportedSystem);
     }
     let options = EngineOptions {
-        host: given.map(str::to_owned),
+        host: requested_host.map(str::to_owned),
         ..EngineOptions::default()
     };
     let resolved = resolve(&options, &Environment::from_process())?;

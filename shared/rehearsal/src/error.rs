@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The errors of setting up a rehearsal, with hints for the user.
 
 use base::error::{Explain, Kind};
 use docker_client::EngineError;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Injects the fault that a rehearsal repairs: a corrupt database that makes a member crash.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -25,29 +26,29 @@ pub(crate) async fn break_member(
     container: &str,
     directory: &Path,
 ) -> Result<u64, RehearsalError> {
-    let failed = |error: std::io::Error| RehearsalError::Break {
+    let break_error = |error: std::io::Error| RehearsalError::Break {
         why: error.to_string(),
     };
     engine.stop_container(container, Some(STOP_TIMEOUT)).await?;
     let tar = directory.join("database.tar");
-    let snap = format!("{}/member/snap", request::DATA_DIR);
-    tar_file::fetch(engine, container, &format!("{snap}/db"), &tar).await?;
-    let (offset, bytes) = tar_file::locate_file(&tar).map_err(failed)?;
-    damage::duplicate_page_reference(&tar, offset).map_err(failed)?;
+    let snap_dir = format!("{}/member/snap", request::DATA_DIR);
+    tar_file::fetch(engine, container, &format!("{snap_dir}/db"), &tar).await?;
+    let (offset, database_bytes) = tar_file::locate_file(&tar).map_err(break_error)?;
+    damage::duplicate_page_reference(&tar, offset).map_err(break_error)?;
     // Upload the same tar file, to preserve the owner, mode and times.
-    let parts = tar_file::parts(File::open(&tar).map_err(failed)?);
+    let tar_stream = tar_file::parts(File::open(&tar).map_err(break_error)?);
     engine
-        .put_archive_stream(container, &snap, parts, tar_file::DEADLINE)
+        .put_archive_stream(container, &snap_dir, tar_stream, tar_file::DEADLINE)
         .await?;
-    fs::remove_file(&tar).map_err(failed)?;
+    fs::remove_file(&tar).map_err(break_error)?;
     engine.start_container(container).await?;
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let inspect = engine.inspect_container(container).await?;
         if inspect["RestartCount"].as_u64() >= Some(CRASH_LOOP_RESTARTS) {
-            return Ok(bytes);
+            return Ok(database_bytes);
         }
-        if begun.elapsed() > CRASH_LOOP_TIMEOUT {
+        if started.elapsed() > CRASH_LOOP_TIMEOUT {
             let why = "etcd is still running".to_owned();
             return Err(RehearsalError::Break { why });
         }

@@ -69,7 +69,7 @@ pub async fn verify(client: &EtcdClient, acknowledged: &[Vec<u8>]) -> Result<usi
         keys_only: true,
         ..Default::default()
     };
-    let found: BTreeSet<_> = client
+    let stored_keys: BTreeSet<_> = client
         .range(request)
         .await?
         .kvs
@@ -77,7 +77,7 @@ pub async fn verify(client: &EtcdClient, acknowledged: &[Vec<u8>]) -> Result<usi
         .map(|pair| pair.key)
         .collect();
     let expected = (0..KEY_COUNT).map(key).chain(acknowledged.iter().cloned());
-    match expected.filter(|key| !found.contains(key)).count() {
+    match expected.filter(|key| !stored_keys.contains(key)).count() {
         0 => Ok(KEY_COUNT + acknowledged.len()),
         missing => Err(ShownError::failed(format!(
             "the recovery lost {missing} of the acknowledged keys"

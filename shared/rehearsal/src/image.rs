@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Selects the etcd image of a rehearsal's cluster.
 
 use std::time::Duration;
 
@@ -94,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_users_word_comes_before_the_clusters_and_that_before_the_default() {
+    fn the_image_flag_overrides_the_real_clusters_image_and_the_default() {
         let given = ImageChoice {
             image: Some("mine:1".to_owned()),
             pull: false,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Finds the rehearsals whose resources have not been removed.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,11 +13,11 @@ use super::names;
 /// The ids of other rehearsals on an engine, by state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
-    /// Their process ended without removing them.
+    /// The rehearsals whose process ended without cleaning up.
     pub ended: Vec<String>,
-    /// The user chose to keep these.
+    /// The rehearsals whose cluster the user chose to keep.
     pub kept: Vec<String>,
-    /// Someone else started these, so they may still be running.
+    /// The rehearsals that someone else started, which may still be running.
     pub unknown: Vec<String>,
 }
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The names and labels of a rehearsal's Docker resources. `id` is the rehearsal's id.
 
 use jiff::Timestamp;
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Runs a single command in a temporary container.
 
 use std::time::Duration;
 
@@ -19,18 +20,18 @@ const MAX_OUTPUT_LINES: u32 = 200;
 pub async fn run_once(
     engine: &Engine,
     request: &Value,
-    deadline: Duration,
+    timeout: Duration,
     prepare: impl AsyncFnOnce(&str) -> Result<(), RehearsalError>,
 ) -> Result<ContainerOutput, RehearsalError> {
     let id = engine.create_container(None, request).await?.id;
     let result: Result<ContainerOutput, RehearsalError> = async {
         prepare(&id).await?;
         engine.start_container(&id).await?;
-        let ended = engine.wait_container(&id, false, deadline).await?;
+        let exit = engine.wait_container(&id, false, timeout).await?;
         let lines = engine.logs_tail(&id, MAX_OUTPUT_LINES, None).await?;
         let lines: Vec<String> = lines.into_iter().map(|line| line.text).collect();
         Ok(ContainerOutput {
-            code: ended.code,
+            code: exit.code,
             text: lines.join("\n"),
         })
     }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Prepares a rehearsal, which is a trial of a repair on a disposable cluster, and reports on it.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -49,9 +50,9 @@ pub struct Rehearsal {
     version: Version,
     settings: Settings,
     database_bytes: u64,
-    preparation: Duration,
+    preparation_time: Duration,
     /// The keys that were written while the members were being broken.
-    acknowledged: Vec<Vec<u8>>,
+    acknowledged_keys: Vec<Vec<u8>>,
 }
 
 impl Rehearsal {
@@ -60,25 +61,25 @@ impl Rehearsal {
     pub async fn prepare(
         directory: &Directory,
         id: &str,
-        on: (&Engine, DockerHostArg),
+        docker: (&Engine, DockerHostArg),
         mut spec: ClusterSpec,
         options: RehearsalOptions,
         printer: Printer,
     ) -> Result<Self, ShownError> {
-        let (engine, address) = on;
+        let (engine, address) = docker;
         let (image, version) = choose_image(engine, &options.image, &spec, id, printer).await?;
-        if let Some(real) = spec.version
-            && real.minor_pair() != version.minor_pair()
+        if let Some(real_version) = spec.version
+            && real_version.minor_pair() != version.minor_pair()
         {
             printer.warning(&format!(
-                "the real cluster runs etcd {real}, the rehearsal {version}: its flags are left out, because another version may not know them"
+                "the real cluster runs etcd {real_version}, the rehearsal {version}: its flags are left out, because another version may not know them"
             ));
             spec.flags.clear();
         }
         spec.flags.retain(|(flag, _)| {
             diagnosis::releases::flag_removed_in(flag).is_none_or(|removed| version < removed)
         });
-        let begun = Instant::now();
+        let started = Instant::now();
         let members = spec.members;
         printer.note(&format!(
             "creating a cluster of {members} members of etcd {version} ({image}) on {}",
@@ -102,7 +103,7 @@ impl Rehearsal {
         } else {
             1
         };
-        let damage = async {
+        let break_members = async {
             let mut database_bytes = 0;
             for offset in 0..broken_count {
                 let target = names::member(id, (spec.target + offset) % members + 1);
@@ -111,10 +112,10 @@ impl Rehearsal {
             }
             Ok::<_, RehearsalError>(database_bytes)
         };
-        let mut acknowledged = Vec::new();
+        let mut acknowledged_keys = Vec::new();
         let database_bytes = tokio::select! {
-        bytes = damage => bytes?,
-        never = fill::keep_writing(&client, &mut acknowledged), if options.lost_quorum => match never {},
+        bytes = break_members => bytes?,
+        never = fill::keep_writing(&client, &mut acknowledged_keys), if options.lost_quorum => match never {},
         };
         Ok(Self {
             id: id.to_owned(),
@@ -126,8 +127,8 @@ impl Rehearsal {
             version,
             settings,
             database_bytes,
-            preparation: begun.elapsed(),
-            acknowledged,
+            preparation_time: started.elapsed(),
+            acknowledged_keys,
         })
     }
 
@@ -136,7 +137,7 @@ impl Rehearsal {
         names::member(&self.id, self.spec.target + 1)
     }
 
-    /// How an operation reaches this cluster, and where it keeps its files.
+    /// Returns the access settings and directories with which an operation runs on this cluster.
     pub fn environment(&self, printer: Printer) -> Environment {
         let options = Options {
             choices: Choices {
@@ -159,11 +160,11 @@ impl Rehearsal {
 
     /// Checks that every acknowledged key exists, and returns their number.
     pub async fn verify_writes(&self) -> Result<usize, ShownError> {
-        fill::verify(&client(&self.settings).await?, &self.acknowledged).await
+        fill::verify(&client(&self.settings).await?, &self.acknowledged_keys).await
     }
 
-    /// Builds the report from the replacement's journal. `took` is its total duration.
-    pub fn report(&self, run: &Run, took: Duration) -> Result<Report, ShownError> {
+    /// Builds the report from the replacement's journal. `elapsed` is its total duration.
+    pub fn report(&self, run: &Run, elapsed: Duration) -> Result<Report, ShownError> {
         let journal = run.folder.join(engine::journal::JOURNAL);
         let text = std::fs::read_to_string(&journal).map_err(|error| RehearsalError::File {
             path: journal.display().to_string(),
@@ -185,9 +186,9 @@ impl Rehearsal {
                 .map(|path| path.display().to_string()),
             database_bytes: self.database_bytes,
             fault: fault::DESCRIPTION,
-            preparation_seconds: self.preparation.as_secs_f64(),
+            preparation_seconds: self.preparation_time.as_secs_f64(),
             steps: timings(&parse(&text)),
-            replacement_seconds: took.as_secs_f64(),
+            replacement_seconds: elapsed.as_secs_f64(),
             old_id: run.old_id,
             new_id: run.added,
             kept: false,
@@ -195,6 +196,7 @@ impl Rehearsal {
     }
 }
 
+/// Returns a client for the first member that has an endpoint.
 async fn client(settings: &Settings) -> Result<etcd_api::EtcdClient, ShownError> {
     let cluster = Cluster::new(std::rc::Rc::new(engine::Network), settings.clone());
     let members = cluster.observe_fully().await?.members;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The report of a rehearsed member replacement. Its field names are part of the JSON output.
 
 use diagnosis::model::{MemberId, Version};
 use serde::Serialize;

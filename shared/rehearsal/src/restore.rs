@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Loads the user's snapshot into a rehearsal's cluster before its members start.
 
 use std::path::Path;
 
@@ -18,26 +19,26 @@ pub async fn restore(
     members: usize,
     snapshot: &Path,
 ) -> Result<(), RehearsalError> {
-    let failed = |why: String| RehearsalError::Snapshot {
+    let snapshot_error = |why: String| RehearsalError::Snapshot {
         path: snapshot.display().to_string(),
         why,
     };
     let unpacked =
-        archive::Temporary::unpack(snapshot).map_err(|error| failed(error.causes().join(": ")))?;
+        archive::Temporary::unpack(snapshot).map_err(|error| snapshot_error(error.causes().join(": ")))?;
     let snapshot = unpacked.as_ref().map_or(snapshot, |file| file.path());
     let volume = names::snapshot_volume(id);
     engine.create_volume(&volume, (names::LABEL, id)).await?;
-    let mounted = request::mount(&volume, request::SNAPSHOT_VOLUME);
+    let snapshot_mount = request::mount(&volume, request::SNAPSHOT_VOLUME);
     for number in 1..=members {
         let name = names::member(id, number);
-        let mounts = [mounted.clone(), request::mount(&name, request::VOLUME)];
+        let mounts = [snapshot_mount.clone(), request::mount(&name, request::VOLUME)];
         let mut output = ContainerOutput {
             code: -1,
             text: String::new(),
         };
         // etcd 3.5 added etcdutl, and 3.6 removed etcdctl's restore (etcd CHANGELOG-3.5, 3.6).
         for program in ["etcdutl", "etcdctl"] {
-            let words = [
+            let command = [
                 program.to_owned(),
                 "snapshot".to_owned(),
                 "restore".to_owned(),
@@ -54,22 +55,23 @@ pub async fn restore(
                     request::peer_url(id, number)
                 ),
             ];
-            let words: Vec<&str> = words.iter().map(String::as_str).collect();
-            let body = request::one_shot(id, image, &words, &mounts);
+            let command: Vec<&str> = command.iter().map(String::as_str).collect();
+            let body = request::one_shot(id, image, &command, &mounts);
+            // All containers share the snapshot's volume, so only the first one uploads it.
             let needs_upload = number == 1 && program == "etcdutl";
             let result = run_once(engine, &body, tar_file::DEADLINE, async |container| {
                 if !needs_upload {
                     return Ok(());
                 }
                 let tar = tar_file::stream_file(snapshot, SNAPSHOT_FILE)
-                    .map_err(|e| failed(e.to_string()))?;
+                    .map_err(|e| snapshot_error(e.to_string()))?;
                 let directory = request::SNAPSHOT_VOLUME;
-                let put = engine.put_archive_stream(container, directory, tar, tar_file::DEADLINE);
-                Ok(put.await?)
+                let upload = engine.put_archive_stream(container, directory, tar, tar_file::DEADLINE);
+                Ok(upload.await?)
             })
             .await;
             match result {
-                Ok(ended) => output = ended,
+                Ok(new_output) => output = new_output,
                 // The image has no etcdutl, so the container failed to start.
                 Err(RehearsalError::Engine(error)) if program == "etcdutl" => {
                     output.text = error.to_string();
@@ -82,7 +84,7 @@ pub async fn restore(
             }
         }
         if output.code != 0 {
-            return Err(failed(last_line(&output.text)));
+            return Err(snapshot_error(last_line(&output.text)));
         }
     }
     engine.remove_volume(&volume).await?;

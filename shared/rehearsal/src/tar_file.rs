@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Streams single files to and from containers in tar archives, which the Docker API requires.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read, Write as _};
@@ -12,7 +13,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use super::error::RehearsalError;
 
 /// The amount of data that is held in memory at once.
-const PART_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 /// Enough to transfer a database of several gigabytes.
 pub const DEADLINE: Duration = Duration::from_secs(1800);
 const BLOCK_BYTES: u64 = 512;
@@ -42,34 +43,34 @@ pub fn parts(
     mut reader: impl Read + Send + 'static,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send {
     stream::poll_fn(move |_| {
-        let mut part = vec![0; PART_BYTES];
-        std::task::Poll::Ready(match reader.read(&mut part) {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        std::task::Poll::Ready(match reader.read(&mut chunk) {
             Ok(0) => None,
             Ok(count) => {
-                part.truncate(count);
-                Some(Ok(Bytes::from(part)))
+                chunk.truncate(count);
+                Some(Ok(Bytes::from(chunk)))
             }
             Err(error) => Some(Err(error)),
         })
     })
 }
 
-/// Downloads a container's file as a tar archive to `to`.
+/// Downloads a container's file as a tar archive to `destination`.
 pub async fn fetch(
     engine: &Engine,
     container: &str,
     path: &str,
-    to: &Path,
+    destination: &Path,
 ) -> Result<(), RehearsalError> {
     let failed = |error: io::Error| RehearsalError::File {
-        path: to.display().to_string(),
+        path: destination.display().to_string(),
         why: error.to_string(),
     };
     let engine = engine.clone().with_deadline(DEADLINE);
     let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
-    let mut file = File::create(to).map_err(failed)?;
-    while let Some(part) = stream.next().await {
-        file.write_all(&part?).map_err(failed)?;
+    let mut file = File::create(destination).map_err(failed)?;
+    while let Some(chunk) = stream.next().await {
+        file.write_all(&chunk?).map_err(failed)?;
     }
     Ok(())
 }
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_tar_made_on_the_way_is_one_that_others_read() {
+    async fn a_streamed_archive_is_a_valid_tar_file() {
         let directory = tempfile::tempdir().unwrap();
         let (path, tar) = (directory.path().join("f"), directory.path().join("t"));
         for size in [0, 1, 512, 3_000_000] {
@@ -97,12 +98,12 @@ mod tests {
             std::fs::write(&path, &content).unwrap();
             let mut bytes = Vec::new();
             let mut stream = std::pin::pin!(stream_file(&path, "name").unwrap());
-            while let Some(part) = stream.next().await {
-                bytes.extend_from_slice(&part.unwrap());
+            while let Some(chunk) = stream.next().await {
+                bytes.extend_from_slice(&chunk.unwrap());
             }
             std::fs::write(&tar, &bytes).unwrap();
-            let place = (BLOCK_BYTES, u64::try_from(size).unwrap());
-            assert_eq!(locate_file(&tar).unwrap(), place);
+            let offset_and_size = (BLOCK_BYTES, u64::try_from(size).unwrap());
+            assert_eq!(locate_file(&tar).unwrap(), offset_and_size);
             let mut archive = tar::Archive::new(bytes.as_slice());
             let mut entry = archive.entries().unwrap().next().unwrap().unwrap();
             assert_eq!(entry.path().unwrap().to_str(), Some("name"));

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Measures the steps of a rehearsed operation from the timestamps in its journal.
 
 use super::report::StepTime;
 use engine::journal::{Entry, Event};
@@ -11,10 +12,10 @@ pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
         match &entry.event {
             Event::Step { step, .. } => current_step = Some((*step, entry.at)),
             Event::Done { step, .. } => {
-                if let Some((_, at)) = current_step.take().filter(|(known, _)| known == step) {
+                if let Some((_, started)) = current_step.take().filter(|(current, _)| current == step) {
                     durations.push(StepTime {
                         step: *step,
-                        seconds: entry.at.duration_since(at).as_secs_f64(),
+                        seconds: entry.at.duration_since(started).as_secs_f64(),
                     });
                 }
             }
@@ -30,7 +31,7 @@ mod tests {
     use engine::StepId;
 
     #[test]
-    fn a_step_that_did_not_end_has_no_time() {
+    fn an_unfinished_step_has_no_duration() {
         let entry = |second: u32, event| Entry {
             at: format!("2026-11-25T10:00:{second:02}Z").parse().unwrap(),
             event,

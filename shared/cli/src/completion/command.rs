@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The `completion` subcommand. Its doc comments are help text.
 
 use base::error::ShownError;
 use clap::Subcommand;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Answers a completion request in the format of cobra, the Go library behind kubectl and docker.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt::Write as _;
@@ -27,26 +28,27 @@ pub fn complete(mut command: Command, words: &[OsString]) -> String {
     if words.is_empty() {
         args.push(OsString::new());
     }
-    let at = args.len() - 1;
+    let cursor_index = args.len() - 1;
     let word = args
         .last()
         .map(|word| word.to_string_lossy().into_owned())
         .unwrap_or_default();
     let directory = std::env::current_dir().ok();
-    let candidates = clap_complete::engine::complete(&mut command, args, at, directory.as_deref());
+    let candidates = clap_complete::engine::complete(&mut command, args, cursor_index, directory.as_deref());
     render(&candidates.unwrap_or_default(), &word)
 }
 
+/// Formats the candidates for `word`, the incomplete word at the cursor.
 fn render(candidates: &[CompletionCandidate], word: &str) -> String {
     // After `--flag=`, shells expect only the value.
     let flag_length = match word.find('=') {
-        Some(at) if word.starts_with('-') => at + 1,
+        Some(index) if word.starts_with('-') => index + 1,
         _ => 0,
     };
     let prefix = word.get(..flag_length).unwrap_or_default();
     let mut text = String::new();
     let mut directive = NO_FILES;
-    for candidate in candidates.iter().filter(|one| !one.is_hide_set()) {
+    for candidate in candidates.iter().filter(|item| !item.is_hide_set()) {
         if candidate.get_id().is_some_and(|id| id == SHELL_FILES) {
             directive &= !NO_FILES;
             continue;
@@ -55,8 +57,8 @@ fn render(candidates: &[CompletionCandidate], word: &str) -> String {
         let value = value.strip_prefix(prefix).unwrap_or(&value);
         let is_flag = value.starts_with('-') && prefix.is_empty();
         // Offer flags only after a dash, so that they do not hide subcommands and names.
-        let breaks_the_line = value.chars().any(char::is_control);
-        if value.is_empty() || breaks_the_line || (is_flag && !word.starts_with('-')) {
+        let has_control_characters = value.chars().any(char::is_control);
+        if value.is_empty() || has_control_characters || (is_flag && !word.starts_with('-')) {
             continue;
         }
         if value.ends_with(['/', '=', ':']) {
@@ -81,7 +83,7 @@ mod tests {
     use super::*;
     use crate::completion::attach;
 
-    fn answered(words: &[&str]) -> String {
+    fn completions(words: &[&str]) -> String {
         let command = Command::new("tool")
             .bin_name("kubectl tool")
             .disable_help_subcommand(true)
@@ -98,33 +100,33 @@ mod tests {
     }
 
     #[test]
-    fn files_are_left_to_the_shell_hidden_ones_and_those_below_a_tilde_too() {
+    fn path_completion_is_left_to_the_shell() {
         for words in [&["--file", ""][..], &["--file", "~/.ku"], &["--file=~/.ku"]] {
-            assert_eq!(answered(words), ":0\n", "{words:?}");
+            assert_eq!(completions(words), ":0\n", "{words:?}");
         }
     }
 
     #[test]
-    fn subcommands_stand_without_flags() {
-        assert_eq!(answered(&[""]), "logs\tDiagnose a log\n:4\n");
-        assert_eq!(answered(&[]), answered(&[""]));
+    fn an_empty_word_offers_subcommands_but_no_flags() {
+        assert_eq!(completions(&[""]), "logs\tDiagnose a log\n:4\n");
+        assert_eq!(completions(&[]), completions(&[""]));
     }
 
     #[test]
     fn flags_come_with_their_description_and_hidden_ones_stay_hidden() {
-        assert_eq!(answered(&["--con"]), "--context\tThe context\n:4\n");
-        assert!(!answered(&["--"]).contains("secret"));
+        assert_eq!(completions(&["--con"]), "--context\tThe context\n:4\n");
+        assert!(!completions(&["--"]).contains("secret"));
     }
 
     #[test]
-    fn a_value_is_bare_in_both_spellings() {
-        assert_eq!(answered(&["--context", "p"]), "prod\tone\n:4\n");
-        assert_eq!(answered(&["--context=p"]), "prod\tone\n:4\n");
-        assert_eq!(answered(&["--context=x"]), ":4\n");
+    fn values_are_offered_without_the_flag_prefix() {
+        assert_eq!(completions(&["--context", "p"]), "prod\tone\n:4\n");
+        assert_eq!(completions(&["--context=p"]), "prod\tone\n:4\n");
+        assert_eq!(completions(&["--context=x"]), ":4\n");
     }
 
     #[test]
-    fn nonsense_yields_nothing() {
-        assert_eq!(answered(&["--nothing", "--", "x", "y"]), ":4\n");
+    fn invalid_arguments_give_no_candidates() {
+        assert_eq!(completions(&["--nothing", "--", "x", "y"]), ":4\n");
     }
 }

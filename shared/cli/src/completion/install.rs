@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Installs the completion helper: the `kubectl_complete-NAME` executable that kubectl runs to
+//! complete the arguments of the plugin `kubectl-NAME`.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -11,7 +13,7 @@ use crate::system::link_program;
 /// Installs kubectl's completion helper beside the plugin on PATH, and returns its path. `program`
 /// is the plugin's name when it runs without kubectl.
 pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError> {
-    let found = which::which(plugin).map_err(|error| {
+    let plugin_path = which::which(plugin).map_err(|error| {
         ShownError::usage(format!("{plugin:?} is not on your PATH"))
             .caused_by(error)
             .hinted("add its directory to PATH, where kubectl looks for plugins")
@@ -20,7 +22,7 @@ pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError
                  zsh, fish, powershell) prints the completion script"
             ))
     })?;
-    link_helper(&found)
+    link_helper(&plugin_path)
 }
 
 /// Creates the helper as a relative link to `plugin`, so that it survives an upgrade by krew. Fails
@@ -57,8 +59,8 @@ fn is_replaceable(helper: &Path, plugin: &OsStr) -> bool {
         return true;
     };
     if metadata.is_symlink() {
-        let leads_to = fs::read_link(helper).unwrap_or_default();
-        return leads_to.file_name() == Some(plugin) || !helper.exists();
+        let link_target = fs::read_link(helper).unwrap_or_default();
+        return link_target.file_name() == Some(plugin) || !helper.exists();
     }
     let script = include_str!("scripts/helper");
     // The scripts of all releases are identical up to this word.
@@ -77,7 +79,7 @@ mod tests {
     const HELPER: &str = "kubectl_complete-x_y";
 
     #[test]
-    fn only_what_is_nobody_elses_makes_room_for_the_helper() {
+    fn an_unrelated_file_with_the_helpers_name_is_not_replaced() {
         type Prepare = fn(&Path);
         let cases: [(&str, Prepare, bool); 6] = [
             ("nothing", |_| {}, true),
@@ -107,15 +109,15 @@ mod tests {
                 false,
             ),
         ];
-        for (what, prepare, goes) in cases {
+        for (case, prepare, is_replaced) in cases {
             let directory = tempfile::tempdir().unwrap();
             let plugin = directory.path().join("kubectl-x_y");
             let helper = directory.path().join(HELPER);
             prepare(&helper);
             let linked = link_helper(&plugin);
-            assert_eq!(linked.is_ok(), goes, "{what}: {linked:?}");
-            let leads_to = fs::read_link(&helper).unwrap_or_default();
-            assert_eq!(leads_to == Path::new("kubectl-x_y"), goes, "{what}");
+            assert_eq!(linked.is_ok(), is_replaced, "{case}: {linked:?}");
+            let link_target = fs::read_link(&helper).unwrap_or_default();
+            assert_eq!(link_target == Path::new("kubectl-x_y"), is_replaced, "{case}");
         }
     }
 }

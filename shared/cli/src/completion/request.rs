@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Recognises a shell completion request, and reads flags from its incomplete command line.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -27,19 +28,19 @@ pub fn requested_words(argv: &[OsString]) -> Option<Vec<OsString>> {
 /// Returns the last value given as `--flag value` or `--flag=value` before the cursor.
 pub fn flag_value(words: &[OsString], flag: &str) -> Option<String> {
     let (_, before) = words.split_last()?;
-    let mut found = None;
+    let mut last_value = None;
     let mut words = before.iter().map(|word| word.to_string_lossy());
     while let Some(word) = words.next() {
         if word == flag {
-            found = words.next().map(|value| value.into_owned()).or(found);
+            last_value = words.next().map(|value| value.into_owned()).or(last_value);
         } else if let Some(value) = word
             .strip_prefix(flag)
             .and_then(|rest| rest.strip_prefix('='))
         {
-            found = Some(value.to_owned());
+            last_value = Some(value.to_owned());
         }
     }
-    found
+    last_value
 }
 
 #[cfg(test)]
@@ -51,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn both_ways_of_asking_are_seen_and_work_is_not_taken_for_one() {
+    fn requests_are_recognised_by_program_name_or_first_argument() {
         let helper = requested_words(&words("/x/kubectl_complete-etcd_health explain db"));
         assert_eq!(helper, Some(words("explain db")));
         let hidden = requested_words(&words("kubectl-etcd_health __complete explain db"));

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Generates the shell completion scripts from the templates in `scripts/`.
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shell {
     /// bash 3.2 or newer.

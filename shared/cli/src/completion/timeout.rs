@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Limits the time that shell completion spends on the network.
 
 use std::future::Future;
 use std::time::Duration;
@@ -24,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_does_not_come_is_not_waited_for() {
+    fn a_pending_future_times_out() {
         assert_eq!(run_with_timeout(async { Some(1) }), Some(1));
         assert_eq!(run_with_timeout(std::future::pending::<Option<u8>>()), None);
     }

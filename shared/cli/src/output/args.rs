@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The output flags that all programs share.
 
 use clap::Args;
 

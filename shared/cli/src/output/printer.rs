@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Prints results, notes, warnings, errors and progress bars.
 
 use std::io::{self, IsTerminal as _, Write as _};
 
@@ -81,7 +82,8 @@ impl Printer {
         Some(usize::from(width.0))
     }
 
-    /// Writes data to stdout as it is, with a final newline. A closed pipe is not an error.
+    /// Writes data to stdout with a final newline, stripping styles if colour is disabled. A closed
+    /// pipe is not an error.
     pub fn data(self, text: &str) {
         let mut out = anstream::stdout().lock();
         let _ = out.write_all(text.as_bytes());
@@ -122,20 +124,20 @@ impl Printer {
     /// Writes a note to stderr, dropped when quiet.
     pub fn note(self, text: &str) {
         if !self.quiet {
-            self.line(text);
+            self.stderr_line(text);
         }
     }
 
     /// Writes `warning: …` to stderr.
     pub fn warning(self, text: &str) {
-        self.line(&format!("{} {text}", Style::Warning.paint("warning:")));
+        self.stderr_line(&format!("{} {text}", Style::Warning.paint("warning:")));
     }
 
     /// Writes an error with causes and hints to stderr.
     pub fn error(self, error: &ShownError) {
         let text = error.to_string();
         let body = text.strip_prefix("error:").unwrap_or(&text);
-        self.line(&format!("{}{body}", Style::Bad.paint("error:")));
+        self.stderr_line(&format!("{}{body}", Style::Bad.paint("error:")));
     }
 
     /// Shows a progress bar for `length` bytes, or else a spinner, on stderr. It is hidden in quiet
@@ -163,7 +165,7 @@ impl Printer {
         bar
     }
 
-    fn line(self, text: &str) {
+    fn stderr_line(self, text: &str) {
         let mut err = anstream::stderr().lock();
         let _ = writeln!(err, "{}", with_invoked_names(text));
     }

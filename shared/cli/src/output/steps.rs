@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Progress output for a task with several steps.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

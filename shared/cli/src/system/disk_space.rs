@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Measures free disk space.
 
 use std::io;
 use std::path::Path;
@@ -7,7 +8,7 @@ use std::path::Path;
 #[cfg(unix)]
 pub fn free_bytes(directory: &Path) -> io::Result<Option<u64>> {
     let free = rustix::fs::statvfs(directory)
-        .map(|facts| facts.f_bavail.saturating_mul(facts.f_frsize))?;
+        .map(|stats| stats.f_bavail.saturating_mul(stats.f_frsize))?;
     Ok(Some(free))
 }
 

@@ -4,8 +4,8 @@
 
 /// Returns the login name. Under `sudo`, this is the invoking user's.
 pub fn user_name() -> String {
-    let known = ["SUDO_USER", "USER", "LOGNAME", "USERNAME"];
-    let mut values = known.iter().filter_map(|name| std::env::var(name).ok());
+    let variables = ["SUDO_USER", "USER", "LOGNAME", "USERNAME"];
+    let mut values = variables.iter().filter_map(|name| std::env::var(name).ok());
     values
         .find(|value| !value.is_empty())
         .unwrap_or_else(fallback_user_name)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Makes a binary available under another name.
 
 use std::fs;
 use std::io;
@@ -32,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_is_taken_over_in_one_step_and_nothing_else_is_left() {
+    fn linking_replaces_the_old_link_and_leaves_no_temporary_file() {
         let directory = tempfile::tempdir().unwrap();
         let link = directory.path().join("link");
         for target in ["one", "two"] {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! File locks that exclude other processes.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -7,15 +8,15 @@ use std::path::Path;
 /// An exclusive lock on a file, held until it is dropped. Other processes can still read the file.
 #[derive(Debug)]
 pub struct Lock {
-    _held: File,
+    _lock_file: File,
 }
 
 impl Lock {
-    /// Takes the lock, or returns `None` if another process holds it.
+    /// Locks `file`, which is open at `path`. Returns `None` if another process holds the lock.
     pub fn take(path: &Path, file: &File) -> io::Result<Option<Self>> {
-        let held = open_lock_file(path, file)?;
-        match held.try_lock() {
-            Ok(()) => Ok(Some(Self { _held: held })),
+        let lock_file = open_lock_file(path, file)?;
+        match lock_file.try_lock() {
+            Ok(()) => Ok(Some(Self { _lock_file: lock_file })),
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(error)) => Err(error),
         }
@@ -40,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_has_it_until_it_is_dropped_and_anybody_can_read() {
+    fn the_lock_is_exclusive_until_dropped_and_allows_reads() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("f");
         std::fs::write(&path, "content").unwrap();

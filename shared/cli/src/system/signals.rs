@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Waits for a signal that asks the process to exit.
 
 /// Waits for SIGINT, SIGTERM or SIGHUP. A signal whose handler cannot be installed kills the
 /// process.

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Builds the `docker run` command for a create request.
 
 use super::options;
 use super::{EngineFacts, Request, RunSpec, ShellStyle, Verb, shell};

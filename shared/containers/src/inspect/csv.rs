@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! CSV encoding for the docker options that take comma-separated fields.
+
 /// Encodes one record for Go's `encoding/csv`, which parses `--mount`, `--network` and `--gpus`.
 pub(super) fn record<'a>(
     fields: impl IntoIterator<Item = &'a str>,
@@ -8,8 +10,8 @@ pub(super) fn record<'a>(
         if field.contains("\r\n") {
             return Err("a CSV reader drops the carriage return before a newline");
         }
-        let quoted = field.contains([',', '"', '\n', '\r']);
-        out.push(if quoted {
+        let needs_quotes = field.contains([',', '"', '\n', '\r']);
+        out.push(if needs_quotes {
             format!("\"{}\"", field.replace('"', "\"\""))
         } else {
             field.to_owned()

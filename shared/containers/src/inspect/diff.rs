@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Compares the settings of two containers for `--diff`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,11 +43,11 @@ pub fn diff(left: &Source, right: &Source) -> Vec<Difference> {
 
 /// Formats one difference. Lists show only the differing range, because etcd's command is long.
 fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
-    let ends = match sides {
+    let common_lengths = match sides {
         [
             (_, Some(Value::Array(left))),
             (_, Some(Value::Array(right))),
-        ] => common_ends(left, right),
+        ] => common_prefix_and_suffix(left, right),
         _ => None,
     };
     let [left, right] = sides
@@ -57,30 +58,31 @@ fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
                 _ => mask_field(field.trim_end_matches(DUPLICATE_SUFFIX), value?),
             };
             let items = list(&masked);
-            match ends.and_then(|(begin, end)| items.get(begin..items.len().checked_sub(end)?)) {
+            match common_lengths.and_then(|(prefix_len, suffix_len)| items.get(prefix_len..items.len().checked_sub(suffix_len)?)) {
                 Some([]) => None,
-                Some([one]) => Some(visible_json(one, false)),
-                Some(more) => Some(visible_json(&Value::from(more), false)),
+                Some([item]) => Some(visible_json(item, false)),
+                Some(several) => Some(visible_json(&Value::from(several), false)),
                 None => Some(visible_json(&masked, false)),
             }
         })
         .map(|text| text.unwrap_or_else(|| "(absent)".to_owned()));
-    let index = ends
-        .map(|(begin, _)| format!("[{begin}]"))
+    let index = common_lengths
+        .map(|(prefix_len, _)| format!("[{prefix_len}]"))
         .unwrap_or_default();
     format!("{}{index}: {left} -> {right}", visible(field))
 }
 
 /// Returns the lengths of two lists' common prefix and suffix, or `None` if both are zero.
-fn common_ends(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
+fn common_prefix_and_suffix(left: &[Value], right: &[Value]) -> Option<(usize, usize)> {
     let same = |(left, right): &(&Value, &Value)| left == right;
-    let begin = left.iter().zip(right).take_while(same).count();
-    let rest = left.len().min(right.len()) - begin;
+    let prefix_len = left.iter().zip(right).take_while(same).count();
+    let rest = left.len().min(right.len()) - prefix_len;
     let backwards = left.iter().rev().zip(right.iter().rev());
-    let end = backwards.take(rest).take_while(same).count();
-    (begin + end > 0).then_some((begin, end))
+    let suffix_len = backwards.take(rest).take_while(same).count();
+    (prefix_len + suffix_len > 0).then_some((prefix_len, suffix_len))
 }
 
+/// Maps field paths to values, omitting generated values such as the default host name.
 fn comparable_fields(source: &Source) -> BTreeMap<String, Value> {
     let container = &source.container;
     let mut fields = BTreeMap::new();
@@ -115,6 +117,7 @@ fn comparable_fields(source: &Source) -> BTreeMap<String, Value> {
     fields
 }
 
+/// Adds each leaf of `value` to `fields` under its path. Each environment variable is one leaf.
 fn flatten(name: &str, value: &Value, fields: &mut BTreeMap<String, Value>) {
     match value {
         Value::Object(map) if !map.is_empty() => {
@@ -183,13 +186,13 @@ mod tests {
     }
 
     #[test]
-    fn null_empty_zero_and_absent_are_told_apart() {
+    fn null_empty_zero_and_absent_are_distinct() {
         let left =
             source(json!({"A": null, "B": [], "C": 0, "Env": ["X=1"], "Hostname": "0123456789ab"}));
         let right = source(json!({"A": [], "B": [], "C": "", "Env": ["X=2"], "Hostname": "other"}));
         let fields: Vec<_> = diff(&left, &right)
             .into_iter()
-            .map(|one| one.field)
+            .map(|difference| difference.field)
             .collect();
         assert_eq!(
             fields,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Combines a container's inspect data and the user's changes into a create request.
 
 use base::terminal::visible;
 
@@ -45,7 +46,7 @@ impl EditedContainer {
     /// Describes how the container that the printed command creates would differ from `original`.
     pub fn differences_from(&self, original: &Source, fresh_volumes: bool) -> Vec<String> {
         let differences = diff(original, &self.source);
-        let mut lines: Vec<String> = differences.iter().map(|one| one.line.clone()).collect();
+        let mut lines: Vec<String> = differences.iter().map(|difference| difference.line.clone()).collect();
         let request = &self.request;
         for (field, from, to) in [
             (
@@ -56,7 +57,7 @@ impl EditedContainer {
             ("Name", original.container.get("Name"), &request.name),
         ] {
             let from = from.and_then(|value| value.as_str()).unwrap_or_default();
-            let is_listed = differences.iter().any(|one| one.field == field);
+            let is_listed = differences.iter().any(|difference| difference.field == field);
             if !is_listed && from.trim_start_matches('/') != to {
                 lines.push(format!("{field}: {} -> {}", visible(from), visible(to)));
             }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Recovers from inspect data how a container was asked to join its networks.
 
 use serde_json::{Map, Value, json};
 
@@ -69,6 +70,7 @@ pub(super) fn requested(source: &Source) -> Vec<Endpoint> {
     endpoints
 }
 
+/// Returns [`Endpoint::settings`]. The primary endpoint is the one that the network mode selects.
 fn settings(source: &Source, endpoint: &Value, primary: bool) -> Map<String, Value> {
     let container = &source.container;
     let mut settings = Map::new();
@@ -119,8 +121,8 @@ fn mac_address(source: &Source, endpoint: &Value, primary: bool) -> String {
     let container = &source.container;
     let requested_mac = text(at(at(container, "Config"), "MacAddress"));
     let reported_mac = text(at(endpoint, "MacAddress"));
-    let ran = text(at(at(container, "State"), "Status")) != "created";
-    let attached = !text(at(endpoint, "EndpointID")).is_empty() || (source.engine.podman && ran);
+    let has_run = text(at(at(container, "State"), "Status")) != "created";
+    let attached = !text(at(endpoint, "EndpointID")).is_empty() || (source.engine.podman && has_run);
     match (primary, attached) {
         (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
         (_, true) => String::new(),

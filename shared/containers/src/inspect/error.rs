@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The errors of reading and editing inspect data.
 
 use base::error::{Explain, Kind};
 

@@ -49,9 +49,9 @@ pub(super) fn requested_command(
     result: &CommandLine,
     image: &CommandLine,
 ) -> Result<CommandLine, CommandLine> {
-    let reset = Some(vec![String::new()]);
-    let given = if is_none_or_empty(&result.entrypoint) {
-        reset
+    let cleared_entrypoint = Some(vec![String::new()]);
+    let explicit_entrypoint = if is_none_or_empty(&result.entrypoint) {
+        cleared_entrypoint
     } else {
         result.entrypoint.clone()
     };
@@ -65,11 +65,11 @@ pub(super) fn requested_command(
             cmd: result.cmd.clone(),
         },
         CommandLine {
-            entrypoint: given.clone(),
+            entrypoint: explicit_entrypoint.clone(),
             cmd: None,
         },
         CommandLine {
-            entrypoint: given.clone(),
+            entrypoint: explicit_entrypoint.clone(),
             cmd: result.cmd.clone(),
         },
     ];
@@ -92,7 +92,7 @@ pub(super) fn requested_command(
     {
         Some(same) => Ok(same.clone()),
         None => Err(CommandLine {
-            entrypoint: given,
+            entrypoint: explicit_entrypoint,
             cmd: result.cmd.clone(),
         }),
     }
@@ -102,12 +102,12 @@ pub(super) fn requested_command(
 pub(super) fn merge_env(request: &[String], image: &[String]) -> Vec<String> {
     let inherited = image
         .iter()
-        .filter(|entry| !request.iter().any(|own| key(own) == key(entry)));
+        .filter(|entry| !request.iter().any(|other| variable_name(other) == variable_name(entry)));
     request.iter().chain(inherited).cloned().collect()
 }
 
-fn key(entry: &str) -> &str {
-    entry.split_once('=').map_or(entry, |(key, _)| key)
+fn variable_name(entry: &str) -> &str {
+    entry.split_once('=').map_or(entry, |(variable_name, _)| variable_name)
 }
 
 /// Returns the user's variables, which are the shortest prefix of `result` that merges with `image`
@@ -121,10 +121,10 @@ pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>
             return (request.to_vec(), Vec::new());
         }
     }
-    let extra = image
+    let missing = image
         .iter()
-        .filter(|entry| !result.iter().any(|own| key(own) == key(entry)));
-    (result.to_vec(), extra.cloned().collect())
+        .filter(|entry| !result.iter().any(|other| variable_name(other) == variable_name(entry)));
+    (result.to_vec(), missing.cloned().collect())
 }
 
 #[cfg(test)]
@@ -135,7 +135,7 @@ mod tests {
         Some(words.iter().map(|word| (*word).to_owned()).collect())
     }
 
-    fn ask(
+    fn smallest_request(
         image: (Option<Vec<String>>, Option<Vec<String>>),
         result: (Option<Vec<String>>, Option<Vec<String>>),
     ) -> Result<CommandLine, CommandLine> {
@@ -152,45 +152,45 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_image_does_not_give_is_asked_for() {
+    fn the_request_omits_the_images_entrypoint_and_command() {
         let image = || (list(&["/e"]), list(&["c"]));
         let request = |entrypoint, cmd| Ok(CommandLine { entrypoint, cmd });
         assert_eq!(
-            ask(image(), (list(&["/e"]), list(&["c"]))),
+            smallest_request(image(), (list(&["/e"]), list(&["c"]))),
             request(None, None)
         );
         assert_eq!(
-            ask(image(), (list(&["/e"]), list(&["d"]))),
+            smallest_request(image(), (list(&["/e"]), list(&["d"]))),
             request(None, list(&["d"]))
         );
         // Requesting any entrypoint, even the image's own, drops the image's command.
         assert_eq!(
-            ask(image(), (list(&["/e"]), None)),
+            smallest_request(image(), (list(&["/e"]), None)),
             request(list(&["/e"]), None)
         );
         assert_eq!(
-            ask(image(), (None, list(&["c"]))),
+            smallest_request(image(), (None, list(&["c"]))),
             request(list(&[""]), list(&["c"]))
         );
         assert_eq!(
-            ask((None, None), (None, list(&["x"]))),
+            smallest_request((None, None), (None, list(&["x"]))),
             request(None, list(&["x"]))
         );
         assert_eq!(
-            ask(image(), (list(&["/f", "g"]), None)),
+            smallest_request(image(), (list(&["/f", "g"]), None)),
             request(list(&["/f", "g"]), None)
         );
     }
 
     #[test]
-    fn inherited_variables_are_left_out_also_among_equal_ones() {
-        let own = |words: &[&str]| list(words).unwrap_or_default();
-        let image = own(&["PATH=/bin", "A=1"]);
-        let env = |result: &[&str]| requested_env(&own(result), &image);
+    fn inherited_variables_are_recognised_by_value_and_order() {
+        let owned = |words: &[&str]| list(words).unwrap_or_default();
+        let image = owned(&["PATH=/bin", "A=1"]);
+        let env = |result: &[&str]| requested_env(&owned(result), &image);
         assert_eq!(env(&["PATH=/bin", "A=1"]), (vec![], vec![]));
-        assert_eq!(env(&["B=2", "PATH=/bin", "A=1"]), (own(&["B=2"]), vec![]));
-        assert_eq!(env(&["A=1", "PATH=/bin"]), (own(&["A=1"]), vec![]));
-        assert_eq!(env(&["A", "PATH=/bin"]), (own(&["A"]), vec![]));
-        assert_eq!(env(&["A=1"]), (own(&["A=1"]), own(&["PATH=/bin"])));
+        assert_eq!(env(&["B=2", "PATH=/bin", "A=1"]), (owned(&["B=2"]), vec![]));
+        assert_eq!(env(&["A=1", "PATH=/bin"]), (owned(&["A=1"]), vec![]));
+        assert_eq!(env(&["A", "PATH=/bin"]), (owned(&["A"]), vec![]));
+        assert_eq!(env(&["A=1"]), (owned(&["A=1"]), owned(&["PATH=/bin"])));
     }
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-
-//! Converts `docker inspect` data to the command that creates the container, without I/O.
-//!
-//! A [`Source`] holds the raw data. It becomes a [`Request`] for the Engine API, then a [`RunSpec`]
-//! of command-line options, and finally text. `docs/reference/inspect-run.md` has the rules.
+//! Converts `docker inspect` data to the command that creates the container, without I/O. An
+//! [`InspectSource`] holds the raw data. It becomes a [`CreateRequest`] for the Engine API, then a
+//! [`RunSpec`] of command-line options, and finally text. A setting that cannot be reproduced is
+//! recorded as a [`Loss`]. `docs/reference/inspect-run.md` has the rules.
 
 mod build;
 mod change;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Compares mount paths as the engine does.
 
 /// Returns whether two container paths, such as `/data/` and `/data`, name one mount point. The
 /// engine stores paths as typed, but applies Go's `filepath.Clean` to mount them.

@@ -46,14 +46,14 @@ pub(super) fn subtract(
     convert_capabilities(host, source);
     let ulimits: Vec<Value> = list(of(host, "Ulimits"))
         .iter()
-        .filter_map(|one| {
-            let name = text(at(one, "Name"))
+        .filter_map(|ulimit| {
+            let name = text(at(ulimit, "Name"))
                 .trim_start_matches("RLIMIT_")
                 .to_lowercase();
-            let (soft, hard) = (int(at(one, "Soft")), int(at(one, "Hard")));
+            let (soft, hard) = (int(at(ulimit, "Soft")), int(at(ulimit, "Hard")));
             let is_default = DEFAULT_ULIMITS
                 .iter()
-                .any(|(known, value)| *known == name && *value == soft && soft == hard);
+                .any(|(default_name, value)| *default_name == name && *value == soft && soft == hard);
             (!is_default).then(|| json!({ "Name": name, "Soft": soft, "Hard": hard }))
         })
         .collect();
@@ -73,13 +73,13 @@ fn remove_defaults(
     source: &Source,
 ) {
     let image = source.image.as_ref().map(|image| at(image, "Config"));
-    let given = |key: &str| image.map_or("", |image| text(at(image, key)));
+    let image_value = |key: &str| image.map_or("", |image| text(at(image, key)));
     for (key, default) in [
         ("WorkingDir", "/"),
         ("StopSignal", "15"),
         ("StopSignal", "SIGTERM"),
     ] {
-        if given(key).is_empty() && text(of(config, key)) == default {
+        if image_value(key).is_empty() && text(of(config, key)) == default {
             config.shift_remove(key);
         }
     }
@@ -108,28 +108,28 @@ fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
 /// at all if the user added them. Newer versions omit them by default, so their absence alone does not
 /// show that they were added.
 fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
-    let bare = |name: &str| name.trim_start_matches("CAP_").to_owned();
-    let all: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(bare).collect();
+    let unprefixed = |name: &str| name.trim_start_matches("CAP_").to_owned();
+    let reported_drops: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(unprefixed).collect();
     let mut added: Vec<String> = texts(of(host, "CapAdd"))
         .into_iter()
         .map(str::to_owned)
         .collect();
-    let may_have = |name: &str| match source.container.get("BoundingCaps") {
-        Some(granted) => texts(granted).into_iter().any(|one| bare(one) == name),
-        None => all
+    let may_be_granted = |name: &str| match source.container.get("BoundingCaps") {
+        Some(granted) => texts(granted).into_iter().any(|other| unprefixed(other) == name),
+        None => reported_drops
             .iter()
-            .any(|one| DOCKER_ONLY_CAPABILITIES.contains(&one.as_str())),
+            .any(|other| DOCKER_ONLY_CAPABILITIES.contains(&other.as_str())),
     };
     if !flag(of(host, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
-            if may_have(name) && !all.iter().chain(&added).any(|one| bare(one) == name) {
+            if may_be_granted(name) && !reported_drops.iter().chain(&added).any(|other| unprefixed(other) == name) {
                 added.push(name.to_owned());
             }
         }
     }
     let dropped: Vec<&str> = texts(of(host, "CapDrop"))
         .into_iter()
-        .filter(|name| !DOCKER_ONLY_CAPABILITIES.contains(&bare(name).as_str()))
+        .filter(|name| !DOCKER_ONLY_CAPABILITIES.contains(&unprefixed(name).as_str()))
         .collect();
     let dropped = json!(dropped);
     host.insert("CapDrop".to_owned(), dropped);
@@ -159,7 +159,7 @@ fn user_environment(source: &Source) -> Value {
     let user_env: Vec<&str> = texts(at(config, "Env"))
         .into_iter()
         .filter(|entry| {
-            !podman_defaults.contains(entry) && !image.iter().any(|given| given == entry)
+            !podman_defaults.contains(entry) && !image.iter().any(|inherited| inherited == entry)
         })
         .collect();
     json!(user_env)
@@ -176,7 +176,7 @@ pub(super) fn fresh_volumes(
         .image
         .as_ref()
         .map(|image| at(at(image, "Config"), "Volumes").clone());
-    let mut kept = Vec::new();
+    let mut remaining_binds = Vec::new();
     for bind in texts(of(host, "Binds")) {
         let mut parts = bind.split(':');
         let (name, destination) = (
@@ -184,13 +184,13 @@ pub(super) fn fresh_volumes(
             parts.next().unwrap_or_default(),
         );
         if !is_generated(name) {
-            kept.push(bind.to_owned());
+            remaining_binds.push(bind.to_owned());
             continue;
         }
-        let given = image
+        let is_image_volume = image
             .as_ref()
             .is_some_and(|volumes| volumes.get(destination).is_some());
-        if !given {
+        if !is_image_volume {
             let volumes = config.entry("Volumes").or_insert(Value::Null);
             if !volumes.is_object() {
                 *volumes = json!({});
@@ -200,7 +200,7 @@ pub(super) fn fresh_volumes(
             }
         }
     }
-    host.insert("Binds".to_owned(), json!(kept));
+    host.insert("Binds".to_owned(), json!(remaining_binds));
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Finds and resolves a container's references to the namespaces of other containers.
 
 use serde_json::{Map, Value, json};
 

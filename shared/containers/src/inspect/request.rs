@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Reconstructs the request that created a container, by removing from its inspect data everything
+//! that the image and the engine added.
 
 use serde_json::{Map, Value, json};
 
@@ -95,21 +97,21 @@ impl Request {
     /// Mounts each anonymous volume by its generated name, so that its data is kept.
     pub fn keep_volumes(&mut self) {
         let binds = self.host_config.entry("Binds").or_insert(Value::Null);
-        let mut kept = list(binds).to_vec();
+        let mut new_binds = list(binds).to_vec();
         for volume in self
             .anonymous_volumes
             .iter()
-            .filter(|it| it.mount.is_none())
+            .filter(|candidate| candidate.mount.is_none())
         {
             let mode = if volume.read_only { ":ro" } else { "" };
             let bind = json!(format!("{}:{}{mode}", volume.name, volume.destination));
-            match volume.bind.and_then(|index| kept.get_mut(index)) {
+            match volume.bind.and_then(|index| new_binds.get_mut(index)) {
                 Some(slot) => *slot = bind,
-                None => kept.push(bind),
+                None => new_binds.push(bind),
             }
         }
-        if !kept.is_empty() {
-            *binds = Value::Array(kept);
+        if !new_binds.is_empty() {
+            *binds = Value::Array(new_binds);
         }
         for volume in &self.anonymous_volumes {
             let slot = volume.mount.and_then(|index| {
@@ -176,9 +178,9 @@ impl Request {
 
     /// Selects the image by name if the name still refers to it, or else by ID.
     fn select_image(&mut self, source: &Source) {
-        let word = text(at(at(&source.container, "Config"), "Image"));
+        let reference = text(at(at(&source.container, "Config"), "Image"));
         let id = text(at(&source.container, "Image"));
-        self.image = word.to_owned();
+        self.image = reference.to_owned();
         let Some(image) = &source.image else {
             if source.engine.api.is_some() {
                 self.loss(
@@ -194,11 +196,11 @@ impl Request {
             return;
         };
         let image_id = text(at(image, "Id"));
-        let same = names_image(word, image) || source.image_now.as_deref() == Some(image_id);
-        if !same && source.engine.api.is_some() {
+        let is_same_image = names_image(reference, image) || source.image_now.as_deref() == Some(image_id);
+        if !is_same_image && source.engine.api.is_some() {
             id.clone_into(&mut self.image);
             let why = format!(
-                "\"{word}\" no longer refers to this container's image, so the image ID is printed"
+                "\"{reference}\" no longer refers to this container's image, so the image ID is printed"
             );
             self.loss("Config.Image", &why);
         }
@@ -235,7 +237,7 @@ impl Request {
         }
         let published = of(&self.host_config, "PortBindings");
         for key in ["Labels", "Volumes", "ExposedPorts"] {
-            if let (Some(Value::Object(own)), Value::Object(default)) =
+            if let (Some(Value::Object(actual)), Value::Object(default)) =
                 (config.get_mut(key), at(image, key))
             {
                 // For volumes and ports, only the keys matter.
@@ -246,7 +248,7 @@ impl Request {
                     Some(default) => key != "Labels" || default == value,
                     None => false,
                 };
-                own.retain(|name, value| !is_inherited(name, value));
+                actual.retain(|name, value| !is_inherited(name, value));
             }
         }
         // The engine treats null and false as equal.
@@ -254,18 +256,19 @@ impl Request {
             config.shift_remove("ArgsEscaped");
         }
         let health = of(config, "Healthcheck").clone();
-        if let (Value::Object(mut own), Value::Object(default)) = (health, at(image, "Healthcheck"))
+        if let (Value::Object(mut actual), Value::Object(default)) = (health, at(image, "Healthcheck"))
         {
-            own.retain(|name, value| default.get(name) != Some(value));
-            match own.is_empty() {
+            actual.retain(|name, value| default.get(name) != Some(value));
+            match actual.is_empty() {
                 true => drop(config.shift_remove("Healthcheck")),
-                false => drop(config.insert("Healthcheck".to_owned(), Value::Object(own))),
+                false => drop(config.insert("Healthcheck".to_owned(), Value::Object(actual))),
             }
         }
 
-        let own = strings(of(config, "Env")).unwrap_or_default();
+        let actual = strings(of(config, "Env")).unwrap_or_default();
         let (user_env, missing_env) =
-            requested_env(&own, &strings(at(image, "Env")).unwrap_or_default());
+            requested_env(&actual, &strings(at(image, "Env")).unwrap_or_default());
+        // Reads the command line of the image `value`, or of `config` if `value` is null.
         let words = |value: &Value, config: &Map<String, Value>| match value {
             Value::Null => CommandLine {
                 entrypoint: strings(of(config, "Entrypoint")),
@@ -381,6 +384,7 @@ impl Request {
             }
         }
         let (memory, swap) = (int(of(host, "Memory")), int(of(host, "MemorySwap")));
+        // The engine's default for `MemorySwap` is twice the memory limit.
         if memory > 0 && swap == memory.saturating_mul(2) {
             host.insert("MemorySwap".to_owned(), json!(0));
         }
@@ -411,16 +415,16 @@ fn foreign_platform(source: &Source) -> Option<String> {
     })
 }
 
-/// Returns whether `word` is a tag, digest or ID in the image's inspect data.
-pub fn names_image(word: &str, image: &Value) -> bool {
+/// Returns whether `reference` is a tag, digest or ID in the image's inspect data.
+pub fn names_image(reference: &str, image: &Value) -> bool {
     let bare = |id: &str| id.trim_start_matches("sha256:").to_owned();
     let names = texts(at(image, "RepoTags"))
         .into_iter()
         .chain(texts(at(image, "RepoDigests")));
-    (word.len() >= 7 && bare(text(at(image, "Id"))).starts_with(&bare(word)))
+    (reference.len() >= 7 && bare(text(at(image, "Id"))).starts_with(&bare(reference)))
         || names
             .map(full_reference)
-            .any(|name| name == full_reference(word))
+            .any(|name| name == full_reference(reference))
 }
 
 /// Expands a reference, so that `nginx` becomes `docker.io/library/nginx:latest`.
@@ -479,12 +483,12 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
     for mount in list(at(container, "Mounts")) {
         let destination = text(at(mount, "Destination"));
         let name = volume_name(mount);
-        let bound = binds.iter().any(|parts| {
+        let has_bind_source = binds.iter().any(|parts| {
             parts
                 .get(1)
                 .is_some_and(|path| same_path(path, destination))
         });
-        if text(at(mount, "Type")) != "volume" || name.is_empty() || bound {
+        if text(at(mount, "Type")) != "volume" || name.is_empty() || has_bind_source {
             continue;
         }
         let mounts = list(at(host, "Mounts"));
@@ -525,8 +529,8 @@ mod tests {
     use super::{Request, Source, full_reference};
 
     #[test]
-    fn a_platform_is_asked_for_where_it_is_not_the_engines() {
-        let asked = |platform: serde_json::Value, engine: Option<&str>| {
+    fn the_platform_is_requested_only_if_it_differs_from_the_engines() {
+        let requested_platform = |platform: serde_json::Value, engine: Option<&str>| {
             let mut source = Source {
                 container: json!({ "ImageManifestDescriptor": { "platform": platform } }),
                 ..Source::default()
@@ -536,16 +540,16 @@ mod tests {
         };
         let arm = || json!({ "os": "linux", "architecture": "arm64", "variant": "v8" });
         assert_eq!(
-            asked(arm(), Some("linux/amd64")).as_deref(),
+            requested_platform(arm(), Some("linux/amd64")).as_deref(),
             Some("linux/arm64/v8")
         );
-        assert_eq!(asked(arm(), Some("linux/arm64")), None);
-        assert_eq!(asked(arm(), None), None);
-        assert_eq!(asked(json!(null), Some("linux/amd64")), None);
+        assert_eq!(requested_platform(arm(), Some("linux/arm64")), None);
+        assert_eq!(requested_platform(arm(), None), None);
+        assert_eq!(requested_platform(json!(null), Some("linux/amd64")), None);
     }
 
     #[test]
-    fn published_ports_do_not_hang_on_the_image() {
+    fn published_ports_do_not_depend_on_the_image() {
         let chosen = json!([{ "HostIp": "", "HostPort": "" }]);
         let source = |podman| {
             let mut source = Source {

@@ -21,7 +21,7 @@ pub fn parse_containers(
     origin: &str,
     images: &[Value],
 ) -> Result<Vec<Source>, InspectError> {
-    let (own_images, containers): (Vec<_>, Vec<_>) =
+    let (included_images, containers): (Vec<_>, Vec<_>) =
         parse(bytes, origin)?.into_iter().partition(is_image);
     let origin = origin.to_owned();
     if containers.is_empty() {
@@ -43,11 +43,11 @@ pub fn parse_containers(
     let id = |object: &Value| text(at(object, "Id")).to_owned();
     let images: HashMap<_, _> = images
         .iter()
-        .chain(&own_images)
+        .chain(&included_images)
         .map(|image| (id(image), image))
         .collect();
     let name = |container: &Value| Value::from(text(at(container, "Name")).trim_start_matches('/'));
-    let names: HashMap<_, _> = containers.iter().map(|one| (id(one), name(one))).collect();
+    let names: HashMap<_, _> = containers.iter().map(|entry| (id(entry), name(entry))).collect();
     let sources = containers.into_iter().map(|container| Source {
         image: images.get(text(at(&container, "Image"))).copied().cloned(),
         names: referred_ids(&container)
@@ -146,7 +146,7 @@ fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
     Ok(objects)
 }
 
-/// Tells `[{"Id"` from a prompt such as `[root@node1 ~]#`.
+/// Distinguishes `[{"Id"` from a prompt such as `[root@node1 ~]#`.
 fn starts_document(text: &str) -> bool {
     let object = text.strip_prefix('[').unwrap_or(text).trim_start();
     object
@@ -163,6 +163,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
             .collect::<Result<String, _>>()
             .ok()
     };
+    // UTF-16 starts with a byte order mark, or with a character of which one byte is zero.
     let text = match bytes {
         [0xff, 0xfe, ..] | [1..=255, 0, ..] => utf16(u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, 1..=255, ..] => utf16(u16::from_be_bytes),

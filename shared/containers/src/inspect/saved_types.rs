@@ -34,7 +34,7 @@ pub(super) fn normalize(object: &mut Value) -> Result<(), Mismatch> {
     }
     for section in ["Config", "HostConfig"] {
         if let Some(value) = object.get_mut(section) {
-            check(section, "", value)?;
+            check_types(section, "", value)?;
         }
     }
     Ok(())
@@ -61,7 +61,8 @@ fn split_entrypoint(object: &Value) -> Option<Value> {
     Some(words.into())
 }
 
-fn check(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch> {
+/// Checks `value` and its children. `key` determines the type, and `path` appears in the error.
+fn check_types(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch> {
     // Convert whole floats such as 1.0 to integers. Larger numbers may have been rounded.
     if let Some(number) = value.as_f64()
         && number.abs() < 1e15
@@ -69,28 +70,28 @@ fn check(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch> {
     {
         *value = Value::from(number as i64);
     }
-    let is = |names: &str| names.split(' ').any(|name| name == key);
-    let list_of =
+    let is_key_in = |names: &str| names.split(' ').any(|name| name == key);
+    let is_list_of =
         |test: fn(&Value) -> bool| value.as_array().is_some_and(|all| all.iter().all(test));
     let is_integer = value.is_i64() || value.is_u64();
     for (names, is_valid, expected) in [
         (INTEGERS, is_integer, "an integer"),
         (BOOLEANS, value.is_boolean(), "true or false"),
         (STRINGS, value.is_string(), "a string"),
-        (STRING_LISTS, list_of(Value::is_string), "a list of strings"),
-        (OBJECT_LISTS, list_of(Value::is_object), "a list of objects"),
+        (STRING_LISTS, is_list_of(Value::is_string), "a list of strings"),
+        (OBJECT_LISTS, is_list_of(Value::is_object), "a list of objects"),
         (OBJECTS, value.is_object(), "an object"),
         (STRING_MAPS, value.is_object(), "an object"),
     ] {
-        if !is_valid && !value.is_null() && is(names) {
+        if !is_valid && !value.is_null() && is_key_in(names) {
             return Err((path.to_owned(), expected));
         }
     }
     match value {
-        Value::Object(map) if !is(STRING_MAPS) && key != "Options" => map
+        Value::Object(map) if !is_key_in(STRING_MAPS) && key != "Options" => map
             .iter_mut()
-            .try_for_each(|(key, value)| check(&format!("{path}.{key}"), key, value)),
-        Value::Array(list) => list.iter_mut().try_for_each(|value| check(path, "", value)),
+            .try_for_each(|(key, value)| check_types(&format!("{path}.{key}"), key, value)),
+        Value::Array(list) => list.iter_mut().try_for_each(|value| check_types(path, "", value)),
         _ => Ok(()),
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The input from which a container's command is reconstructed.
 
 use serde_json::{Map, Value};
 
@@ -24,22 +25,22 @@ pub struct EngineFacts {
 
 impl EngineFacts {
     pub fn from_info(info: &Value, api: Option<(u16, u16)>) -> Self {
-        let known =
+        let non_empty =
             |key: &str| Some(text(at(info, key)).to_owned()).filter(|text| !text.is_empty());
         Self {
             api,
-            default_runtime: known("DefaultRuntime"),
-            logging_driver: known("LoggingDriver"),
-            cgroup_version: known("CgroupVersion"),
+            default_runtime: non_empty("DefaultRuntime"),
+            logging_driver: non_empty("LoggingDriver"),
+            cgroup_version: non_empty("CgroupVersion"),
             private_cgroups: at(info, "SecurityOptions")
                 .as_array()
-                .map(|options| options.iter().any(|one| text(one) == "name=cgroupns")),
-            platform: known("OSType")
-                .zip(known("Architecture"))
+                .map(|options| options.iter().any(|option| text(option) == "name=cgroupns")),
+            platform: non_empty("OSType")
+                .zip(non_empty("Architecture"))
                 .map(|(os, architecture)| {
-                    format!("{os}/{}", architecture_of_images(&architecture))
+                    format!("{os}/{}", image_architecture(&architecture))
                 }),
-            host_name: known("Name"),
+            host_name: non_empty("Name"),
             podman: !at(info, "BuildahVersion").is_null(),
         }
     }
@@ -69,8 +70,8 @@ impl EngineFacts {
 }
 
 /// Converts the kernel's name of an architecture to the name that images use.
-fn architecture_of_images(kernels: &str) -> &str {
-    match kernels {
+fn image_architecture(kernel_name: &str) -> &str {
+    match kernel_name {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
         "i386" | "i686" => "386",
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_engine_tells_its_own_cgroup_namespace() {
+    fn the_default_cgroup_namespace_comes_from_docker_info() {
         let mode = |version: &str, options: Value, privileged| {
             let info = json!({ "CgroupVersion": version, "SecurityOptions": options });
             EngineFacts::from_info(&info, None).cgroup_namespace(privileged)

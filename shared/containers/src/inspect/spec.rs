@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
+//! A `docker run` command as structured data, before it is rendered as text.
+
 /// One option of the command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Opt {
     /// The long name with its dashes.
     pub flag: &'static str,
-    /// Its value; `None` for a switch.
+    /// The option's value, or `None` for a switch.
     pub value: Option<Value>,
     /// The field that it comes from, such as `HostConfig.Memory`.
     pub field: String,
@@ -173,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_typed_run_leaves_the_shell_free() {
+    fn docker_run_always_detaches() {
         let foreground = || {
             let mut spec = RunSpec::default();
             spec.option("--attach", "stdout", "Config.AttachStdin");

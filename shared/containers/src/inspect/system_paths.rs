@@ -21,7 +21,7 @@ pub(super) struct SystemPaths {
 }
 
 /// The defaults since Docker 18.09 (moby `oci/defaults.go`). Later versions only add to them.
-const MASKED: [&str; 7] = [
+const DEFAULT_MASKED: [&str; 7] = [
     "/proc/acpi",
     "/proc/kcore",
     "/proc/keys",
@@ -30,7 +30,7 @@ const MASKED: [&str; 7] = [
     "/proc/scsi",
     "/sys/firmware",
 ];
-const READONLY: [&str; 5] = [
+const DEFAULT_READONLY: [&str; 5] = [
     "/proc/bus",
     "/proc/fs",
     "/proc/irq",
@@ -70,29 +70,29 @@ pub(super) fn system_paths_of(host_config: &Map<String, Value>) -> SystemPaths {
     let host = |key: &str| of(host_config, key);
     let (masked, readonly) = (host("MaskedPaths"), host("ReadonlyPaths"));
     let is_empty_list = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
-    let mut found = SystemPaths {
+    let mut result = SystemPaths {
         unconfined: is_empty_list(masked) && is_empty_list(readonly),
         ..SystemPaths::default()
     };
     for (field, value, defaults) in [
-        ("HostConfig.MaskedPaths", masked, &MASKED[..]),
-        ("HostConfig.ReadonlyPaths", readonly, &READONLY),
+        ("HostConfig.MaskedPaths", masked, &DEFAULT_MASKED[..]),
+        ("HostConfig.ReadonlyPaths", readonly, &DEFAULT_READONLY),
     ] {
-        if found.unconfined || value.is_null() {
+        if result.unconfined || value.is_null() {
             continue;
         }
         let paths = texts(value);
         let is_known = |path: &&str| {
-            defaults.contains(path) || OTHER_DEFAULTS.iter().any(|also| path.starts_with(also))
+            defaults.contains(path) || OTHER_DEFAULTS.iter().any(|prefix| path.starts_with(prefix))
         };
         let is_kernel_path = |path: &&str| path.starts_with("/proc/") || path.starts_with("/sys/");
         if !defaults.iter().all(|path| paths.contains(path)) || !paths.iter().all(is_kernel_path) {
-            found.custom_fields.push(field);
+            result.custom_fields.push(field);
         } else if !paths.iter().all(is_known) {
-            found.extended_fields.push(field);
+            result.extended_fields.push(field);
         }
     }
-    found
+    result
 }
 
 #[cfg(test)]
@@ -102,19 +102,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_paths_that_somebody_chose_are_asked_for() {
-        let left = |masked: Value, readonly: Value| {
+    fn only_custom_paths_stay_in_the_request() {
+        let remaining = |masked: Value, readonly: Value| {
             let host = json!({ "MaskedPaths": masked, "ReadonlyPaths": readonly });
             let mut host_config = host.as_object().cloned().unwrap_or_default();
             subtract_system_paths(&mut host_config);
-            let of = |key| host_config[key].clone();
-            (of("MaskedPaths"), of("ReadonlyPaths"))
+            let value_of = |key| host_config[key].clone();
+            (value_of("MaskedPaths"), value_of("ReadonlyPaths"))
         };
         let none = (Value::Null, Value::Null);
-        assert_eq!(left(json!(MASKED), json!(READONLY)), none);
-        assert_eq!(left(Value::Null, Value::Null), none);
-        assert_eq!(left(json!([]), json!([])), (json!([]), json!([])));
+        assert_eq!(remaining(json!(DEFAULT_MASKED), json!(DEFAULT_READONLY)), none);
+        assert_eq!(remaining(Value::Null, Value::Null), none);
+        assert_eq!(remaining(json!([]), json!([])), (json!([]), json!([])));
         let chosen = json!(["/proc/kcore"]);
-        assert_eq!(left(chosen.clone(), json!(READONLY)), (chosen, Value::Null));
+        assert_eq!(remaining(chosen.clone(), json!(DEFAULT_READONLY)), (chosen, Value::Null));
     }
 }

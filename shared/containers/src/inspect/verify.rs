@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Verifies that the engine created a container as requested.
 
 use std::collections::BTreeSet;
 
@@ -19,21 +20,21 @@ pub fn differing_fields(sent: &Request, created: &Source) -> Vec<String> {
         let stored = at(&created.container, section);
         let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
         for key in keys {
-            let (asked, got) = (of(sent, key), of(actual, key));
-            if !is_equivalent(key, asked, got, at(stored, key)) {
+            let (requested, derived) = (of(sent, key), of(actual, key));
+            if !is_equivalent(key, requested, derived, at(stored, key)) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
-                let (asked, got) = (mask_field(&name, asked), mask_field(&name, got));
+                let (requested, derived) = (mask_field(&name, requested), mask_field(&name, derived));
                 fields.push(format!(
-                    "{name}: requested {asked}, but the engine set {got}"
+                    "{name}: requested {requested}, but the engine set {derived}"
                 ));
             }
         }
     }
     for endpoint in &sent.endpoints {
-        let found = actual.endpoints.iter().find(|one| {
-            one.network == endpoint.network
-                || (!one.network_id.is_empty() && one.network_id == endpoint.network_id)
+        let found = actual.endpoints.iter().find(|candidate| {
+            candidate.network == endpoint.network
+                || (!candidate.network_id.is_empty() && candidate.network_id == endpoint.network_id)
         });
         let name = format!("NetworkSettings.Networks[{}]", endpoint.network);
         match found {
@@ -65,44 +66,45 @@ fn differing_settings(sent: &Map<String, Value>, actual: &Map<String, Value>) ->
     keys.into_iter().filter(differs).cloned().collect()
 }
 
-/// Compares a requested value with the engine's, both without defaults (`got`) and as `stored`.
-fn is_equivalent(key: &str, asked: &Value, got: &Value, stored: &Value) -> bool {
-    let reset = |value: &Value| texts(value) == [""];
-    if asked == got || asked == stored || (is_empty(asked) && is_empty(got)) {
+/// Compares a requested value with the new container's. `stored` is the value in its inspect data,
+/// and `derived` is that value without defaults.
+fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) -> bool {
+    let is_cleared = |value: &Value| texts(value) == [""];
+    if requested == derived || requested == stored || (is_empty(requested) && is_empty(derived)) {
         return true;
     }
-    match (key, asked, stored) {
-        ("Entrypoint", _, _) => (reset(asked) || is_empty(asked)) && is_empty(stored),
-        ("Env", Value::Array(asked), Value::Array(stored)) => {
-            stored.get(..asked.len()) == Some(asked.as_slice())
+    match (key, requested, stored) {
+        ("Entrypoint", _, _) => (is_cleared(requested) || is_empty(requested)) && is_empty(stored),
+        ("Env", Value::Array(requested), Value::Array(stored)) => {
+            stored.get(..requested.len()) == Some(requested.as_slice())
         }
         ("Binds", _, _) => {
             let sorted = |value| texts(value).into_iter().collect::<BTreeSet<_>>();
-            sorted(asked) == sorted(got)
+            sorted(requested) == sorted(derived)
         }
         // Engines before 25 store "" for an omitted policy, which means "no".
-        ("RestartPolicy", _, _) => policy(asked) == policy(got),
+        ("RestartPolicy", _, _) => policy(requested) == policy(derived),
         // A stored link includes the container's own name, which may have changed.
-        ("Links", _, _) => links(asked) == links(got),
+        ("Links", _, _) => links(requested) == links(derived),
         (
             "Labels" | "Volumes" | "ExposedPorts" | "Healthcheck",
-            Value::Object(asked),
+            Value::Object(requested),
             Value::Object(stored),
         ) => {
-            let extra = got
+            let extra = derived
                 .as_object()
                 .into_iter()
                 .flatten()
-                .any(|(key, _)| !asked.contains_key(key));
+                .any(|(key, _)| !requested.contains_key(key));
             !extra
-                && asked
+                && requested
                     .iter()
                     .all(|(key, value)| stored.get(key) == Some(value))
         }
         ("LogConfig", _, _) => {
-            text(at(asked, "Type")) == text(at(got, "Type"))
-                && (at(asked, "Config") == at(got, "Config")
-                    || (is_empty(at(asked, "Config")) && is_empty(at(got, "Config"))))
+            text(at(requested, "Type")) == text(at(derived, "Type"))
+                && (at(requested, "Config") == at(derived, "Config")
+                    || (is_empty(at(requested, "Config")) && is_empty(at(derived, "Config"))))
         }
         _ => false,
     }
@@ -116,6 +118,7 @@ fn policy(value: &Value) -> (&str, i64) {
     (name, int(at(value, "MaximumRetryCount")))
 }
 
+/// Returns each link as the linked container's name and its alias.
 fn links(value: &Value) -> BTreeSet<(String, String)> {
     texts(value)
         .into_iter()
@@ -159,9 +162,9 @@ mod tests {
         let fields = differing_fields(&sent, &other);
         assert_eq!(fields.len(), 4, "{fields:?}");
         // A new image may already provide the requested value.
-        let health = |actual, given| Source {
+        let health = |actual, image_default| Source {
             container: json!({"Id": "0123456789abcdef", "Config": {"Healthcheck": actual}, "HostConfig": {}}),
-            image: Some(json!({"Id": "sha256:1", "Config": {"Healthcheck": given}})),
+            image: Some(json!({"Id": "sha256:1", "Config": {"Healthcheck": image_default}})),
             ..Source::default()
         };
         let actual = json!({"Test": ["CMD", "true"], "Retries": 5});

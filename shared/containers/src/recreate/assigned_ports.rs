@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Finds the host ports that may change in a re-creation, so that the user can be told.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +10,9 @@ use serde_json::Value;
 pub fn assigned_ports(container: &Value) -> Vec<String> {
     let host_ports = |list: Option<&Value>| -> BTreeSet<String> {
         let list = list.and_then(Value::as_array).into_iter().flatten();
-        let ports = list.filter_map(|one| one.get("HostPort")?.as_str());
-        let known = ports.filter(|port| !matches!(*port, "" | "0"));
-        known.map(str::to_owned).collect()
+        let ports = list.filter_map(|binding| binding.get("HostPort")?.as_str());
+        let specific = ports.filter(|port| !matches!(*port, "" | "0"));
+        specific.map(str::to_owned).collect()
     };
     let requested = container.pointer("/HostConfig/PortBindings");
     let current = container.pointer("/NetworkSettings/Ports");
@@ -20,13 +21,13 @@ pub fn assigned_ports(container: &Value) -> Vec<String> {
         .filter_map(|(port, list)| {
             let requested = host_ports(requested.and_then(|requested| requested.get(port)));
             // A port from a range such as `8000-8010` also counts as requested.
-            let is_requested = |one: &&String| {
-                requested.contains(*one) || requested.iter().any(|it| it.contains('-'))
+            let is_requested = |host_port: &&String| {
+                requested.contains(*host_port) || requested.iter().any(|wanted| wanted.contains('-'))
             };
             let current = host_ports(Some(list));
             let assigned: Vec<&str> = current
                 .iter()
-                .filter(|one| !is_requested(one))
+                .filter(|host_port| !is_requested(host_port))
                 .map(String::as_str)
                 .collect();
             (!assigned.is_empty()).then(|| format!("{port} at {}", assigned.join(", ")))
@@ -41,14 +42,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_ports_that_nobody_asked_for_are_named() {
-        let at = |port: &str| json!([{ "HostIp": "0.0.0.0", "HostPort": port }, { "HostIp": "::", "HostPort": port }]);
+    fn only_ports_assigned_by_the_engine_are_listed() {
+        let bindings = |port: &str| json!([{ "HostIp": "0.0.0.0", "HostPort": port }, { "HostIp": "::", "HostPort": port }]);
         let container = json!({
             "HostConfig": { "PublishAllPorts": true, "PortBindings": {
-                "80/tcp": at("8080"), "81/tcp": at(""), "82/tcp": at("8000-8010") } },
+                "80/tcp": bindings("8080"), "81/tcp": bindings(""), "82/tcp": bindings("8000-8010") } },
             "NetworkSettings": { "Ports": {
-                "80/tcp": at("8080"), "81/tcp": at("32768"), "82/tcp": at("8001"),
-                "83/tcp": at("32769"), "84/tcp": null } },
+                "80/tcp": bindings("8080"), "81/tcp": bindings("32768"), "82/tcp": bindings("8001"),
+                "83/tcp": bindings("32769"), "84/tcp": null } },
         });
         assert_eq!(
             assigned_ports(&container),

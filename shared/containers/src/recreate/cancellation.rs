@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Lets a signal handler cancel the re-creation of a container.
 
 use tokio::sync::watch;
 
@@ -21,7 +22,7 @@ impl Cancellation {
     /// Waits for cancellation, which may never happen.
     pub async fn cancelled(&self) {
         let mut receiver = self.0.clone();
-        if receiver.wait_for(|wanted| *wanted).await.is_err() {
+        if receiver.wait_for(|is_set| *is_set).await.is_err() {
             // The sender was dropped without cancelling.
             std::future::pending::<()>().await;
         }

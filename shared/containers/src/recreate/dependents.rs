@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Finds the containers whose references would break if a container were re-created.
 
 use docker_client::{Engine, EngineError};
 use serde_json::Value;
@@ -9,12 +10,12 @@ use crate::inspect::Source;
 /// to it. Each entry names the kind of reference, as in `web (network)`.
 pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>, EngineError> {
     let list = engine.all_containers().await?;
-    let own_id = text(&source.container, "/Id");
-    let own_name = text(&source.container, "/Name").trim_start_matches('/');
-    let mut found = Vec::new();
+    let target_id = text(&source.container, "/Id");
+    let target_name = text(&source.container, "/Name").trim_start_matches('/');
+    let mut descriptions = Vec::new();
     for other in &list {
         let id = text(other, "/Id");
-        if id == own_id {
+        if id == target_id {
             continue;
         }
         let other = match engine.inspect_container(id).await {
@@ -23,14 +24,14 @@ pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>,
             Err(EngineError::NotFound { .. }) => continue,
             Err(error) => return Err(error),
         };
-        if let Some(kind) = reference_kind(&other, own_id, own_name) {
-            found.push(format!(
+        if let Some(kind) = reference_kind(&other, target_id, target_name) {
+            descriptions.push(format!(
                 "{} ({kind})",
                 text(&other, "/Name").trim_start_matches('/')
             ));
         }
     }
-    Ok(found)
+    Ok(descriptions)
 }
 
 fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
@@ -91,7 +92,7 @@ mod tests {
     use super::reference_kind;
 
     #[test]
-    fn every_way_to_refer_is_seen() {
+    fn every_kind_of_reference_is_detected() {
         let id = "0123456789abcdef";
         let host = |host| json!({ "HostConfig": host });
         for (other, kind) in [

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The errors of re-creating a container, with hints on how to continue.
 
 use base::error::{Explain, Kind};
 use docker_client::EngineError;

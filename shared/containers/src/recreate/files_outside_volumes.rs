@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Finds the data in a container's writable layer, which a re-creation does not carry over.
 
 use std::collections::BTreeSet;
 
@@ -10,13 +11,14 @@ const TRANSIENT_DIRECTORIES: [&str; 6] = ["/tmp", "/run", "/var/run", "/dev", "/
 /// Lists the paths in `docker diff` that would be lost with the container, because they are outside
 /// its volumes. A new directory is listed without its contents.
 pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> {
+    // The values of `Kind` in the engine's response. 0 means modified.
     const ADDED: u64 = 1;
     const REMOVED: u64 = 2;
     let kind = |change: &Value| change.get("Kind").and_then(Value::as_u64);
     let path = |change: &Value| change.get("Path")?.as_str().map(str::to_owned);
     let list = || changes.as_array().into_iter().flatten();
     let mounts = container.get("Mounts").and_then(Value::as_array);
-    let mounted: Vec<&str> = mounts
+    let mount_points: Vec<&str> = mounts
         .into_iter()
         .flatten()
         .filter_map(|mount| mount.get("Destination")?.as_str())
@@ -25,16 +27,16 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .filter(|change| kind(change) == Some(ADDED))
         .filter_map(path)
         .collect();
-    let all: BTreeSet<String> = list().filter_map(path).collect();
-    let is_ancestor = |path: &str, of: &str| {
-        of.strip_prefix(path)
+    let changed_paths: BTreeSet<String> = list().filter_map(path).collect();
+    let is_ancestor = |path: &str, descendant: &str| {
+        descendant.strip_prefix(path)
             .is_some_and(|rest| rest.starts_with('/'))
     };
     let has_changed_child = |path: &str| {
-        let after = format!("{path}/");
-        all.range(after.clone()..)
+        let child_prefix = format!("{path}/");
+        changed_paths.range(child_prefix.clone()..)
             .next()
-            .is_some_and(|next| next.starts_with(&after))
+            .is_some_and(|next| next.starts_with(&child_prefix))
     };
     let has_added_parent = |path: &str| {
         let mut parent = path;
@@ -54,11 +56,11 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .map(|(_, path)| path)
         .filter(|path| !has_added_parent(path))
         // The engine itself creates mount points and their parents.
-        .filter(|path| !mounted.iter().any(|at| at == path || is_ancestor(path, at)))
+        .filter(|path| !mount_points.iter().any(|dir| dir == path || is_ancestor(path, dir)))
         .filter(|path| {
             !TRANSIENT_DIRECTORIES
                 .iter()
-                .any(|at| at == path || is_ancestor(at, path))
+                .any(|dir| dir == path || is_ancestor(dir, path))
         })
         .collect()
 }
@@ -70,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_in_no_volume_is_named() {
+    fn only_persistent_files_outside_volumes_are_listed() {
         let change = |kind: u8, path: &str| json!({ "Kind": kind, "Path": path });
         let changes = json!([
             change(0, "/var"),

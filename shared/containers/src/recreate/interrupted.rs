@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-
-//! The checks that a run makes when an earlier run was interrupted.
+//! The checks that `--recreate` makes when an earlier run of it was interrupted.
 
 use base::error::ShownError;
 use docker_client::{Engine, EngineError};
@@ -13,12 +12,12 @@ use crate::inspect::{Changes, InspectError, Source, change_source};
 /// Returns whether an interrupted run already applied `changes`: a setting that they remove is
 /// gone, or the old name is gone after a rename.
 pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<bool, ShownError> {
-    let found = match engine.inspect_named(name).await {
-        Ok(found) => found,
+    let inspected = match engine.inspect_named(name).await {
+        Ok(inspected) => inspected,
         Err(EngineError::NotFound { .. }) => return Ok(changes.name.is_some()),
         Err(error) => return Err(error.into()),
     };
-    let mut source = Source::fetch(engine, id_of(&found)).await?;
+    let mut source = Source::fetch(engine, id_of(&inspected)).await?;
     let changed = change_source(&mut source, changes);
     Ok(matches!(changed, Err(InspectError::NoMatch { .. })))
 }
@@ -30,8 +29,8 @@ pub async fn original_name(engine: &Engine, container: &str) -> Result<String, S
     if !leftovers(engine, container).await?.is_empty() {
         return Ok(container.to_owned());
     }
-    let found = engine.inspect_container(container).await?;
-    let name = found["Name"]
+    let inspected = engine.inspect_container(container).await?;
+    let name = inspected["Name"]
         .as_str()
         .unwrap_or_default()
         .trim_start_matches('/');
@@ -43,9 +42,9 @@ pub async fn original_name(engine: &Engine, container: &str) -> Result<String, S
 pub async fn refuse_last_copy(
     engine: &Engine,
     name: &str,
-    left: &[Leftover],
+    leftover_containers: &[Leftover],
 ) -> Result<(), ShownError> {
-    let Some(Leftover::Unused(next)) = left.first() else {
+    let Some(Leftover::Unused(next)) = leftover_containers.first() else {
         return Ok(());
     };
     let next = next_name(next);

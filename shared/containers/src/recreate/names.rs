@@ -34,7 +34,7 @@ pub struct Next {
     pub name: String,
     /// The start of the run.
     pub time: String,
-    /// See [`InFlight::by`]. It also distinguishes this name from a user's own `web-next-…`.
+    /// See [`OldContainerName::machine_id`]. It also distinguishes this name from a user's own `web-next-…`.
     pub by: String,
 }
 
@@ -61,14 +61,14 @@ pub fn in_flight_name(old: &InFlight) -> String {
         by,
     } = old;
     let state = if *up { "up" } else { "down" };
-    let short: String = new_id.chars().take(12).collect();
+    let short_id: String = new_id.chars().take(12).collect();
     format!(
-        "{}.{policy}.{retries}.{state}.{short}.{by}",
+        "{}.{policy}.{retries}.{state}.{short_id}.{by}",
         kept_name(name, time)
     )
 }
 
-/// Parses an [`in_flight_name`].
+/// Parses a [`temporary_old_name`].
 pub fn parse_in_flight(text: &str) -> Option<InFlight> {
     // Parse from the end, because the original name may contain dots.
     let mut parts = text.rsplitn(6, '.');
@@ -98,15 +98,15 @@ pub fn parse_in_flight(text: &str) -> Option<InFlight> {
     })
 }
 
-/// Parses a [`kept_name`] into the original name and the timestamp.
+/// Parses a [`final_old_name`] into the original name and the timestamp.
 pub fn parse_kept(text: &str) -> Option<(String, String)> {
-    split(text, "-before-")
+    split_name_and_stamp(text, "-before-")
 }
 
-/// Parses a [`next_name`].
+/// Parses a [`temporary_new_name`].
 pub fn parse_next(text: &str) -> Option<Next> {
     let (rest, by) = text.rsplit_once('.').filter(|(_, by)| is_hex(by, 8))?;
-    let (name, time) = split(rest, "-next-")?;
+    let (name, time) = split_name_and_stamp(rest, "-next-")?;
     Some(Next {
         name,
         time,
@@ -114,8 +114,8 @@ pub fn parse_next(text: &str) -> Option<Next> {
     })
 }
 
-fn split(text: &str, word: &str) -> Option<(String, String)> {
-    let (name, time) = text.rsplit_once(word)?;
+fn split_name_and_stamp(text: &str, separator: &str) -> Option<(String, String)> {
+    let (name, time) = text.rsplit_once(separator)?;
     (is_stamp(time) && !name.is_empty()).then(|| (name.to_owned(), time.to_owned()))
 }
 
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_say_all_that_a_later_run_needs() {
+    fn names_round_trip_and_unrelated_names_are_rejected() {
         let old = InFlight {
             name: "my.etcd-before-x".to_owned(),
             time: "20261122T100000Z".to_owned(),

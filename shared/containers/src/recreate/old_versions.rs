@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-
-//! The old containers that earlier runs kept.
+//! Finds the old versions of a container: the stopped `NAME-before-TIME` containers that earlier
+//! re-creations kept.
 
 use base::error::ShownError;
 use docker_client::{Engine, EngineError};
@@ -16,7 +16,7 @@ pub async fn removable(
     warn: &dyn Fn(&str),
 ) -> Result<Vec<String>, ShownError> {
     let list = engine.all_containers().await?;
-    let mut kept: Vec<(String, String)> = Vec::new();
+    let mut candidates: Vec<(String, String)> = Vec::new();
     let versions = list.iter().filter_map(parse_old_version);
     for (name, original, time) in versions.filter(|(_, original, _)| containers.contains(original))
     {
@@ -26,14 +26,14 @@ pub async fn removable(
                  with `docker rm {name}`"
             ));
         } else {
-            kept.push((name, original));
+            candidates.push((name, original));
         }
     }
-    kept.sort();
-    for (name, original) in &kept {
+    candidates.sort();
+    for (name, original) in &candidates {
         refuse_last_version(engine, name, original).await?;
     }
-    Ok(kept.into_iter().map(|(name, _)| name).collect())
+    Ok(candidates.into_iter().map(|(name, _)| name).collect())
 }
 
 /// Returns the current name, original name and timestamp of a stopped container that a run kept.
@@ -54,16 +54,16 @@ fn parse_old_version(container: &Value) -> Option<(String, String, String)> {
 /// Refuses to remove an old version that is the only remaining record of a container's settings.
 async fn refuse_last_version(
     engine: &Engine,
-    kept: &str,
+    old_name: &str,
     original: &str,
 ) -> Result<(), ShownError> {
     match engine.inspect_named(original).await {
         Ok(_) => Ok(()),
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
-            "there is no container \"{original}\", and \"{kept}\" is its last copy"
+            "there is no container \"{original}\", and \"{old_name}\" is its last copy"
         ))
         .hinted(format!(
-            "restore it with `docker rename {kept} {original}`, or remove it with `docker rm {kept}`"
+            "restore it with `docker rename {old_name} {original}`, or remove it with `docker rm {old_name}`"
         ))),
         Err(error) => Err(error.into()),
     }
@@ -76,17 +76,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kept_one_is_found_by_any_of_its_names() {
-        let kept = "/web-before-20261122T100000Z";
-        let found = |names, state| parse_old_version(&json!({ "Names": names, "State": state }));
-        let own = ["web-before-20261122T100000Z", "web", "20261122T100000Z"].map(str::to_owned);
-        let own = Some(own.into());
-        assert_eq!(found(json!(["/app/db", kept]), "exited"), own);
+    fn a_stopped_old_version_is_found_by_name_but_not_by_link_alias() {
+        let old_name = "/web-before-20261122T100000Z";
+        let parse = |names, state| parse_old_version(&json!({ "Names": names, "State": state }));
+        let expected = ["web-before-20261122T100000Z", "web", "20261122T100000Z"].map(str::to_owned);
+        let expected = Some(expected.into());
+        assert_eq!(parse(json!(["/app/db", old_name]), "exited"), expected);
         for state in ["running", "paused", "restarting"] {
-            assert_eq!(found(json!([kept]), state), None);
+            assert_eq!(parse(json!([old_name]), state), None);
         }
         assert_eq!(
-            found(json!(["/app/web-before-20261122T100000Z"]), "exited"),
+            parse(json!(["/app/web-before-20261122T100000Z"]), "exited"),
             None
         );
     }

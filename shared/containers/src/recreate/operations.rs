@@ -37,7 +37,8 @@ pub async fn ensure_restart_policy(
     engine.set_restart_policy(id, policy, retries).await
 }
 
-/// Creates a container with all its networks.
+/// Creates a container with all its networks. `all_networks` says whether the engine accepts them
+/// in one request. If not, all but the first are connected afterwards.
 pub async fn create(
     engine: &Engine,
     name: &str,
@@ -67,8 +68,8 @@ pub async fn connect_missing(
     if request.endpoints.len() < 2 {
         return Ok(());
     }
-    let found = engine.inspect_container(container).await?;
-    for endpoint in missing_endpoints(request, &found) {
+    let inspected = engine.inspect_container(container).await?;
+    for endpoint in missing_endpoints(request, &inspected) {
         let settings = Value::Object(endpoint.settings.clone());
         engine
             .connect_network(&endpoint.network, container, &settings)
@@ -87,8 +88,8 @@ fn missing_endpoints<'a>(request: &'a Request, current: &Value) -> Vec<&'a Endpo
                     && settings["NetworkID"].as_str() == Some(endpoint.network_id.as_str()))
         })
     };
-    let further = request.endpoints.iter().skip(1);
-    further.filter(|endpoint| !connected(endpoint)).collect()
+    let additional = request.endpoints.iter().skip(1);
+    additional.filter(|endpoint| !connected(endpoint)).collect()
 }
 
 #[cfg(test)]
@@ -99,7 +100,7 @@ mod tests {
     use crate::inspect::Source;
 
     #[test]
-    fn only_what_is_not_connected_yet_is_missing() {
+    fn only_unconnected_additional_networks_are_missing() {
         let old = Source {
             container: json!({
                 "Id": "0123456789abcdef", "Config": {}, "HostConfig": { "NetworkMode": "a" },
@@ -112,19 +113,19 @@ mod tests {
             ..Source::default()
         };
         let old = Request::from_source(&old);
-        let with = |networks: Value| json!({ "NetworkSettings": { "Networks": networks } });
+        let connected_to = |networks: Value| json!({ "NetworkSettings": { "Networks": networks } });
         let names = |current: &Value| -> Vec<String> {
             let list = missing_endpoints(&old, current);
             list.iter()
                 .map(|endpoint| endpoint.network.clone())
                 .collect()
         };
-        assert_eq!(names(&with(json!({ "a": {} }))), ["b", "c"]);
-        assert_eq!(names(&with(json!({ "a": {}, "c": {} }))), ["b"]);
+        assert_eq!(names(&connected_to(json!({ "a": {} }))), ["b", "c"]);
+        assert_eq!(names(&connected_to(json!({ "a": {}, "c": {} }))), ["b"]);
         // The network mode selects the first network, so that one is never connected here.
-        assert_eq!(names(&with(json!({ "b": {}, "c": {} }))), [""; 0]);
+        assert_eq!(names(&connected_to(json!({ "b": {}, "c": {} }))), [""; 0]);
         assert_eq!(
-            names(&with(json!({ "x": { "NetworkID": "2" }, "c": {} }))),
+            names(&connected_to(json!({ "x": { "NetworkID": "2" }, "c": {} }))),
             [""; 0]
         );
     }

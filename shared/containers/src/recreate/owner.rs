@@ -61,8 +61,8 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
 
 /// Returns whether a client, such as a terminal or a unit's `docker run`, may be attached.
 fn in_foreground(container: &Value) -> bool {
-    let is = |pointer| container.pointer(pointer).and_then(Value::as_bool) == Some(true);
-    is("/State/Running") && (is("/Config/AttachStdout") || is("/Config/AttachStderr"))
+    let is_set = |pointer| container.pointer(pointer).and_then(Value::as_bool) == Some(true);
+    is_set("/State/Running") && (is_set("/Config/AttachStdout") || is_set("/Config/AttachStderr"))
 }
 
 #[cfg(test)]
@@ -72,36 +72,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_orchestrator_makes_is_refused() {
-        let with = |labels| json!({ "Config": { "Labels": labels } });
+    fn orchestrated_containers_are_refused() {
+        let container_with = |labels| json!({ "Config": { "Labels": labels } });
         for labels in [
             json!({"com.docker.swarm.task.id": "x", "com.docker.swarm.service.name": "web"}),
             json!({"io.kubernetes.pod.name": "etcd-n1", "io.kubernetes.pod.namespace": "kube-system"}),
         ] {
             assert!(
-                check_owner(&with(labels.clone()), true).is_err(),
+                check_owner(&container_with(labels.clone()), true).is_err(),
                 "{labels}"
             );
         }
-        let of_compose = with(json!({"com.docker.compose.project": "p"}));
-        assert!(check_owner(&of_compose, false).is_err());
-        assert!(check_owner(&of_compose, true).is_ok());
+        let compose_container = container_with(json!({"com.docker.compose.project": "p"}));
+        assert!(check_owner(&compose_container, false).is_err());
+        assert!(check_owner(&compose_container, true).is_ok());
         for labels in [
             json!(null),
             json!({"app": "etcd"}),
             json!({"com.docker.compose.project": "p", "com.docker.compose.oneoff": "True"}),
         ] {
             assert!(
-                check_owner(&with(labels.clone()), false).is_ok(),
+                check_owner(&container_with(labels.clone()), false).is_ok(),
                 "{labels}"
             );
         }
     }
 
     #[test]
-    fn what_a_unit_may_hold_is_known() {
-        let with = |running, attached| json!({ "State": { "Running": running }, "Config": { "AttachStdout": attached } });
-        assert!(in_foreground(&with(true, true)));
-        assert!(!in_foreground(&with(true, false)) && !in_foreground(&with(false, true)));
+    fn a_running_attached_container_is_in_the_foreground() {
+        let container_with = |running, attached| json!({ "State": { "Running": running }, "Config": { "AttachStdout": attached } });
+        assert!(in_foreground(&container_with(true, true)));
+        assert!(!in_foreground(&container_with(true, false)) && !in_foreground(&container_with(false, true)));
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The plan for re-creating a container, which is built before anything is changed.
 
 use std::time::Duration;
 
@@ -50,6 +51,7 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Plans to replace `old` with a container created from `request`. Refuses a paused container.
     pub fn new(old: &Source, request: Request) -> Result<Self, RecreateError> {
         let text = |pointer: &str| {
             old.container
@@ -127,9 +129,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_vanishes_can_be_made_again_by_hand() -> Result<(), RecreateError> {
+    fn a_running_container_with_rm_gets_a_restore_command() -> Result<(), RecreateError> {
         let volume = "a".repeat(64);
-        let with = |auto_remove, running| Source {
+        let source_with = |auto_remove, running| Source {
             container: json!({
                 "Id": "0123456789abcdef", "Name": "/web",
                 "Config": { "Image": "i", "AttachStdout": true, "AttachStderr": true,
@@ -141,7 +143,7 @@ mod tests {
             ..Source::default()
         };
         let plan = |source: &Source| Plan::new(source, Request::from_source(source));
-        let command = plan(&with(true, true))?.auto_removed.map(|it| it.command);
+        let command = plan(&source_with(true, true))?.auto_removed.map(|saved| saved.command);
         let command = command.unwrap_or_default();
         // The command detaches even though the container ran in the foreground.
         assert!(
@@ -152,8 +154,8 @@ mod tests {
             command.contains(&format!("--volume {volume}:/data ")),
             "{command}"
         );
-        assert_eq!(plan(&with(true, false))?.auto_removed, None);
-        assert_eq!(plan(&with(false, true))?.auto_removed, None);
+        assert_eq!(plan(&source_with(true, false))?.auto_removed, None);
+        assert_eq!(plan(&source_with(false, true))?.auto_removed, None);
         Ok(())
     }
 }

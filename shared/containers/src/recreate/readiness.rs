@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Waits for a new container to become ready.
 
 use std::time::{Duration, Instant};
 
@@ -21,11 +22,11 @@ fn health_check_timeout(container: &Value) -> Duration {
         number.and_then(Value::as_u64).filter(|number| *number > 0)
     };
     let time = |key, default| number(key).map_or(default, Duration::from_nanos);
-    let half_a_minute = Duration::from_secs(30);
-    let attempt = time("Interval", half_a_minute).saturating_add(time("Timeout", half_a_minute));
+    let engine_default = Duration::from_secs(30);
+    let attempt = time("Interval", engine_default).saturating_add(time("Timeout", engine_default));
     let attempts = u32::try_from(number("Retries").unwrap_or(3)).unwrap_or(u32::MAX);
-    let all = time("StartPeriod", Duration::ZERO).saturating_add(attempt.saturating_mul(attempts));
-    all.max(MIN_HEALTH_TIMEOUT)
+    let total = time("StartPeriod", Duration::ZERO).saturating_add(attempt.saturating_mul(attempts));
+    total.max(MIN_HEALTH_TIMEOUT)
 }
 
 /// Waits until a started container is healthy or, without a health check, has stayed up. Returns
@@ -33,8 +34,8 @@ fn health_check_timeout(container: &Value) -> Duration {
 pub(super) async fn wait_until_ready(
     engine: &Engine,
     id: &str,
-    stay_up: Duration,
-    healthy_within: Option<Duration>,
+    min_uptime: Duration,
+    health_timeout: Option<Duration>,
 ) -> Result<Option<String>, EngineError> {
     let start = Instant::now();
     loop {
@@ -55,16 +56,16 @@ pub(super) async fn wait_until_ready(
         let health = container
             .pointer("/State/Health/Status")
             .and_then(Value::as_str);
-        let healthy_within = healthy_within.unwrap_or_else(|| health_check_timeout(&container));
+        let health_timeout = health_timeout.unwrap_or_else(|| health_check_timeout(&container));
         match health {
-            None | Some("none" | "") if start.elapsed() >= stay_up => return Ok(None),
+            None | Some("none" | "") if start.elapsed() >= min_uptime => return Ok(None),
             Some("healthy") => return Ok(None),
             Some("unhealthy") => {
                 let log = log_excerpt(engine, id).await;
                 return Ok(Some(format!("it is unhealthy{log}")));
             }
-            Some("starting") if start.elapsed() >= healthy_within => {
-                let seconds = healthy_within.as_secs();
+            Some("starting") if start.elapsed() >= health_timeout => {
+                let seconds = health_timeout.as_secs();
                 return Ok(Some(format!(
                     "it did not become healthy within {seconds} s"
                 )));
@@ -95,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_health_check_gets_its_time() {
+    fn the_timeout_covers_the_start_period_and_all_retries() {
         const SECOND: u64 = 1_000_000_000;
         let seconds = |check| {
             let container = json!({ "Config": { "Healthcheck": check } });

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Completes or rolls back a re-creation that was interrupted. The [parent module](super) describes
+//! the steps, and the temporary container names that record them.
 
 use std::time::Duration;
 
@@ -51,7 +53,7 @@ pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, Eng
 
 fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
     let mut found = Vec::new();
-    for (current, state) in list.iter().flat_map(names_of) {
+    for (current, state) in list.iter().flat_map(names_and_states) {
         if let Some(old) = parse_in_flight(current).filter(|old| old.name == name) {
             found.push(Leftover::InFlight(old));
         } else if state == "created"
@@ -61,12 +63,12 @@ fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
         }
     }
     // Handle the old container first, because its rollback also removes the new one.
-    found.sort_by_key(|one| matches!(one, Leftover::Unused(_)));
+    found.sort_by_key(|leftover| matches!(leftover, Leftover::Unused(_)));
     found
 }
 
 /// The names of a listed container, each with its state.
-fn names_of(container: &Value) -> impl Iterator<Item = (&str, &str)> {
+fn names_and_states(container: &Value) -> impl Iterator<Item = (&str, &str)> {
     let state = container.get("State").and_then(Value::as_str);
     let names = container.get("Names").and_then(Value::as_array);
     let names = names.into_iter().flatten().filter_map(Value::as_str);
@@ -75,24 +77,24 @@ fn names_of(container: &Value) -> impl Iterator<Item = (&str, &str)> {
 
 /// Removes the unstarted containers that the engine finished creating after a run on this machine
 /// was killed. Other machines' containers are left alone.
-pub(super) async fn remove_orphans(engine: &Engine, done: &InFlight) {
+pub(super) async fn remove_orphans(engine: &Engine, finished_run: &InFlight) {
     let Ok(list) = engine.all_containers().await else {
         return;
     };
-    for name in orphans(&list, done) {
+    for name in orphans(&list, finished_run) {
         // The next run retries a failed removal.
         let _ = engine.remove_container(&name, false, false).await;
     }
 }
 
-fn orphans(list: &[Value], done: &InFlight) -> Vec<String> {
-    let is_ours = |name: &str, by: &str| name == done.name && by == done.by;
+fn orphans(list: &[Value], finished_run: &InFlight) -> Vec<String> {
+    let is_same_origin = |name: &str, by: &str| name == finished_run.name && by == finished_run.by;
     let is_temporary = |current: &str| {
-        parse_next(current).is_some_and(|next| is_ours(&next.name, &next.by))
+        parse_next(current).is_some_and(|next| is_same_origin(&next.name, &next.by))
             || parse_in_flight(current)
-                .is_some_and(|old| old.policy == AUTO_REMOVE && is_ours(&old.name, &old.by))
+                .is_some_and(|old| old.policy == AUTO_REMOVE && is_same_origin(&old.name, &old.by))
     };
-    let names = list.iter().flat_map(names_of);
+    let names = list.iter().flat_map(names_and_states);
     names
         .filter(|(current, state)| *state == "created" && is_temporary(current))
         .map(|(current, _)| current.to_owned())
@@ -107,58 +109,58 @@ struct Observed {
     /// The new container, under any name.
     new: Option<Value>,
     /// The container that now has the original name.
-    holder: Option<Value>,
+    name_holder: Option<Value>,
 }
 
 /// A reason why the user must choose which container to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ambiguity {
     /// Both the old container and a replacement are running.
-    BothRun,
+    BothRunning,
     /// The container with the original name has stopped, or someone else created it.
-    Down,
+    NameHolderStopped,
     /// Somebody has started the copy of a container with `--rm`.
-    CopyRan,
+    CopyWasStarted,
 }
 
 /// Decides how to finish an interrupted run, and refuses if the user must choose.
 pub async fn resolution(engine: &Engine, old: &InFlight) -> Result<Resolution, RecreateError> {
     let in_flight = in_flight_name(old);
-    let seen = Observed {
+    let observed = Observed {
         old: if_exists(engine.inspect_container(&in_flight).await)?,
         new: if_exists(engine.inspect_container(&old.new_id).await)?,
-        holder: if_exists(engine.inspect_named(&old.name).await)?,
+        name_holder: if_exists(engine.inspect_named(&old.name).await)?,
     };
-    decide(old, &seen).map_err(|ambiguity| refusal(old, ambiguity))
+    decide(old, &observed).map_err(|ambiguity| refusal(old, ambiguity))
 }
 
 /// Decides from the containers' states, because their names do not show what has run since.
-fn decide(old: &InFlight, seen: &Observed) -> Result<Resolution, Ambiguity> {
+fn decide(old: &InFlight, observed: &Observed) -> Result<Resolution, Ambiguity> {
     let auto_remove = old.policy == AUTO_REMOVE;
-    let runs = |one: Option<&Value>| one.is_some_and(|one| run_state(one) == RunState::Running);
-    let copy = seen.old.as_ref().filter(|_| auto_remove);
+    let is_running = |container: Option<&Value>| container.is_some_and(|container| run_state(container) == RunState::Running);
+    let copy = observed.old.as_ref().filter(|_| auto_remove);
     if copy.is_some_and(|copy| run_state(copy) != RunState::Unused) {
-        return Err(Ambiguity::CopyRan);
+        return Err(Ambiguity::CopyWasStarted);
     }
-    let is_new = |one: &Value| id_of(one).starts_with(&old.new_id);
+    let is_new = |container: &Value| id_of(container).starts_with(&old.new_id);
     // Only the original container is older than its copy.
-    let is_old = |one: &Value| copy.is_some_and(|copy| created_at(one) < created_at(copy));
-    let holder = seen.holder.as_ref();
-    let holder = holder.filter(|holder| is_new(holder) || !is_old(holder));
-    if runs(seen.new.as_ref()) || runs(holder) {
-        return if runs(seen.old.as_ref()) {
-            Err(Ambiguity::BothRun)
+    let is_old = |container: &Value| copy.is_some_and(|copy| created_at(container) < created_at(copy));
+    let name_holder = observed.name_holder.as_ref();
+    let name_holder = name_holder.filter(|name_holder| is_new(name_holder) || !is_old(name_holder));
+    if is_running(observed.new.as_ref()) || is_running(name_holder) {
+        return if is_running(observed.old.as_ref()) {
+            Err(Ambiguity::BothRunning)
         } else {
             Ok(Resolution::Complete)
         };
     }
-    match holder {
+    match name_holder {
         None => Ok(Resolution::RollBack),
         // This is the new container, or an unfinished rollback of a container with `--rm`.
-        Some(one) if run_state(one) == RunState::Unused && (auto_remove || is_new(one)) => {
+        Some(container) if run_state(container) == RunState::Unused && (auto_remove || is_new(container)) => {
             Ok(Resolution::RollBack)
         }
-        Some(_) => Err(Ambiguity::Down),
+        Some(_) => Err(Ambiguity::NameHolderStopped),
     }
 }
 
@@ -168,30 +170,30 @@ fn created_at(container: &Value) -> Option<Timestamp> {
 
 fn refusal(old: &InFlight, ambiguity: Ambiguity) -> RecreateError {
     let name = old.name.clone();
-    let (aside, kept) = (in_flight_name(old), kept_name(&old.name, &old.time));
+    let (temporary_name, final_name) = (in_flight_name(old), kept_name(&old.name, &old.time));
     let (why, hint) = match ambiguity {
-        Ambiguity::BothRun => (
+        Ambiguity::BothRunning => (
             format!(
-                "an earlier run was interrupted, and both the old container \"{aside}\" and its replacement are running"
+                "an earlier run was interrupted, and both the old container \"{temporary_name}\" and its replacement are running"
             ),
             format!(
-                "to keep the new one: `docker stop {aside}`; to restore the old one: `docker stop {name}` and `docker rename {name} {name}-aside`; then run this again"
+                "to keep the new one: `docker stop {temporary_name}`; to restore the old one: `docker stop {name}` and `docker rename {name} {name}-aside`; then run this again"
             ),
         ),
-        Ambiguity::Down => (
+        Ambiguity::NameHolderStopped => (
             format!(
-                "an earlier run was interrupted, and container \"{name}\" is stopped; choose between it and the old container \"{aside}\""
+                "an earlier run was interrupted, and container \"{name}\" is stopped; choose between it and the old container \"{temporary_name}\""
             ),
             format!(
                 "to keep \"{name}\": `docker start {name}`; to restore the old one: `docker rename {name} {name}-aside`; then run this again"
             ),
         ),
-        Ambiguity::CopyRan => (
+        Ambiguity::CopyWasStarted => (
             format!(
-                "an earlier run was interrupted, and someone has since started its copy of the old container, \"{aside}\""
+                "an earlier run was interrupted, and someone has since started its copy of the old container, \"{temporary_name}\""
             ),
             format!(
-                "to use the copy: `docker rename {aside} {name}`; to set it aside: `docker rename {aside} {kept}`; then run this again"
+                "to use the copy: `docker rename {temporary_name} {name}`; to set it aside: `docker rename {temporary_name} {final_name}`; then run this again"
             ),
         ),
     };
@@ -231,12 +233,12 @@ async fn complete(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
             .await?;
     }
     let in_flight = in_flight_name(old);
-    let Some(aside) = if_exists(engine.inspect_container(&in_flight).await)? else {
+    let Some(old_container) = if_exists(engine.inspect_container(&in_flight).await)? else {
         return Ok(());
     };
-    ensure_restart_policy(engine, &aside, ("no", 0)).await?;
-    let kept = kept_name(&old.name, &old.time);
-    engine.rename_container(&in_flight, &kept).await
+    ensure_restart_policy(engine, &old_container, ("no", 0)).await?;
+    let final_name = kept_name(&old.name, &old.time);
+    engine.rename_container(&in_flight, &final_name).await
 }
 
 /// Allows for clock skew, and for a crashing container that restarts between the timestamp in its
@@ -273,122 +275,122 @@ mod tests {
         }
     }
 
-    fn one(id: &str, status: &str, minute: u8) -> Option<Value> {
+    fn inspected(id: &str, status: &str, minute: u8) -> Option<Value> {
         let state = json!({ "Status": status, "Running": status == "running" });
         let created = format!("2026-11-22T10:{minute:02}:00.1Z");
         Some(json!({ "Id": format!("{id}cdef"), "Created": created, "State": state }))
     }
 
     #[test]
-    fn what_has_served_since_stays() {
+    fn a_running_replacement_is_never_rolled_back() {
         const OLD: &str = "aaaaaaaaaaaa";
         const OTHER: &str = "bbbbbbbbbbbb";
         let always = in_flight("always");
-        for (old, new, holder, ending) in [
+        for (old, new, name_holder, expected) in [
             // The run was killed before the new container started.
             (
-                one(OLD, "running", 0),
-                one(NEW, "created", 1),
+                inspected(OLD, "running", 0),
+                inspected(NEW, "created", 1),
                 None,
                 Ok(Resolution::RollBack),
             ),
             (
-                one(OLD, "exited", 0),
-                one(NEW, "created", 1),
-                one(NEW, "created", 1),
+                inspected(OLD, "exited", 0),
+                inspected(NEW, "created", 1),
+                inspected(NEW, "created", 1),
                 Ok(Resolution::RollBack),
             ),
-            (one(OLD, "exited", 0), None, None, Ok(Resolution::RollBack)),
+            (inspected(OLD, "exited", 0), None, None, Ok(Resolution::RollBack)),
             // The run was killed later, so the new container may have served for weeks.
             (
-                one(OLD, "exited", 0),
-                one(NEW, "running", 1),
-                one(NEW, "running", 1),
+                inspected(OLD, "exited", 0),
+                inspected(NEW, "running", 1),
+                inspected(NEW, "running", 1),
                 Ok(Resolution::Complete),
             ),
             // The new container has a different name.
             (
-                one(OLD, "exited", 0),
-                one(NEW, "running", 1),
+                inspected(OLD, "exited", 0),
+                inspected(NEW, "running", 1),
                 None,
                 Ok(Resolution::Complete),
             ),
             (
-                one(OLD, "exited", 0),
-                one(NEW, "exited", 1),
-                one(NEW, "exited", 1),
-                Err(Ambiguity::Down),
+                inspected(OLD, "exited", 0),
+                inspected(NEW, "exited", 1),
+                inspected(NEW, "exited", 1),
+                Err(Ambiguity::NameHolderStopped),
             ),
             // The user renamed the new container.
             (
-                one(OLD, "exited", 0),
-                one(NEW, "exited", 1),
+                inspected(OLD, "exited", 0),
+                inspected(NEW, "exited", 1),
                 None,
                 Ok(Resolution::RollBack),
             ),
             (
-                one(OLD, "running", 0),
-                one(NEW, "running", 1),
-                one(NEW, "running", 1),
-                Err(Ambiguity::BothRun),
+                inspected(OLD, "running", 0),
+                inspected(NEW, "running", 1),
+                inspected(NEW, "running", 1),
+                Err(Ambiguity::BothRunning),
             ),
             // The user created another container.
             (
-                one(OLD, "exited", 0),
-                one(NEW, "created", 1),
-                one(OTHER, "running", 2),
+                inspected(OLD, "exited", 0),
+                inspected(NEW, "created", 1),
+                inspected(OTHER, "running", 2),
                 Ok(Resolution::Complete),
             ),
             (
-                one(OLD, "exited", 0),
-                one(NEW, "created", 1),
-                one(OTHER, "created", 2),
-                Err(Ambiguity::Down),
+                inspected(OLD, "exited", 0),
+                inspected(NEW, "created", 1),
+                inspected(OTHER, "created", 2),
+                Err(Ambiguity::NameHolderStopped),
             ),
         ] {
-            let seen = Observed { old, new, holder };
-            assert_eq!(decide(&always, &seen), ending, "{seen:?}");
+            let observed = Observed { old, new, name_holder };
+            assert_eq!(decide(&always, &observed), expected, "{observed:?}");
         }
         let auto_removed = in_flight(AUTO_REMOVE);
-        for (old, new, holder, ending) in [
+        for (old, new, name_holder, expected) in [
             // The original container still exists beside its copy.
             (
-                one(OLD, "created", 2),
-                one(NEW, "created", 1),
-                one(OTHER, "running", 0),
+                inspected(OLD, "created", 2),
+                inspected(NEW, "created", 1),
+                inspected(OTHER, "running", 0),
                 Ok(Resolution::RollBack),
             ),
-            (one(OLD, "created", 2), None, None, Ok(Resolution::RollBack)),
+            (inspected(OLD, "created", 2), None, None, Ok(Resolution::RollBack)),
             // A rollback was killed.
             (
-                one(OLD, "created", 2),
+                inspected(OLD, "created", 2),
                 None,
-                one(OTHER, "created", 3),
+                inspected(OTHER, "created", 3),
                 Ok(Resolution::RollBack),
             ),
             (
-                one(OLD, "created", 2),
-                one(NEW, "created", 1),
-                one(NEW, "created", 1),
+                inspected(OLD, "created", 2),
+                inspected(NEW, "created", 1),
+                inspected(NEW, "created", 1),
                 Ok(Resolution::RollBack),
             ),
             (
-                one(OLD, "created", 2),
-                one(NEW, "running", 1),
-                one(NEW, "running", 1),
+                inspected(OLD, "created", 2),
+                inspected(NEW, "running", 1),
+                inspected(NEW, "running", 1),
                 Ok(Resolution::Complete),
             ),
-            (one(OLD, "exited", 2), None, None, Err(Ambiguity::CopyRan)),
+            (inspected(OLD, "exited", 2), None, None, Err(Ambiguity::CopyWasStarted)),
         ] {
-            let seen = Observed { old, new, holder };
-            assert_eq!(decide(&auto_removed, &seen), ending, "{seen:?}");
+            let observed = Observed { old, new, name_holder };
+            assert_eq!(decide(&auto_removed, &observed), expected, "{observed:?}");
         }
     }
 
     #[test]
-    fn a_doubt_is_a_refusal_that_names_both_ways() {
+    fn an_ambiguous_state_is_refused_with_a_hint_for_each_choice() {
         use base::error::{Explain as _, Kind};
-        let error = refusal(&in_flight("no"), Ambiguity::Down);
+        let error = refusal(&in_flight("no"), Ambiguity::NameHolderStopped);
         assert_eq!(error.kind(), Kind::Refused);
         let hint = error.hint().unwrap_or_default();
         // The hint must not rename the old container, whose name records the restart policy.
@@ -397,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_never_ran_and_is_ours_is_swept() {
+    fn orphans_are_unstarted_containers_from_this_machine() {
         let named =
             |name: &str, state: &str| json!({ "Names": [format!("/{name}")], "State": state });
         let list = [
@@ -423,13 +425,13 @@ mod tests {
             ]
         );
         let left = leftovers_in(&list, "web");
-        let unused = left.iter().filter(|one| matches!(one, Leftover::Unused(_)));
+        let unused = left.iter().filter(|leftover| matches!(leftover, Leftover::Unused(_)));
         assert_eq!((left.len(), unused.count()), (4, 2), "{left:?}");
         assert!(leftovers_in(&list, "we").is_empty());
     }
 
     #[test]
-    fn one_that_was_started_again_is_known() {
+    fn a_start_after_the_replacement_is_detected() {
         let since = |started: &str| {
             ran_since(
                 &json!({ "State": { "StartedAt": started } }),

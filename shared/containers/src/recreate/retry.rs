@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Retries calls while the Docker engine is unreachable, for example during its restart.
 
 use std::time::{Duration, Instant};
 

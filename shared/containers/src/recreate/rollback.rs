@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Restores the old container after a failed or interrupted re-creation.
 
 use std::time::Duration;
 
@@ -27,14 +28,14 @@ pub(super) async fn rollback(
     let restore = async || -> Result<(), EngineError> {
         match plan {
             Some(plan) => remove_new(engine, old, plan.fresh_volumes).await?,
-            None => remove_unused(engine, old).await?,
+            None => remove_new_if_unused(engine, old).await?,
         }
         if old.policy == AUTO_REMOVE {
             return restore_auto_removed(engine, old, saved.map(|saved| &saved.request)).await;
         }
         let id = restore_name_and_policy(engine, old).await?;
         if old.up {
-            keep_running(engine, &id).await
+            start_until_running(engine, &id).await
         } else {
             Ok(())
         }
@@ -52,15 +53,15 @@ pub(super) async fn rollback(
 /// Restores the old container's restart policy and name, and returns its ID.
 async fn restore_name_and_policy(engine: &Engine, old: &InFlight) -> Result<String, EngineError> {
     let in_flight = in_flight_name(old);
-    let Some(found) = if_exists(engine.inspect_container(&in_flight).await)? else {
+    let Some(existing) = if_exists(engine.inspect_container(&in_flight).await)? else {
         // The container was never renamed, or has already been renamed back.
-        let found = engine.inspect_named(&old.name).await?;
-        return Ok(id_of(&found).to_owned());
+        let existing = engine.inspect_named(&old.name).await?;
+        return Ok(id_of(&existing).to_owned());
     };
     // Restore the policy first, because only the temporary name records it.
-    ensure_restart_policy(engine, &found, (&old.policy, old.retries)).await?;
+    ensure_restart_policy(engine, &existing, (&old.policy, old.retries)).await?;
     engine.rename_container(&in_flight, &old.name).await?;
-    Ok(id_of(&found).to_owned())
+    Ok(id_of(&existing).to_owned())
 }
 
 /// Restores a container with `--rm` that an engine restart removed before the run changed it.
@@ -71,9 +72,9 @@ pub(super) async fn restore_after_engine_restart(
 ) -> Result<(), EngineError> {
     retry_with_backoff(async || {
         let id = match if_exists(engine.inspect_named(name).await)? {
-            Some(found) => id_of(&found).to_owned(),
+            Some(existing) => id_of(&existing).to_owned(),
             None => {
-                let all_networks = takes_all_networks(engine).await?;
+                let all_networks = accepts_several_networks(engine).await?;
                 create(engine, name, saved, all_networks).await?.id
             }
         };
@@ -88,9 +89,9 @@ async fn retry_with_backoff(
 ) -> Result<(), EngineError> {
     let mut attempt = 0;
     loop {
-        let done = retry_transient(&mut work).await;
-        if done.is_ok() || attempt == 4 {
-            return done;
+        let result = retry_transient(&mut work).await;
+        if result.is_ok() || attempt == 4 {
+            return result;
         }
         tokio::time::sleep(Duration::from_millis(500 << attempt)).await;
         attempt += 1;
@@ -100,13 +101,13 @@ async fn retry_with_backoff(
 /// How long a container that was started must run to count as running.
 const MIN_UPTIME: Duration = Duration::from_millis(600);
 
-async fn takes_all_networks(engine: &Engine) -> Result<bool, EngineError> {
+async fn accepts_several_networks(engine: &Engine) -> Result<bool, EngineError> {
     Ok(engine.api_version().await? >= ApiVersion::new(1, 44))
 }
 
 /// Starts a container repeatedly until it stays up. A stop request from the interrupted re-creation
 /// can still take effect after the first start.
-async fn keep_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
+async fn start_until_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..8 {
         engine.start_container(id).await?;
         tokio::time::sleep(MIN_UPTIME).await;
@@ -119,7 +120,7 @@ async fn keep_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
 }
 
 /// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
-async fn remove_unused(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
+async fn remove_new_if_unused(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
     match if_exists(engine.inspect_container(&old.new_id).await)? {
         Some(new) if run_state(&new) == RunState::Unused => {
             // Without force, the engine refuses if someone has just started the container.
@@ -151,6 +152,7 @@ async fn remove_new(
         Ok(()) | Err(EngineError::NotFound { .. } | EngineError::InConflict { .. }) => {}
         Err(error) => return Err(error),
     }
+    // Wait about ten seconds for the removal to finish.
     for _ in 0..100 {
         match if_exists(engine.inspect_container(&old.new_id).await)? {
             None => return Ok(()),
@@ -168,12 +170,12 @@ async fn restore_auto_removed(
     saved: Option<&Request>,
 ) -> Result<(), EngineError> {
     let copy = in_flight_name(old);
-    let found = if_exists(engine.inspect_named(&old.name).await)?;
+    let existing = if_exists(engine.inspect_named(&old.name).await)?;
     // A container that never ran comes from an earlier rollback, and may be incomplete.
     let request = match saved {
-        _ if found
+        _ if existing
             .as_ref()
-            .is_some_and(|one| run_state(one) != RunState::Unused) =>
+            .is_some_and(|container| run_state(container) != RunState::Unused) =>
         {
             None
         }
@@ -181,17 +183,17 @@ async fn restore_auto_removed(
         None => request_from_copy(engine, &copy).await?,
     };
     // The original container may have just stopped and be about to be removed.
-    let is_old = found.is_some() && request.is_none();
-    let id = match (found, request) {
-        (Some(found), request) => {
-            let id = id_of(&found).to_owned();
+    let is_original = existing.is_some() && request.is_none();
+    let id = match (existing, request) {
+        (Some(existing), request) => {
+            let id = id_of(&existing).to_owned();
             if let Some(request) = request {
                 connect_missing(engine, &id, &request).await?;
             }
             id
         }
         (None, Some(request)) => {
-            let all_networks = takes_all_networks(engine).await?;
+            let all_networks = accepts_several_networks(engine).await?;
             create(engine, &old.name, &request, all_networks).await?.id
         }
         // Neither the container nor its copy exists, so an earlier rollback finished.
@@ -202,8 +204,8 @@ async fn restore_auto_removed(
         tokio::time::sleep(MIN_UPTIME).await;
         match engine.inspect_container(&id).await {
             // The copy is no longer needed.
-            Ok(now) if run_state(&now) == RunState::Running => {}
-            Err(EngineError::NotFound { .. }) if !is_old => return Ok(()),
+            Ok(current) if run_state(&current) == RunState::Running => {}
+            Err(EngineError::NotFound { .. }) if !is_original => return Ok(()),
             other => return other.map(drop),
         }
     }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Performs the steps of a re-creation, which the [parent module](super) lists.
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ pub struct Recreated {
     pub warnings: Vec<String>,
 }
 
+/// A reason to roll back. It becomes a [`RecreateError`] once the old container is restored.
 enum StepError {
     Stopped,
     Engine(&'static str, EngineError),
@@ -41,7 +43,7 @@ pub async fn recreate(
     progress: &dyn Fn(&str),
     stop: &Cancellation,
 ) -> Result<Recreated, RecreateError> {
-    let step = |step: &str, source| RecreateError::Step {
+    let step_error = |step: &str, source| RecreateError::Step {
         step: step.to_owned(),
         name: plan.name.clone(),
         source: Box::new(source),
@@ -50,7 +52,7 @@ pub async fn recreate(
     check_policy_can_be_set(engine, plan).await?;
     // Create first, so that a missing image or invalid option fails before anything has changed.
     progress(&format!("creating the new container for \"{}\"", plan.name));
-    let (time, new) = match create_next(engine, plan).await {
+    let (time, new) = match create_new_container(engine, plan).await {
         Ok(created) => created,
         Err(error) => {
             // The engine may have restarted, which removes a container with --rm.
@@ -62,7 +64,7 @@ pub async fn recreate(
                     source: Box::new(error),
                 })?;
             }
-            return Err(step("creating the new container", error));
+            return Err(step_error("creating the new container", error));
         }
     };
     let policy = if plan.auto_removed.is_some() {
@@ -88,7 +90,7 @@ pub async fn recreate(
     let name = plan.name.clone();
     Err(match failure {
         StepError::Stopped => RecreateError::Interrupted { name },
-        StepError::Engine(what, error) => step(what, error),
+        StepError::Engine(step_name, error) => step_error(step_name, error),
         StepError::NotReady(why) => RecreateError::NotReady { name, why },
         StepError::Mismatch(why) => RecreateError::Mismatch { name, why },
     })
@@ -143,9 +145,13 @@ async fn check_policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), Rec
     }
 }
 
+const CREATE_ATTEMPTS: u32 = 4;
+/// Just over one second, which is the resolution of the timestamp in a name.
+const NEXT_STAMP_DELAY: Duration = Duration::from_millis(1100);
+
 /// Creates the new container under a temporary name, and returns the timestamp in that name.
 /// Retries with a later timestamp if a killed or finished run used the same second.
-async fn create_next(engine: &Engine, plan: &Plan) -> Result<(String, Created), EngineError> {
+async fn create_new_container(engine: &Engine, plan: &Plan) -> Result<(String, Created), EngineError> {
     let request = without_restart(&plan.request);
     let mut attempt = 0;
     loop {
@@ -157,17 +163,17 @@ async fn create_next(engine: &Engine, plan: &Plan) -> Result<(String, Created), 
         });
         attempt += 1;
         // The old container's final name must also be free.
-        let kept = engine
+        let name_holder = engine
             .inspect_container(&kept_name(&plan.name, &time))
             .await;
-        if kept.is_ok() && attempt < 4 {
-            tokio::time::sleep(Duration::from_millis(1100)).await;
+        if name_holder.is_ok() && attempt < CREATE_ATTEMPTS {
+            tokio::time::sleep(NEXT_STAMP_DELAY).await;
             continue;
         }
         match create(engine, &next, &request, plan.all_networks).await {
             Ok(new) => return Ok((time, new)),
-            Err(EngineError::InConflict { .. }) if attempt < 4 => {
-                tokio::time::sleep(Duration::from_millis(1100)).await;
+            Err(EngineError::InConflict { .. }) if attempt < CREATE_ATTEMPTS => {
+                tokio::time::sleep(NEXT_STAMP_DELAY).await;
             }
             Err(error) => {
                 remove_unused(engine, &next).await;
@@ -188,13 +194,13 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
     for _ in 0..RENAME_ATTEMPTS {
         let error = match engine.rename_container(id, name).await {
             Err(error) if !matches!(error, EngineError::InConflict { .. }) => error,
-            done => return done,
+            result => return result,
         };
-        let seen = engine.inspect_container(id).await?;
-        let is = |state: &str| seen.pointer(state).and_then(Value::as_bool) == Some(true);
-        if is("/State/Restarting") {
+        let inspected = engine.inspect_container(id).await?;
+        let is_set = |state: &str| inspected.pointer(state).and_then(Value::as_bool) == Some(true);
+        if is_set("/State/Restarting") {
             engine.stop_container(id, None).await?;
-        } else if is_transient(&error) || seen.get("RestartCount") == Some(&json!(0)) {
+        } else if is_transient(&error) || inspected.get("RestartCount") == Some(&json!(0)) {
             return Err(error);
         }
         // The container is now stopped or has restarted, so try again.
@@ -218,19 +224,19 @@ async fn swap_containers(
             Ok(())
         }
     };
-    let at = |what: &'static str| move |error| StepError::Engine(what, error);
-    let in_flight = in_flight_name(old);
+    let failed_at = |step_name: &'static str| move |error| StepError::Engine(step_name, error);
+    let temporary_name = in_flight_name(old);
     let mut is_restart_disabled = !restarts(&plan.policy.0);
     if let Some(old) = &plan.auto_removed {
         progress("keeping a copy of the old container, which Docker removes when it stops");
         let mut copy = without_restart(&old.request);
         copy.host_config
             .insert("AutoRemove".to_owned(), json!(false));
-        let created = create(engine, &in_flight, &copy, plan.all_networks).await;
-        created.map_err(at("copying the old container"))?;
+        let created = create(engine, &temporary_name, &copy, plan.all_networks).await;
+        created.map_err(failed_at("copying the old container"))?;
     } else {
-        let renamed = rename_old(engine, &plan.old_id, &in_flight).await;
-        renamed.map_err(at("renaming the old container"))?;
+        let renamed = rename_old(engine, &plan.old_id, &temporary_name).await;
+        renamed.map_err(failed_at("renaming the old container"))?;
         if !is_restart_disabled {
             // The engine may reject this while a crashing container waits to restart (moby
             // `daemon/update.go`). In that case it is repeated after the stop.
@@ -245,35 +251,35 @@ async fn swap_containers(
     // Stop it even if `plan.up` is false, because someone may have started it since.
     match engine.stop_container(&plan.old_id, None).await {
         Err(EngineError::NotFound { .. }) if plan.auto_removed.is_some() => {}
-        other => other.map_err(at("stopping the old container"))?,
+        other => other.map_err(failed_at("stopping the old container"))?,
     }
     if !is_restart_disabled && plan.auto_removed.is_none() {
         let set = engine.set_restart_policy(&plan.old_id, "no", 0).await;
-        set.map_err(at("setting the old container's restart policy"))?;
+        set.map_err(failed_at("setting the old container's restart policy"))?;
     }
     if plan.auto_removed.is_some() {
         wait_until_removed(engine, &plan.old_id)
             .await
-            .map_err(at("waiting for the old container to be removed"))?;
+            .map_err(failed_at("waiting for the old container to be removed"))?;
     }
     check_cancelled()?;
     let renamed = engine
         .rename_container(&old.new_id, &plan.request.name)
         .await;
-    renamed.map_err(at("renaming the new container"))?;
+    renamed.map_err(failed_at("renaming the new container"))?;
     if plan.start {
-        start(engine, plan, old, progress, stop).await?;
+        start_new_container(engine, plan, old, progress, stop).await?;
     }
     let (policy, retries) = plan.new_policy();
     if restarts(&policy) {
         let set = engine
             .set_restart_policy(&old.new_id, &policy, retries)
             .await;
-        set.map_err(at("setting the new container's restart policy"))?;
+        set.map_err(failed_at("setting the new container's restart policy"))?;
     }
     let source = Source::fetch(engine, &old.new_id)
         .await
-        .map_err(at("reading the new container"))?;
+        .map_err(failed_at("reading the new container"))?;
     check_cancelled()?;
     let fields = differing_fields(&plan.request, &source);
     if fields.is_empty() {
@@ -284,32 +290,33 @@ async fn swap_containers(
 }
 
 /// Starts the new container and waits until it is ready.
-async fn start(
+async fn start_new_container(
     engine: &Engine,
     plan: &Plan,
     old: &InFlight,
     progress: &dyn Fn(&str),
     stop: &Cancellation,
 ) -> Result<(), StepError> {
-    let at = |what: &'static str| move |error| StepError::Engine(what, error);
+    let failed_at = |step_name: &'static str| move |error| StepError::Engine(step_name, error);
     progress("starting the new container");
     let started = engine.start_container(&old.new_id).await;
-    started.map_err(at("starting the new container"))?;
+    started.map_err(failed_at("starting the new container"))?;
     if stop.is_cancelled() {
         return Err(StepError::Stopped);
     }
     progress("waiting for it to stay up or become healthy");
-    let up = tokio::select! {
+    let readiness = tokio::select! {
         biased;
         () = stop.cancelled() => return Err(StepError::Stopped),
-        up = wait_until_ready(engine, &old.new_id, plan.stay_up, plan.healthy_within) => up,
+        readiness = wait_until_ready(engine, &old.new_id, plan.stay_up, plan.healthy_within) => readiness,
     };
-    match up.map_err(at("watching the new container"))? {
+    match readiness.map_err(failed_at("watching the new container"))? {
         Some(why) => Err(StepError::NotReady(why)),
         None => Ok(()),
     }
 }
 
+/// Gives the old container its final name, and removes it if the plan says so.
 async fn finish(
     engine: &Engine,
     plan: &Plan,
@@ -318,25 +325,25 @@ async fn finish(
     warnings: Vec<String>,
     progress: &dyn Fn(&str),
 ) -> Result<Recreated, RecreateError> {
-    let in_flight = in_flight_name(old);
-    let kept = kept_name(&old.name, &old.time);
+    let temporary_name = in_flight_name(old);
+    let final_name = kept_name(&old.name, &old.time);
     let rename = retry_transient(
-        async || match engine.rename_container(&in_flight, &kept).await {
+        async || match engine.rename_container(&temporary_name, &final_name).await {
             // An earlier attempt succeeded, but its response was lost.
             Err(EngineError::NotFound { .. }) => Ok(()),
             other => other,
         },
     );
     rename.await.map_err(|error| RecreateError::CleanupFailed {
-        next_command: format!("docker rename {in_flight} {kept}"),
-        old: in_flight.clone(),
+        next_command: format!("docker rename {temporary_name} {final_name}"),
+        old: temporary_name.clone(),
         source: Box::new(error),
     })?;
     remove_orphans(engine, old).await;
     if !plan.remove_old {
         return Ok(Recreated {
             id,
-            old: Some(kept),
+            old: Some(final_name),
             warnings,
         });
     }
@@ -344,7 +351,7 @@ async fn finish(
     // Keep the volumes, which the new container may be using.
     let removed =
         retry_transient(
-            async || match engine.remove_container(&kept, false, false).await {
+            async || match engine.remove_container(&final_name, false, false).await {
                 Err(EngineError::NotFound { .. }) => Ok(()),
                 other => other,
             },
@@ -352,8 +359,8 @@ async fn finish(
     removed
         .await
         .map_err(|error| RecreateError::CleanupFailed {
-            next_command: format!("docker rm {kept}"),
-            old: kept.clone(),
+            next_command: format!("docker rm {final_name}"),
+            old: final_name.clone(),
             source: Box::new(error),
         })?;
     Ok(Recreated {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Reads a container's state from its inspect data.
 
 use docker_client::EngineError;
 use serde_json::{Value, json};
@@ -17,11 +18,11 @@ pub(super) enum RunState {
 }
 
 pub(super) fn run_state(container: &Value) -> RunState {
-    let is = |state: &&str| container.pointer(state) == Some(&json!(true));
+    let is_set = |state: &&str| container.pointer(state) == Some(&json!(true));
     let status = container.pointer("/State/Status").and_then(Value::as_str);
     if ["/State/Running", "/State/Paused", "/State/Restarting"]
         .iter()
-        .any(is)
+        .any(is_set)
     {
         return RunState::Running;
     }
@@ -43,8 +44,8 @@ pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool 
 }
 
 /// Converts a "not found" error to `None`.
-pub(super) fn if_exists<T>(answer: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
-    match answer {
+pub(super) fn if_exists<T>(result: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
+    match result {
         Ok(found) => Ok(Some(found)),
         Err(EngineError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error),
@@ -56,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_never_ran_is_unused() {
+    fn inspect_states_are_classified() {
         let state = |state| run_state(&json!({ "State": state }));
         assert_eq!(state(json!({"Status": "created"})), RunState::Unused);
         assert_eq!(state(json!({"Status": "dead"})), RunState::Unused);
@@ -69,13 +70,13 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_is_set_only_where_it_differs() {
-        let with = |policy| json!({ "HostConfig": { "RestartPolicy": policy } });
-        let always = with(json!({ "Name": "always", "MaximumRetryCount": 0 }));
+    fn policies_are_compared_by_name_and_retry_count() {
+        let container_with = |policy| json!({ "HostConfig": { "RestartPolicy": policy } });
+        let always = container_with(json!({ "Name": "always", "MaximumRetryCount": 0 }));
         assert!(has_policy(&always, "always", 0) && !has_policy(&always, "no", 0));
-        let none = with(json!({ "Name": "", "MaximumRetryCount": 0 }));
+        let none = container_with(json!({ "Name": "", "MaximumRetryCount": 0 }));
         assert!(has_policy(&none, "no", 0) && has_policy(&json!({}), "no", 0));
-        let some = with(json!({ "Name": "on-failure", "MaximumRetryCount": 3 }));
+        let some = container_with(json!({ "Name": "on-failure", "MaximumRetryCount": 3 }));
         assert!(has_policy(&some, "on-failure", 3) && !has_policy(&some, "on-failure", 5));
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Selects the transport for an engine's address, and opens connections for hyper's pool.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -51,6 +52,7 @@ enum Transport {
     Tunnel(Tunnel),
 }
 
+/// A function from the caller that opens one connection to the engine.
 type Tunnel =
     Box<dyn Fn() -> BoxFuture<'static, std::io::Result<Box<dyn TunnelStream>>> + Send + Sync>;
 
@@ -117,22 +119,22 @@ impl Connector {
     /// busy node, an ssh login takes longer than the timeout of most calls.
     pub(crate) async fn sleep_excluding_connects(&self, time: Duration) {
         let mut pending = self.0.pending.subscribe();
-        let counted = async {
-            let mut left = time;
+        let countdown = async {
+            let mut remaining = time;
             loop {
                 // The channel cannot close, because `self` holds the sender.
                 drop(pending.wait_for(|count| *count == 0).await);
                 let began = Instant::now();
-                let next = pending.wait_for(|count| *count > 0);
-                let is_over = timeout(left, next).await.is_err();
+                let next_attempt = pending.wait_for(|count| *count > 0);
+                let is_over = timeout(remaining, next_attempt).await.is_err();
                 if is_over {
                     return;
                 }
-                left = left.saturating_sub(began.elapsed());
+                remaining = remaining.saturating_sub(began.elapsed());
             }
         };
         // Other calls' connection attempts also pause the clock, so limit the total.
-        let _ = timeout(time + self.0.connect_timeout, counted).await;
+        let _ = timeout(time + self.0.connect_timeout, countdown).await;
     }
 
     async fn connect(self) -> Result<Stream, EngineError> {
@@ -182,7 +184,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_call_has_its_own_time_however_long_the_login_takes() {
+    async fn a_calls_timeout_excludes_the_time_spent_connecting() {
         let endpoint = Endpoint {
             host: DockerHost::default_local(),
             tls: None,

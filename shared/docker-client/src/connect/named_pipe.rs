@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The transport for `npipe://` addresses on Windows.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Replaces `named_pipe.rs` on systems without named pipes.
 
 use std::path::Path;
 

@@ -94,15 +94,15 @@ mod on_unix {
                 stdout,
                 _child: child,
             };
-            let answer = ping(&mut remote).await.unwrap_or_default();
-            if answer.starts_with(b"HTTP/") && answer.ends_with(END_OF_HEADERS) {
+            let response = ping(&mut remote).await.unwrap_or_default();
+            if response.starts_with(b"HTTP/") && response.ends_with(END_OF_HEADERS) {
                 return Ok(Stream::new(remote));
             }
-            let message = if answer.is_empty() {
+            let message = if response.is_empty() {
                 stderr_text.await.unwrap_or_default()
             } else {
                 // Such output usually comes from a shell's start-up file.
-                let text = String::from_utf8_lossy(&answer);
+                let text = String::from_utf8_lossy(&response);
                 let line = text.lines().next().unwrap_or_default();
                 format!("the remote shell printed unexpected output: {line}")
             };
@@ -112,6 +112,7 @@ mod on_unix {
             })
         }
 
+        /// Returns the shared session, and logs in if there is none or it has died.
         async fn session(&self, name: &str) -> Result<Arc<Session>, EngineError> {
             let mut slot = self.session.lock().await;
             if let Some(session) = slot.as_ref()
@@ -182,13 +183,13 @@ mod on_unix {
             .write_all(b"HEAD /_ping HTTP/1.1\r\nHost: docker\r\n\r\n")
             .await?;
         remote.flush().await?;
-        let mut answer = Vec::new();
-        while !answer.ends_with(END_OF_HEADERS) && answer.len() < MAX_HEADER_BYTES {
-            if remote.read_buf(&mut answer).await? == 0 {
+        let mut response = Vec::new();
+        while !response.ends_with(END_OF_HEADERS) && response.len() < MAX_HEADER_BYTES {
+            if remote.read_buf(&mut response).await? == 0 {
                 break;
             }
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// The remote command's stdin and stdout as one stream.
@@ -231,27 +232,27 @@ mod on_unix {
         use super::*;
 
         #[tokio::test]
-        async fn the_first_sign_of_life_takes_nothing_of_the_first_call() {
-            let (mut near, mut far) = tokio::io::duplex(64);
+        async fn the_ping_leaves_later_responses_unread() {
+            let (mut client, mut server) = tokio::io::duplex(64);
             let engine = async {
-                let mut asked = Vec::new();
-                while !asked.ends_with(END_OF_HEADERS) {
-                    far.read_buf(&mut asked).await.unwrap();
+                let mut request = Vec::new();
+                while !request.ends_with(END_OF_HEADERS) {
+                    server.read_buf(&mut request).await.unwrap();
                 }
-                assert!(asked.starts_with(b"HEAD /_ping "));
-                far.write_all(b"HTTP/1.1 404 Not Found\r\nServer: x\r\n\r\n")
+                assert!(request.starts_with(b"HEAD /_ping "));
+                server.write_all(b"HTTP/1.1 404 Not Found\r\nServer: x\r\n\r\n")
                     .await
                     .unwrap();
-                far
+                server
             };
-            let (answer, mut far) = tokio::join!(ping(&mut near), engine);
-            assert!(answer.unwrap().ends_with(b"Server: x\r\n\r\n"));
-            far.write_all(b"next").await.unwrap();
+            let (response, mut server) = tokio::join!(ping(&mut client), engine);
+            assert!(response.unwrap().ends_with(b"Server: x\r\n\r\n"));
+            server.write_all(b"next").await.unwrap();
             let mut next = [0; 4];
-            near.read_exact(&mut next).await.unwrap();
+            client.read_exact(&mut next).await.unwrap();
             assert_eq!(&next, b"next");
-            drop(far);
-            assert!(ping(&mut near).await.is_err());
+            drop(server);
+            assert!(ping(&mut client).await.is_err());
         }
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The stream type and the connection errors that all transports share.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

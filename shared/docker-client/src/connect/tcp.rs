@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The transport for `tcp://` addresses.
 
 use tokio::net::TcpStream;
 
@@ -17,6 +18,7 @@ impl Tcp {
         }
     }
 
+    /// Opens a connection. `name` identifies the engine in errors.
     pub(super) async fn connect(&self, name: &str) -> Result<TcpStream, EngineError> {
         let stream = TcpStream::connect((self.host.as_str(), self.port))
             .await

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Adds TLS to a TCP connection to an engine.
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ pub(super) struct Tls {
 }
 
 impl Tls {
+    /// Configures TLS for the server name `host`. `name` identifies the engine in errors.
     pub(super) fn new(name: &str, host: &str, material: &TlsMaterial) -> Result<Self, EngineError> {
         let server = ServerName::try_from(host.to_owned()).map_err(|_| EngineError::BadHost {
             value: name.to_owned(),

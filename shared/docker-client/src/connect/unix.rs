@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The transport for `unix://` addresses.
 
 use std::path::{Path, PathBuf};
 

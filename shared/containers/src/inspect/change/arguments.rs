@@ -14,6 +14,7 @@ struct CommandLine {
     words: Vec<String>,
     /// The number of words that belong to the entrypoint.
     entrypoint: usize,
+    /// Whether `Config.Cmd` was not null originally.
     had_cmd: bool,
 }
 
@@ -32,11 +33,11 @@ fn command_line(source: &Source) -> CommandLine {
     }
 }
 
-fn store(source: &mut Source, words: &CommandLine) {
-    let (entrypoint, cmd) = words
+fn store_command_line(source: &mut Source, command: &CommandLine) {
+    let (entrypoint, cmd) = command
         .words
-        .split_at_checked(words.entrypoint)
-        .unwrap_or((&words.words, &[]));
+        .split_at_checked(command.entrypoint)
+        .unwrap_or((&command.words, &[]));
     if let Some(config) = source
         .container
         .get_mut("Config")
@@ -45,7 +46,7 @@ fn store(source: &mut Source, words: &CommandLine) {
         if !entrypoint.is_empty() {
             config.insert("Entrypoint".to_owned(), json!(entrypoint));
         }
-        if words.had_cmd || !cmd.is_empty() {
+        if command.had_cmd || !cmd.is_empty() {
             // The docker CLI sends null for an empty command.
             let cmd = if cmd.is_empty() {
                 Value::Null
@@ -62,9 +63,9 @@ struct Occurrence {
     /// The index of its first word.
     index: usize,
     /// The name with its dashes.
-    dashed: String,
+    flag: String,
     /// Whether the value is the next word.
-    separate: bool,
+    has_separate_value: bool,
     /// The value; `None` for a switch.
     value: Option<String>,
 }
@@ -86,27 +87,27 @@ fn file_name(word: &str) -> &str {
 
 /// Returns the index of the real program, skipping a prefix such as `tini --`.
 fn program_index(words: &[String]) -> usize {
-    let mut at = 0;
+    let mut index = 0;
     while words
-        .get(at)
+        .get(index)
         .is_some_and(|word| INIT_PROGRAMS.contains(&file_name(word)))
     {
-        at += 1;
-        while let Some(option) = words.get(at).filter(|word| word.starts_with('-')) {
-            at += 1 + usize::from(INIT_VALUE_OPTIONS.contains(&option.as_str()));
+        index += 1;
+        while let Some(option) = words.get(index).filter(|word| word.starts_with('-')) {
+            index += 1 + usize::from(INIT_VALUE_OPTIONS.contains(&option.as_str()));
             if option == "--" {
                 break;
             }
         }
     }
-    at
+    index
 }
 
 /// Finds every occurrence of `name` between the program and a lone `--`.
-fn find(words: &[String], name: &str) -> Vec<Occurrence> {
-    let mut found = Vec::new();
-    let before = program_index(words) + 1;
-    let mut rest = words.iter().enumerate().skip(before).peekable();
+fn find_occurrences(words: &[String], name: &str) -> Vec<Occurrence> {
+    let mut occurrences = Vec::new();
+    let first_argument = program_index(words) + 1;
+    let mut rest = words.iter().enumerate().skip(first_argument).peekable();
     while let Some((index, word)) = rest.next() {
         if word == "--" {
             break;
@@ -114,31 +115,31 @@ fn find(words: &[String], name: &str) -> Vec<Occurrence> {
         let bare = word.strip_prefix("--").or_else(|| word.strip_prefix('-'));
         let Some(bare) = bare else { continue };
         let dashes = word.len() - bare.len();
-        let dashed = format!("{}{name}", word.get(..dashes).unwrap_or_default());
+        let flag = format!("{}{name}", word.get(..dashes).unwrap_or_default());
         match bare.split_once('=') {
             Some((key, value)) if key == name => {
                 let value = Some(value.to_owned());
-                found.push(Occurrence {
+                occurrences.push(Occurrence {
                     index,
-                    dashed,
-                    separate: false,
+                    flag,
+                    has_separate_value: false,
                     value,
                 });
             }
             None if bare == name => {
                 let next = rest.peek().map(|(_, next)| (*next).clone());
                 let value = next.filter(|next| is_value(next));
-                found.push(Occurrence {
+                occurrences.push(Occurrence {
                     index,
-                    dashed,
-                    separate: value.is_some(),
+                    flag,
+                    has_separate_value: value.is_some(),
                     value,
                 });
             }
             _ => {}
         }
     }
-    found
+    occurrences
 }
 
 /// Returns whether the word after an option is its value. Negative numbers and `-` are values.
@@ -150,15 +151,15 @@ fn is_value(word: &str) -> bool {
 }
 
 /// Returns whether the argument is inside one word, such as a shell command, which is not edited.
-fn is_within_a_word(words: &[String], name: &str) -> bool {
+fn is_inside_shell_command(words: &[String], name: &str) -> bool {
     let is_argument = |part: &str| {
         let part = part.trim_start_matches(['"', '\'', '(']);
         part.starts_with('-') && strip_dashes(part).split('=').next() == Some(name)
     };
-    let lists = words
+    let scripts = words
         .iter()
         .filter(|word| word.contains(char::is_whitespace));
-    lists
+    scripts
         .flat_map(|word| word.split_whitespace())
         .any(is_argument)
 }
@@ -187,8 +188,9 @@ fn strip_dashes(name: &str) -> &str {
     name.trim_start_matches('-')
 }
 
-fn field_at(words: &CommandLine, index: usize) -> String {
-    let part = if index < words.entrypoint {
+/// Returns the name of the inspect field that holds the word at `index`.
+fn field_at(command: &CommandLine, index: usize) -> String {
+    let part = if index < command.entrypoint {
         "Config.Entrypoint"
     } else {
         "Config.Cmd"
@@ -196,45 +198,47 @@ fn field_at(words: &CommandLine, index: usize) -> String {
     part.to_owned()
 }
 
-fn format_argument(found: &Occurrence) -> String {
-    match (&found.value, found.separate) {
-        (None, _) => found.dashed.clone(),
-        (Some(value), true) => format!("{} {value}", found.dashed),
-        (Some(value), false) => format!("{}={value}", found.dashed),
+fn format_argument(occurrence: &Occurrence) -> String {
+    match (&occurrence.value, occurrence.has_separate_value) {
+        (None, _) => occurrence.flag.clone(),
+        (Some(value), true) => format!("{} {value}", occurrence.flag),
+        (Some(value), false) => format!("{}={value}", occurrence.flag),
     }
 }
 
+/// Sets the value in every occurrence of an argument and in its equivalent variables. Fails if
+/// there are none.
 pub(super) fn set(
     source: &mut Source,
     name: &str,
     value: &str,
 ) -> Result<Vec<Changed>, InspectError> {
     let name = strip_dashes(name);
-    let mut words = command_line(source);
+    let mut command = command_line(source);
     let mut changed = Vec::new();
-    let found = find_editable(source, &words.words, name)?;
-    for found in found {
-        let from = format_argument(&found);
-        let (slot, word) = if found.separate {
-            (found.index + 1, value.to_owned())
+    let occurrences = find_editable(source, &command.words, name)?;
+    for occurrence in occurrences {
+        let from = format_argument(&occurrence);
+        let (slot, word) = if occurrence.has_separate_value {
+            (occurrence.index + 1, value.to_owned())
         } else {
-            (found.index, format!("{}={value}", found.dashed))
+            (occurrence.index, format!("{}={value}", occurrence.flag))
         };
-        let to = if found.separate {
-            format!("{} {value}", found.dashed)
+        let to = if occurrence.has_separate_value {
+            format!("{} {value}", occurrence.flag)
         } else {
             word.clone()
         };
-        if let Some(old) = words.words.get_mut(slot) {
+        if let Some(old) = command.words.get_mut(slot) {
             *old = word;
         }
         changed.push(Changed {
-            field: field_at(&words, found.index),
+            field: field_at(&command, occurrence.index),
             from: Some(from),
             to: Some(to),
         });
     }
-    store(source, &words);
+    store_command_line(source, &command);
     for variable in equivalent_variables(source, name) {
         changed.push(environment::set(source, &variable, value));
     }
@@ -245,29 +249,30 @@ pub(super) fn set(
     }
 }
 
+/// Removes every occurrence of an argument and its equivalent variables. Fails if there are none.
 pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, InspectError> {
     let name = strip_dashes(name);
-    let mut words = command_line(source);
+    let mut command = command_line(source);
     let mut changed = Vec::new();
-    let found = find_editable(source, &words.words, name)?;
-    for found in found.iter().rev() {
-        let field = field_at(&words, found.index);
-        for _ in 0..=usize::from(found.separate) {
-            if found.index < words.words.len() {
-                words.words.remove(found.index);
-                words.entrypoint -= usize::from(found.index < words.entrypoint);
+    let occurrences = find_editable(source, &command.words, name)?;
+    for occurrence in occurrences.iter().rev() {
+        let field = field_at(&command, occurrence.index);
+        for _ in 0..=usize::from(occurrence.has_separate_value) {
+            if occurrence.index < command.words.len() {
+                command.words.remove(occurrence.index);
+                command.entrypoint -= usize::from(occurrence.index < command.entrypoint);
             }
         }
         changed.insert(
             0,
             Changed {
                 field,
-                from: Some(format_argument(found)),
+                from: Some(format_argument(occurrence)),
                 to: None,
             },
         );
     }
-    store(source, &words);
+    store_command_line(source, &command);
     for variable in equivalent_variables(source, name) {
         changed.push(environment::unset(source, &variable)?);
     }
@@ -278,22 +283,22 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
     }
 }
 
-/// Like [`find`], but fails if the argument is inside a shell command, where it would override a
-/// changed variable.
+/// Like [`find_occurrences`], but fails if the argument is inside a shell command, where it would
+/// override a changed variable.
 fn find_editable(
     source: &Source,
     words: &[String],
     name: &str,
 ) -> Result<Vec<Occurrence>, InspectError> {
-    let found = find(words, name);
-    if found.is_empty() && is_within_a_word(words, name) {
+    let occurrences = find_occurrences(words, name);
+    if occurrences.is_empty() && is_inside_shell_command(words, name) {
         return Err(no_match(source, name));
     }
-    Ok(found)
+    Ok(occurrences)
 }
 
 fn no_match(source: &Source, name: &str) -> InspectError {
-    let hint = if is_within_a_word(&command_line(source).words, name) {
+    let hint = if is_inside_shell_command(&command_line(source).words, name) {
         "the argument is inside a shell command; print the command and edit it manually"
     } else {
         "see what the container runs with `docker inspect --format '{{.Path}} {{.Args}}' CONTAINER`"
@@ -318,7 +323,7 @@ mod tests {
         }
     }
 
-    fn lists(source: &Source) -> (Vec<&str>, Vec<&str>, Vec<&str>) {
+    fn entrypoint_cmd_env(source: &Source) -> (Vec<&str>, Vec<&str>, Vec<&str>) {
         let config = at(&source.container, "Config");
         (
             texts(at(config, "Entrypoint")),
@@ -328,19 +333,19 @@ mod tests {
     }
 
     #[test]
-    fn each_form_is_found_and_said() -> Result<(), InspectError> {
+    fn every_form_of_an_argument_is_changed_and_reported() -> Result<(), InspectError> {
         let mut all = source(
             &["/etcd", "--state=new"],
             &["-state", "new", "--other", "x", "--", "--state=kept"],
             &["ETCD_STATE=new", "A=1"],
         );
         let changed = set(&mut all, "state", "existing")?;
-        let said: Vec<_> = changed.iter().filter_map(|one| one.to.as_deref()).collect();
+        let new_values: Vec<_> = changed.iter().filter_map(|change| change.to.as_deref()).collect();
         assert_eq!(
-            said,
+            new_values,
             ["--state=existing", "-state existing", "ETCD_STATE=existing"]
         );
-        let (entrypoint, cmd, env) = lists(&all);
+        let (entrypoint, cmd, env) = entrypoint_cmd_env(&all);
         assert_eq!(entrypoint, ["/etcd", "--state=existing"]);
         assert_eq!(
             cmd,
@@ -349,7 +354,7 @@ mod tests {
         assert_eq!(env, ["ETCD_STATE=existing", "A=1"]);
 
         unset(&mut all, "--state")?;
-        let (entrypoint, cmd, env) = lists(&all);
+        let (entrypoint, cmd, env) = entrypoint_cmd_env(&all);
         assert_eq!((entrypoint, env), (vec!["/etcd"], vec!["A=1"]));
         assert_eq!(cmd, ["--other", "x", "--", "--state=kept"]);
         Ok(())
@@ -357,33 +362,33 @@ mod tests {
 
     #[test]
     fn a_value_may_begin_with_a_dash() -> Result<(), InspectError> {
-        let mut one = source(&["p"], &["--offset", "-5", "--in", "-", "--on", "-x"], &[]);
-        set(&mut one, "offset", "7")?;
-        set(&mut one, "in", "file")?;
-        set(&mut one, "on", "1")?;
+        let mut subject = source(&["p"], &["--offset", "-5", "--in", "-", "--on", "-x"], &[]);
+        set(&mut subject, "offset", "7")?;
+        set(&mut subject, "in", "file")?;
+        set(&mut subject, "on", "1")?;
         let expected = ["--offset", "7", "--in", "file", "--on=1", "-x"];
-        assert_eq!(lists(&one).1, expected);
-        let mut one = source(&["p"], &["--offset", "-.5", "x"], &[]);
-        unset(&mut one, "offset")?;
-        assert_eq!(lists(&one).1, ["x"]);
+        assert_eq!(entrypoint_cmd_env(&subject).1, expected);
+        let mut subject = source(&["p"], &["--offset", "-.5", "x"], &[]);
+        unset(&mut subject, "offset")?;
+        assert_eq!(entrypoint_cmd_env(&subject).1, ["x"]);
         Ok(())
     }
 
     #[test]
-    fn an_init_before_the_program_is_passed_over() -> Result<(), InspectError> {
+    fn an_init_program_and_its_options_are_skipped() -> Result<(), InspectError> {
         for init in [
             &["/sbin/tini", "--"][..],
             &["/sbin/tini", "-g", "-p", "SIGTERM", "--"],
             &["dumb-init", "--rewrite", "15:3"],
             &["tini", "--", "dumb-init", "--"],
         ] {
-            let mut one = source(
+            let mut subject = source(
                 init,
                 &["/app/db", "--state=new", "--", "--state=x"],
                 &["DB_STATE=new"],
             );
-            set(&mut one, "state", "old")?;
-            let (entrypoint, cmd, env) = lists(&one);
+            set(&mut subject, "state", "old")?;
+            let (entrypoint, cmd, env) = entrypoint_cmd_env(&subject);
             assert_eq!(entrypoint, init);
             assert_eq!(cmd, ["/app/db", "--state=old", "--", "--state=x"]);
             assert_eq!(env, ["DB_STATE=old"]);
@@ -395,11 +400,11 @@ mod tests {
 
     #[test]
     fn a_switch_gets_its_value_and_no_match_is_an_error() -> Result<(), InspectError> {
-        let mut one = source(&["p"], &["--debug", "--x"], &[]);
-        set(&mut one, "debug", "false")?;
-        assert_eq!(lists(&one).1, ["--debug=false", "--x"]);
+        let mut subject = source(&["p"], &["--debug", "--x"], &[]);
+        set(&mut subject, "debug", "false")?;
+        assert_eq!(entrypoint_cmd_env(&subject).1, ["--debug=false", "--x"]);
         assert!(matches!(
-            set(&mut one, "deb", "1"),
+            set(&mut subject, "deb", "1"),
             Err(InspectError::NoMatch { .. })
         ));
         // Changing the variable would have no effect.
@@ -412,22 +417,22 @@ mod tests {
             panic!("it matched");
         };
         assert!(hint.contains("inside a shell command"));
-        assert_eq!(lists(&shell).2, env);
+        assert_eq!(entrypoint_cmd_env(&shell).2, env);
         Ok(())
     }
 
     #[test]
-    fn where_another_program_finds_its_etcd_is_not_its_argument() -> Result<(), InspectError> {
+    fn etcd_variables_are_changed_only_in_etcd_containers() -> Result<(), InspectError> {
         let env = ["ETCD_HOST=10.0.0.1"];
         let mut other = source(&["/patroni"], &["--host=a"], &env);
         set(&mut other, "host", "b")?;
         assert_eq!(
-            lists(&other),
+            entrypoint_cmd_env(&other),
             (vec!["/patroni"], vec!["--host=b"], env.to_vec())
         );
         let mut script = source(&["/etcd/run.sh"], &[], &env);
         set(&mut script, "host", "b")?;
-        assert_eq!(lists(&script).2, ["ETCD_HOST=b"]);
+        assert_eq!(entrypoint_cmd_env(&script).2, ["ETCD_HOST=b"]);
         Ok(())
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The record of a change to a container's settings, which is shown to the user.
 
 /// One applied change.
 #[derive(Debug, Clone, PartialEq, Eq)]

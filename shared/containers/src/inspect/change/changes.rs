@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Parses the changes that the user requested, and applies them to a container's settings.
 
 use serde_json::{Value, json};
 
@@ -40,8 +41,8 @@ pub fn parse_pair(text: &str) -> Result<(String, String), InspectError> {
 /// container is stopped.
 pub fn parse_name(text: &str) -> Result<String, InspectError> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-    let begins = text.starts_with(|c: char| c.is_ascii_alphanumeric());
-    if begins && text.len() > 1 && text.chars().all(is_valid) {
+    let has_valid_start = text.starts_with(|c: char| c.is_ascii_alphanumeric());
+    if has_valid_start && text.len() > 1 && text.chars().all(is_valid) {
         return Ok(text.to_owned());
     }
     Err(InspectError::BadChange {

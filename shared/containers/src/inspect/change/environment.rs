@@ -35,7 +35,7 @@ pub(super) fn get(source: &Source, name: &str) -> Option<String> {
 fn store(source: &mut Source, user_env: Vec<String>) {
     let mut env = user_env;
     for entry in image_env(source) {
-        if !env.iter().any(|own| key(own) == key(&entry)) {
+        if !env.iter().any(|existing| key(existing) == key(&entry)) {
             env.push(entry);
         }
     }
@@ -53,9 +53,9 @@ pub(super) fn set(source: &mut Source, name: &str, value: &str) -> Changed {
     let to = format!("{name}={value}");
     let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
     // Remove duplicates, because programs differ in which one they use.
-    let place = user_env.iter().position(|entry| key(entry) == name);
+    let index = user_env.iter().position(|entry| key(entry) == name);
     user_env.retain(|entry| key(entry) != name);
-    user_env.insert(place.unwrap_or(user_env.len()), to.clone());
+    user_env.insert(index.unwrap_or(user_env.len()), to.clone());
     store(source, user_env);
     Changed {
         field: "Config.Env".to_owned(),
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_image_gives_is_not_pinned() -> Result<(), InspectError> {
+    fn image_variables_stay_inherited() -> Result<(), InspectError> {
         let mut source = Source {
             container: json!({"Config": {"Env": ["A=1", "PATH=/bin", "B=2"]}}),
             image: Some(json!({"Config": {"Env": ["PATH=/bin", "B=2"]}})),

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Predicts the effect of `--image` on a container's settings.
 
 use serde_json::{Map, Value, json};
 
@@ -33,11 +34,11 @@ pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
 fn merge_config(requested: &Map<String, Value>, defaults: &Value) -> Vec<(&'static str, Value)> {
     let mut fields = Vec::new();
     for key in ["User", "WorkingDir", "StopSignal", "Shell"] {
-        let own = of(requested, key);
-        let value = if is_empty(own) {
+        let user_value = of(requested, key);
+        let value = if is_empty(user_value) {
             at(defaults, key)
         } else {
-            own
+            user_value
         };
         fields.push((key, value.clone()));
     }
@@ -50,14 +51,14 @@ fn merge_config(requested: &Map<String, Value>, defaults: &Value) -> Vec<(&'stat
     let list = |value: &Value| strings(value).unwrap_or_default();
     let environment = merge_env(&list(of(requested, "Env")), &list(at(defaults, "Env")));
     fields.push(("Env", json!(environment)));
-    let words = |entrypoint, cmd| CommandLine {
+    let command_line = |entrypoint, cmd| CommandLine {
         entrypoint: strings(entrypoint),
         cmd: strings(cmd),
     };
-    let own = words(of(requested, "Entrypoint"), of(requested, "Cmd"));
+    let user_value = command_line(of(requested, "Entrypoint"), of(requested, "Cmd"));
     let merged = merge_command(
-        &own,
-        &words(at(defaults, "Entrypoint"), at(defaults, "Cmd")),
+        &user_value,
+        &command_line(at(defaults, "Entrypoint"), at(defaults, "Cmd")),
     );
     fields.push(("Entrypoint", json!(merged.entrypoint)));
     fields.push(("Cmd", json!(merged.cmd)));
@@ -70,7 +71,7 @@ mod tests {
     use crate::inspect::diff;
 
     #[test]
-    fn what_the_old_image_gave_follows_the_new_one() {
+    fn inherited_settings_come_from_the_new_image() {
         let old = json!({"Id": "sha256:1", "Config": {
             "Env": ["PATH=/bin", "V=1"], "Cmd": ["old"], "User": "1", "Labels": {"of": "old"}}});
         let new = json!({"Id": "sha256:2", "Config": {
@@ -86,7 +87,7 @@ mod tests {
         assert_eq!(diff(&source, &with_image(&source, &request, &old)), []);
         request.image = "i:2".to_owned();
         let differences = diff(&source, &with_image(&source, &request, &new));
-        let fields: Vec<&str> = differences.iter().map(|one| one.field.as_str()).collect();
+        let fields: Vec<&str> = differences.iter().map(|difference| difference.field.as_str()).collect();
         let expected = [
             "Config.Cmd",
             "Config.Entrypoint",

@@ -33,9 +33,9 @@ pub fn process_config(source: &Source) -> ProcessConfig {
 }
 
 /// Replaces the entrypoint, command and environment. Inherited values stay inherited, and the
-/// image's variables that `words` omits are unset.
-pub fn set_process_config(source: &mut Source, words: &ProcessConfig) {
-    let environment = ordered_environment(source, &words.environment);
+/// image's variables that `process` omits are unset.
+pub fn set_process_config(source: &mut Source, process: &ProcessConfig) {
+    let environment = ordered_environment(source, &process.environment);
     let Some(config) = source
         .container
         .get_mut("Config")
@@ -43,8 +43,8 @@ pub fn set_process_config(source: &mut Source, words: &ProcessConfig) {
     else {
         return;
     };
-    set_list(config, "Entrypoint", &words.entrypoint);
-    set_list(config, "Cmd", &words.command);
+    set_list(config, "Entrypoint", &process.entrypoint);
+    set_list(config, "Cmd", &process.command);
     set_list(config, "Env", &environment);
 }
 
@@ -60,23 +60,23 @@ fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
 fn ordered_environment(source: &Source, wanted: &[String]) -> Vec<String> {
     let (before, image) = (container_env(source), image_env(source));
     let (requested, _) = requested_env(&before, &image);
-    let old: BTreeSet<&str> = before.iter().map(|entry| key(entry)).collect();
-    let new: BTreeSet<&str> = wanted.iter().map(|entry| key(entry)).collect();
+    let old_names: BTreeSet<&str> = before.iter().map(|entry| key(entry)).collect();
+    let new_names: BTreeSet<&str> = wanted.iter().map(|entry| key(entry)).collect();
     let (kept, added): (Vec<&String>, Vec<&String>) =
-        wanted.iter().partition(|entry| old.contains(key(entry)));
-    let is_wanted = |entry: &&String| new.contains(key(entry));
-    let of_user = requested.iter().filter(is_wanted).count().min(kept.len());
-    let (of_user, inherited) = kept.split_at(of_user);
+        wanted.iter().partition(|entry| old_names.contains(key(entry)));
+    let is_wanted = |entry: &&String| new_names.contains(key(entry));
+    let user_count = requested.iter().filter(is_wanted).count().min(kept.len());
+    let (user_entries, inherited) = kept.split_at(user_count);
     // The engine adds each missing variable of the image unless its bare name is listed.
     let unset_names = image
         .iter()
         .map(|entry| key(entry))
-        .filter(|name| old.contains(name) && !new.contains(name));
-    let mut all: Vec<String> = of_user.iter().copied().cloned().collect();
-    all.extend(added.into_iter().cloned());
-    all.extend(unset_names.map(str::to_owned));
-    all.extend(inherited.iter().copied().cloned());
-    all
+        .filter(|name| old_names.contains(name) && !new_names.contains(name));
+    let mut ordered: Vec<String> = user_entries.iter().copied().cloned().collect();
+    ordered.extend(added.into_iter().cloned());
+    ordered.extend(unset_names.map(str::to_owned));
+    ordered.extend(inherited.iter().copied().cloned());
+    ordered
 }
 
 #[cfg(test)]
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_words_change_nothing() {
+    fn writing_back_the_same_config_changes_nothing() {
         let mut same = source();
         let words = process_config(&same);
         set_process_config(&mut same, &words);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_image_sets_can_be_taken_away_and_the_rest_is_not_pinned() {
+    fn an_image_variable_can_be_unset_while_others_stay_inherited() {
         let mut changed = source();
         let mut words = process_config(&changed);
         words.command.push("d".to_owned());

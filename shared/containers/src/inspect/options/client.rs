@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-/// docker/cli `opts/opts.go`, `ValidateSysctl`.
+/// The `kernel.` sysctls that the CLI allows (docker/cli `opts/opts.go`, `ValidateSysctl`).
 const SYSCTLS: [&str; 8] = [
     "kernel.msgmax",
     "kernel.msgmnb",
@@ -49,6 +49,7 @@ pub(super) fn interface_sysctl(name: &str) -> Option<String> {
     }
 }
 
+/// Checks the name, and that the soft limit does not exceed the hard one. -1 means unlimited.
 pub(super) fn accepts_ulimit(name: &str, soft: i64, hard: i64) -> bool {
     ULIMITS.contains(&name) && (hard == -1 || (soft != -1 && soft <= hard))
 }
@@ -60,7 +61,7 @@ pub(super) fn accepts_address(address: &str) -> bool {
 
 /// Checks for the form `c 42:* rmw` (docker/cli `cli/command/container/opts.go`).
 pub(super) fn accepts_device_rule(rule: &str) -> bool {
-    let number =
+    let is_device_number =
         |text: &str| text == "*" || (!text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()));
     let parts: Vec<&str> = rule.split(' ').collect();
     let [kind, numbers, modes] = parts.as_slice() else {
@@ -69,7 +70,7 @@ pub(super) fn accepts_device_rule(rule: &str) -> bool {
     matches!(*kind, "a" | "b" | "c")
         && numbers
             .split_once(':')
-            .is_some_and(|(major, minor)| number(major) && number(minor))
+            .is_some_and(|(major, minor)| is_device_number(major) && is_device_number(minor))
         && (1..=3).contains(&modes.len())
         && modes.bytes().all(|b| b"rwm".contains(&b))
 }
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_client_takes() {
+    fn validation_matches_the_docker_cli() {
         assert!(accepts_sysctl("net.core.somaxconn") && !accepts_sysctl("kernel.domainname"));
         assert!(accepts_ulimit("nofile", 1, 2) && accepts_ulimit("core", -1, -1));
         assert!(!accepts_ulimit("nofile", 2, 1) && !accepts_ulimit("nofile", -1, 1));

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-
-//! Devices, GPUs and the runtime.
+//! The `docker run` options for devices, GPUs and the runtime.
 
 use serde_json::Value;
 
@@ -48,21 +47,21 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
 /// Formats a device for `--device` and Compose, or explains why that is impossible.
 pub(in crate::inspect) fn device_value(device: &Value) -> Result<String, String> {
     let host = text(at(device, "PathOnHost"));
-    let inside = text(at(device, "PathInContainer"));
+    let container_path = text(at(device, "PathInContainer"));
     let mode = text(at(device, "CgroupPermissions"));
-    let is_valid = inside.starts_with('/')
+    let is_valid = container_path.starts_with('/')
         && !host.is_empty()
         && !mode.is_empty()
-        && !format!("{host}{inside}").contains(':');
-    if inside.is_empty() && mode.is_empty() {
+        && !format!("{host}{container_path}").contains(':');
+    if container_path.is_empty() && mode.is_empty() {
         // A Windows device has only a host path.
         Ok(host.to_owned())
     } else if is_valid {
         // Write all three parts, because docker reads a second part such as "rw" as the mode.
-        Ok(format!("{host}:{inside}:{mode}"))
+        Ok(format!("{host}:{container_path}:{mode}"))
     } else {
         Err(format!(
-            "no option can express {host:?} at {inside:?} with {mode:?}"
+            "no option can express {host:?} at {container_path:?} with {mode:?}"
         ))
     }
 }

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Generates all options of `docker run`. A family is a group of related options, and a loss is a
+//! setting that no option can express.
 
 use serde_json::Value;
 

@@ -26,14 +26,14 @@ pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
         }
         return;
     }
-    match gpus(request) {
+    match gpus_value(request) {
         Ok(value) => spec.option("--gpus", value, FIELD),
         Err(why) => spec.loss(FIELD, why),
     }
 }
 
 /// Returns the value of `--gpus` that produces this request (docker/cli `opts/gpus.go`).
-fn gpus(request: &Value) -> Result<String, String> {
+fn gpus_value(request: &Value) -> Result<String, String> {
     let count = int(at(request, "Count"));
     let devices = texts(at(request, "DeviceIDs"));
     let mut fields = Vec::new();
@@ -62,7 +62,7 @@ fn gpus(request: &Value) -> Result<String, String> {
     };
     match texts(capabilities).as_slice() {
         ["gpu"] => {}
-        [others @ .., "gpu"] if others.iter().all(|one| !one.contains(',')) => {
+        [others @ .., "gpu"] if others.iter().all(|capability| !capability.contains(',')) => {
             fields.push(format!("capabilities={}", others.join(",")));
         }
         _ => return Err("--gpus always puts \"gpu\" at the end of the capabilities".to_owned()),
@@ -86,11 +86,11 @@ fn gpus(request: &Value) -> Result<String, String> {
 mod tests {
     use serde_json::json;
 
-    use super::gpus;
+    use super::gpus_value;
 
     #[test]
-    fn requests_become_the_value_that_makes_them() {
-        let value = |request| gpus(&request).map_err(|why: String| why);
+    fn device_requests_are_converted_to_gpus_values() {
+        let value = |request| gpus_value(&request).map_err(|why: String| why);
         assert_eq!(
             value(json!({"Count": -1, "Capabilities": [["gpu"]], "Options": {}})),
             Ok("all".to_owned())

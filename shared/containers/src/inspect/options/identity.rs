@@ -37,7 +37,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     if flag(view.host("AutoRemove")) {
         spec.switch("--rm", "HostConfig.AutoRemove");
     }
-    restart(view, spec);
+    add_restart_policy(view, spec);
     for (key, value) in pairs(view.config("Labels")) {
         key_value("--label", "Config.Labels", key, text(value), spec);
     }
@@ -56,7 +56,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-fn restart(view: &View<'_>, spec: &mut RunSpec) {
+fn add_restart_policy(view: &View<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.RestartPolicy";
     let policy = view.host("RestartPolicy");
     let name = text(crate::inspect::json::at(policy, "Name"));

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-
-//! Log driver and its options.
+//! The `docker run` options for the log driver.
 
 use super::view::{Family, View};
 use crate::inspect::json::{at, pairs, text};

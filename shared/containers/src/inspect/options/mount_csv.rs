@@ -31,8 +31,8 @@ const KNOWN_KEYS: &[(&str, &[&str])] = &[
     ("TmpfsOptions", &["SizeBytes", "Mode"]),
 ];
 
-/// Adds the option for one mount. `recursive_key` allows `bind-recursive`, which needs Docker 25.
-pub(super) fn emit(mount: &Value, recursive_key: bool, spec: &mut RunSpec) {
+/// Adds the option for one mount. `has_bind_recursive` allows `bind-recursive`, which needs Docker 25.
+pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) {
     let target = text(at(mount, "Target"));
     for key in unknown_keys(mount) {
         spec.loss(FIELD, format!("--mount has no key for {key} (of {target})"));
@@ -55,7 +55,7 @@ pub(super) fn emit(mount: &Value, recursive_key: bool, spec: &mut RunSpec) {
             format!("bind-create-src (of {target}) needs Docker client 29.3 or later"),
         );
     }
-    let fields = fields(mount, recursive_key);
+    let fields = fields(mount, has_bind_recursive);
     for field in &fields {
         let value = field
             .split_once('=')
@@ -78,10 +78,10 @@ pub(super) fn emit(mount: &Value, recursive_key: bool, spec: &mut RunSpec) {
 fn as_volume(mount: &Value) -> Option<String> {
     let bind = at(mount, "BindOptions");
     let (source, target) = (text(at(mount, "Source")), text(at(mount, "Target")));
-    let has_more = pairs(bind)
+    let has_other_options = pairs(bind)
         .into_iter()
         .any(|(key, value)| !matches!(key, "Propagation" | "CreateMountpoint") && !is_empty(value));
-    if has_more || !source.starts_with('/') || source.contains(':') || target.contains(':') {
+    if has_other_options || !source.starts_with('/') || source.contains(':') || target.contains(':') {
         return None;
     }
     let access = if flag(at(mount, "ReadOnly")) {
@@ -126,7 +126,8 @@ pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
     unknown
 }
 
-fn fields(mount: &Value, recursive_key: bool) -> Vec<String> {
+/// Returns the `key=value` fields of the mount's `--mount` value.
+fn fields(mount: &Value, has_bind_recursive: bool) -> Vec<String> {
     let mut fields = vec![format!("type={}", text(at(mount, "Type")))];
     let mut add = |key: &str, value: &str| {
         if !value.is_empty() {
@@ -146,7 +147,7 @@ fn fields(mount: &Value, recursive_key: bool) -> Vec<String> {
     }
     if flag(at(bind, "NonRecursive")) {
         // Client 29 removed `bind-nonrecursive`.
-        match recursive_key {
+        match has_bind_recursive {
             true => add("bind-recursive", "disabled"),
             false => add("bind-nonrecursive", "true"),
         }

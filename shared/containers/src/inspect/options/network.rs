@@ -29,12 +29,12 @@ pub(super) const FAMILY: Family = Family {
 
 fn emit(view: &View<'_>, spec: &mut RunSpec) {
     let mode = text(view.host("NetworkMode"));
-    mode_option(view, mode, spec);
+    add_builtin_mode(view, mode, spec);
     network_csv::emit(view, mode, spec);
     for link in texts(view.host("Links")) {
         spec.option("--link", link_value(link), "HostConfig.Links");
     }
-    publish(view, spec);
+    add_published_ports(view, spec);
     let bindings = view.host("PortBindings");
     for (port, _) in pairs(view.config("ExposedPorts")) {
         if bindings.get(port).is_none() {
@@ -57,7 +57,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-fn mode_option(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
+fn add_builtin_mode(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     // Engines from API 1.45 on write "bridge" for what was "default" before.
     let omitted = mode.is_empty()
         || mode == "default"
@@ -79,7 +79,7 @@ fn link_value(stored: &str) -> String {
     }
 }
 
-fn publish(view: &View<'_>, spec: &mut RunSpec) {
+fn add_published_ports(view: &View<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.PortBindings";
     for (port, bindings) in pairs(view.host("PortBindings")) {
         let bindings: &[Value] = list(bindings);

@@ -14,44 +14,44 @@ const FIELD: &str = "NetworkSettings.Networks";
 
 pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     let mut endpoints = view.request.endpoints.iter();
-    let has_first = endpoints.len() > 0
+    let first_matches_mode = endpoints.len() > 0
         && view
             .request
             .endpoints
             .first()
             .is_some_and(|first| first.network == mode);
     // The network was removed, or the saved output lists no networks.
-    if !has_first && is_user_defined(mode) {
+    if !first_matches_mode && is_user_defined(mode) {
         spec.option("--network", mode, "HostConfig.NetworkMode");
     }
     // Several `--network` options need API 1.44 and user-defined networks.
-    let multiple = view.facts.supports_api(1, 44) && is_user_defined(mode);
+    let allows_several = view.facts.supports_api(1, 44) && is_user_defined(mode);
     let mac = text(view.config("MacAddress"));
-    if has_first && let Some(first) = endpoints.next() {
-        first_endpoint(first, mode, mac, multiple, spec);
+    if first_matches_mode && let Some(first) = endpoints.next() {
+        add_first_endpoint(first, mode, mac, allows_several, spec);
     } else if !mac.is_empty() {
         spec.option("--mac-address", mac, "Config.MacAddress");
     }
     for endpoint in endpoints {
-        let long = if multiple { long_form(endpoint) } else { None };
+        let long = if allows_several { long_form(endpoint) } else { None };
         match long {
             Some(value) => spec.option("--network", value, FIELD),
-            None => connect(endpoint, false, spec),
+            None => add_connect_command(endpoint, false, spec),
         }
     }
 }
 
-fn first_endpoint(endpoint: &Endpoint, mode: &str, mac: &str, multiple: bool, spec: &mut RunSpec) {
+fn add_first_endpoint(endpoint: &Endpoint, mode: &str, mac: &str, allows_several: bool, spec: &mut RunSpec) {
     let settings = &endpoint.settings;
     let needs_long_form =
         !pairs(of(settings, "DriverOpts")).is_empty() || int(of(settings, "GwPriority")) != 0;
     if needs_long_form && is_user_defined(mode) {
-        if let (true, Some(value)) = (multiple, long_form(endpoint)) {
+        if let (true, Some(value)) = (allows_several, long_form(endpoint)) {
             spec.option("--network", value, FIELD);
-            links(settings, spec);
+            add_links(settings, spec);
         } else {
             spec.option("--network", mode, "HostConfig.NetworkMode");
-            connect(endpoint, true, spec);
+            add_connect_command(endpoint, true, spec);
         }
         return;
     }
@@ -60,7 +60,7 @@ fn first_endpoint(endpoint: &Endpoint, mode: &str, mac: &str, multiple: bool, sp
         for alias in texts(of(settings, "Aliases")) {
             spec.option("--network-alias", alias, FIELD);
         }
-        links(settings, spec);
+        add_links(settings, spec);
     }
     let ipam = of(settings, "IPAMConfig");
     for (option, key) in [("--ip", "IPv4Address"), ("--ip6", "IPv6Address")] {
@@ -82,7 +82,7 @@ fn first_endpoint(endpoint: &Endpoint, mode: &str, mac: &str, multiple: bool, sp
     }
 }
 
-fn links(settings: &serde_json::Map<String, Value>, spec: &mut RunSpec) {
+fn add_links(settings: &serde_json::Map<String, Value>, spec: &mut RunSpec) {
     for link in texts(of(settings, "Links")) {
         spec.option("--link", link, FIELD);
     }
@@ -143,7 +143,8 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
     }
 }
 
-fn connect(endpoint: &Endpoint, reconnect: bool, spec: &mut RunSpec) {
+/// Adds a `docker network connect` command. With `reconnect`, a disconnect precedes it.
+fn add_connect_command(endpoint: &Endpoint, reconnect: bool, spec: &mut RunSpec) {
     let settings = &endpoint.settings;
     let mut options = Vec::new();
     for alias in texts(of(settings, "Aliases")) {

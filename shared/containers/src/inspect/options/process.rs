@@ -33,9 +33,9 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         }
     }
     for entry in texts(view.config("Env")) {
-        environment(entry, spec);
+        add_env_option(entry, spec);
     }
-    entrypoint_and_command(view, spec);
+    add_entrypoint_and_command(view, spec);
     if view.is_set("Config.StopSignal") {
         spec.option(
             "--stop-signal",
@@ -54,7 +54,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-fn environment(entry: &str, spec: &mut RunSpec) {
+fn add_env_option(entry: &str, spec: &mut RunSpec) {
     match entry.split_once('=') {
         _ if entry.is_empty() || entry.starts_with('=') => {
             spec.loss(
@@ -71,7 +71,7 @@ fn environment(entry: &str, spec: &mut RunSpec) {
     }
 }
 
-fn entrypoint_and_command(view: &View<'_>, spec: &mut RunSpec) {
+fn add_entrypoint_and_command(view: &View<'_>, spec: &mut RunSpec) {
     let entrypoint = strings(view.config("Entrypoint"));
     let mut command = strings(view.config("Cmd")).unwrap_or_default();
     match entrypoint.as_deref() {

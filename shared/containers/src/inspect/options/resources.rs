@@ -62,6 +62,7 @@ const NUMERIC_OPTIONS: &[(&str, &str)] = &[
     ("--io-maxiops", "HostConfig.IOMaximumIOps"),
 ];
 
+/// The limits per block device: the option, its field, and the key of the number in each entry.
 const DEVICE_LISTS: &[(&str, &str, &str)] = &[
     (
         "--blkio-weight-device",
@@ -87,7 +88,7 @@ const DEVICE_LISTS: &[(&str, &str, &str)] = &[
 ];
 
 fn emit(view: &View<'_>, spec: &mut RunSpec) {
-    memory(view, spec);
+    add_memory_options(view, spec);
     let pids = int(view.host("PidsLimit"));
     // Docker stores "unlimited" as null. Podman stores -1, which differs from its default.
     if pids > 0 || (pids == -1 && view.facts.podman) {
@@ -95,7 +96,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     let nano = int(view.host("NanoCpus"));
     if nano != 0 {
-        spec.option("--cpus", nano_cpus(nano), "HostConfig.NanoCpus");
+        spec.option("--cpus", format_cpus(nano), "HostConfig.NanoCpus");
     }
     for (option, field) in NUMERIC_OPTIONS {
         let number = int(view.field(field));
@@ -137,7 +138,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     let shm = int(view.host("ShmSize"));
     if shm != 0 && (shm != DEFAULT_SHM_BYTES || view.facts.podman) {
-        spec.option("--shm-size", bytes(shm), "HostConfig.ShmSize");
+        spec.option("--shm-size", format_size(shm), "HostConfig.ShmSize");
     }
     if view.is_set("HostConfig.IOMaximumBandwidth") {
         let value = number(view.host("IOMaximumBandwidth"));
@@ -149,21 +150,21 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-fn memory(view: &View<'_>, spec: &mut RunSpec) {
+fn add_memory_options(view: &View<'_>, spec: &mut RunSpec) {
     let memory = int(view.host("Memory"));
     if memory != 0 {
-        spec.option("--memory", bytes(memory), "HostConfig.Memory");
+        spec.option("--memory", format_size(memory), "HostConfig.Memory");
     }
     match int(view.host("MemorySwap")) {
         0 => {}
         -1 => spec.option("--memory-swap", "-1", "HostConfig.MemorySwap"),
-        swap => spec.option("--memory-swap", bytes(swap), "HostConfig.MemorySwap"),
+        swap => spec.option("--memory-swap", format_size(swap), "HostConfig.MemorySwap"),
     }
     if view.is_set("HostConfig.MemoryReservation") {
         let reserved = int(view.host("MemoryReservation"));
         spec.option(
             "--memory-reservation",
-            bytes(reserved),
+            format_size(reserved),
             "HostConfig.MemoryReservation",
         );
     }
@@ -177,7 +178,7 @@ fn memory(view: &View<'_>, spec: &mut RunSpec) {
     }
     let kernel = int(view.host("KernelMemory"));
     if kernel != 0 {
-        spec.option("--kernel-memory", bytes(kernel), "HostConfig.KernelMemory");
+        spec.option("--kernel-memory", format_size(kernel), "HostConfig.KernelMemory");
     }
     if flag(view.host("OomKillDisable")) {
         spec.switch("--oom-kill-disable", "HostConfig.OomKillDisable");
@@ -194,7 +195,7 @@ fn number(value: &Value) -> String {
 }
 
 /// Formats a size in the largest exact unit. Docker's units are powers of 1024.
-fn bytes(count: i64) -> String {
+fn format_size(count: i64) -> String {
     for (shift, unit) in [(30, "g"), (20, "m"), (10, "k")] {
         if count > 0 && count % (1 << shift) == 0 {
             return format!("{}{unit}", count >> shift);
@@ -204,7 +205,7 @@ fn bytes(count: i64) -> String {
 }
 
 /// Formats billionths of a processor as an exact decimal number.
-fn nano_cpus(nano: i64) -> String {
+fn format_cpus(nano: i64) -> String {
     let text = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
@@ -215,12 +216,12 @@ mod tests {
 
     #[test]
     fn numbers_are_exact_and_short() {
-        assert_eq!(bytes(536_870_912), "512m");
-        assert_eq!(bytes(536_870_913), "536870913");
-        assert_eq!(bytes(1024), "1k");
-        assert_eq!(nano_cpus(1_500_000_000), "1.5");
-        assert_eq!(nano_cpus(1), "0.000000001");
-        assert_eq!(nano_cpus(2_000_000_000), "2");
-        assert_eq!(nano_cpus(10_000_000_000), "10");
+        assert_eq!(format_size(536_870_912), "512m");
+        assert_eq!(format_size(536_870_913), "536870913");
+        assert_eq!(format_size(1024), "1k");
+        assert_eq!(format_cpus(1_500_000_000), "1.5");
+        assert_eq!(format_cpus(1), "0.000000001");
+        assert_eq!(format_cpus(2_000_000_000), "2");
+        assert_eq!(format_cpus(10_000_000_000), "10");
     }
 }

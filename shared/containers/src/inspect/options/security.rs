@@ -47,7 +47,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         }
     }
     for value in texts(view.host("SecurityOpt")) {
-        security_option(value, spec);
+        add_security_option(value, spec);
     }
     system_paths(view, spec);
     for (option, field) in [
@@ -64,7 +64,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     if !matches!(ipc, "" | "private") {
         spec.option("--ipc", ipc, "HostConfig.IpcMode");
     }
-    cgroup_namespace(view, spec);
+    add_cgroup_namespace(view, spec);
     if flag(view.host("ReadonlyRootfs")) {
         spec.switch("--read-only", "HostConfig.ReadonlyRootfs");
     }
@@ -86,7 +86,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-fn security_option(value: &str, spec: &mut RunSpec) {
+fn add_security_option(value: &str, spec: &mut RunSpec) {
     let field = "HostConfig.SecurityOpt";
     let profile = value
         .strip_prefix("seccomp=")
@@ -125,7 +125,7 @@ fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
     }
 }
 
-fn cgroup_namespace(view: &View<'_>, spec: &mut RunSpec) {
+fn add_cgroup_namespace(view: &View<'_>, spec: &mut RunSpec) {
     let mode = text(view.host("CgroupnsMode"));
     let default = view.facts.cgroup_namespace(flag(view.host("Privileged")));
     if !mode.is_empty() && mode != default {

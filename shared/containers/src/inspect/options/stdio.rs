@@ -24,9 +24,10 @@ struct Streams {
     stdin: bool,
     stdout: bool,
     stderr: bool,
-    once: bool,
+    stdin_once: bool,
 }
 
+/// Every non-empty set of `--attach` values.
 const ATTACH_COMBINATIONS: [&[&str]; 7] = [
     &["stdin"],
     &["stdout"],
@@ -45,16 +46,16 @@ fn streams_for(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
             stdin: false,
             stdout: false,
             stderr: false,
-            once: false,
+            stdin_once: false,
         };
     }
     let stdin = interactive || attach.contains(&"stdin");
-    let both = attach.is_empty();
+    let attaches_outputs = attach.is_empty();
     Streams {
         stdin,
-        stdout: both || attach.contains(&"stdout"),
-        stderr: both || attach.contains(&"stderr"),
-        once: interactive && stdin,
+        stdout: attaches_outputs || attach.contains(&"stdout"),
+        stderr: attaches_outputs || attach.contains(&"stderr"),
+        stdin_once: interactive && stdin,
     }
 }
 
@@ -64,7 +65,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         stdin: flag(view.config("AttachStdin")),
         stdout: flag(view.config("AttachStdout")),
         stderr: flag(view.config("AttachStderr")),
-        once: flag(view.config("StdinOnce")),
+        stdin_once: flag(view.config("StdinOnce")),
     };
     if interactive {
         spec.switch("--interactive", "Config.OpenStdin");
@@ -104,10 +105,10 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             );
         }
     }
-    if wanted.once != actual.once {
+    if wanted.stdin_once != actual.stdin_once {
         spec.loss(
             "Config.StdinOnce",
-            format!("no combination of options sets it to {}", wanted.once),
+            format!("no combination of options sets it to {}", wanted.stdin_once),
         );
     }
 }

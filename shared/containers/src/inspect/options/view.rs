@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The interface of an option family, which is a group of related `docker run` options.
 
 use serde_json::Value;
 
@@ -10,6 +11,7 @@ use crate::inspect::{EngineFacts, Request};
 pub(super) struct Family {
     /// The fields that the family handles. A field that no family handles is reported as a loss.
     pub(super) fields: &'static [&'static str],
+    /// Adds the family's options to the command.
     pub(super) emit: fn(&View<'_>, &mut RunSpec),
 }
 

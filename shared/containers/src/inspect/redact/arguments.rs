@@ -43,7 +43,7 @@ const PASSWORD_OPTIONS: &[(&str, &[&str])] = &[
     ("-w", &["ldapadd", "ldapmodify", "ldapsearch", "ldapwhoami"]),
 ];
 
-/// What the next word of a command line is expected to hold.
+/// The expected content of the next word of a command line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Expected {
     #[default]
@@ -58,7 +58,7 @@ pub(super) enum Expected {
 pub(super) struct ArgumentScanner {
     pub next: Expected,
     /// The current program's short password option.
-    short: Option<&'static str>,
+    password_flag: Option<&'static str>,
     /// Whether the last word was an option, so that the next may be a value instead of a program.
     follows_option: bool,
 }
@@ -66,27 +66,27 @@ pub(super) struct ArgumentScanner {
 impl ArgumentScanner {
     /// Advances the scan by one word.
     pub fn read(&mut self, word: &str) {
-        self.next = if self.short == Some(word) {
+        self.next = if self.password_flag == Some(word) {
             Expected::Secret
         } else {
             expected_after(word)
         };
         if !self.follows_option {
-            self.short = short_option(word).or(self.short);
+            self.password_flag = password_flag_of(word).or(self.password_flag);
         }
         self.follows_option = word.starts_with('-');
     }
 
     pub fn end_command(&mut self) {
-        self.short = None;
+        self.password_flag = None;
         self.follows_option = false;
     }
 
     /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
     pub fn mask_attached(&self, word: &str) -> Option<String> {
-        let password = self.short.filter(|short| word.len() > short.len());
-        if let Some(short) = password.filter(|short| word.starts_with(short)) {
-            return Some(format!("{short}{MASK}"));
+        let candidate = self.password_flag.filter(|password_flag| word.len() > password_flag.len());
+        if let Some(password_flag) = candidate.filter(|password_flag| word.starts_with(password_flag)) {
+            return Some(format!("{password_flag}{MASK}"));
         }
         let login = word.strip_prefix("-u")?;
         let (name, password) = login.split_once(':')?;
@@ -100,10 +100,10 @@ impl ArgumentScanner {
 }
 
 /// The option that holds a password for this program.
-fn short_option(word: &str) -> Option<&'static str> {
+fn password_flag_of(word: &str) -> Option<&'static str> {
     let (folder, program) = word.rsplit_once('/').unwrap_or(("bin", word));
-    let known = |(_, programs): &&(_, &[&str])| programs.contains(&program);
-    let (option, _) = PASSWORD_OPTIONS.iter().find(known)?;
+    let lists_program = |(_, programs): &&(_, &[&str])| programs.contains(&program);
+    let (option, _) = PASSWORD_OPTIONS.iter().find(lists_program)?;
     // `/var/lib/mysql` is not a program.
     folder.ends_with("bin").then_some(option)
 }

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Decides from the name of a variable, label or option whether its value is a secret.
+
 /// Substrings that mark a name's value as a secret.
 const SECRET_SUBSTRINGS: &[&str] = &[
     "password",
@@ -89,7 +91,7 @@ mod tests {
     use super::is_secret;
 
     #[test]
-    fn names_tell_secrets() {
+    fn secret_names_are_recognised() {
         for name in [
             "DB_PASSWORD",
             "--api-key",

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Masks the secrets in a create request for `--redact`.
 
 use serde_json::Value;
 
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_entrypoint_says_what_the_options_behind_it_are() {
+    fn the_entrypoint_determines_which_options_hold_passwords() {
         let mut request = Request::default();
         let config =
             json!({"Entrypoint": ["mysqldump", "-uroot"], "Cmd": ["-phunter2", "-p", "--all"]});

@@ -18,6 +18,7 @@ pub fn mask_text(text: &str) -> String {
     mask_nested(text, 0)
 }
 
+/// Implements [`mask_text`]. `depth` counts the enclosing quotes, values and JSON documents.
 pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     if depth > MAX_DEPTH || text.contains("PRIVATE KEY-----") {
         return MASK.to_owned();
@@ -37,31 +38,31 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     let mut out = String::with_capacity(text.len());
     let mut scanner = ArgumentScanner::default();
     for piece in split_words(&text) {
-        let (word, gap) = piece;
-        let (open, bare, close) = split_quotes(word);
+        let (word, separator) = piece;
+        let (open, unquoted, close) = split_quotes(word);
         if word.is_empty() {
             // Two separators in a row.
-        } else if scanner.next == Expected::Secret && !bare.starts_with('-') {
+        } else if scanner.next == Expected::Secret && !unquoted.starts_with('-') {
             // `Authorization: Bearer …`
-            let is_scheme = ["bearer", "basic", "token"].contains(&bare.to_lowercase().as_str());
-            let shown = if is_scheme { bare } else { MASK };
+            let is_scheme = ["bearer", "basic", "token"].contains(&unquoted.to_lowercase().as_str());
+            let shown = if is_scheme { unquoted } else { MASK };
             out.extend([open, shown, close]);
             if !is_scheme {
                 scanner.next = Expected::Plain;
             }
-        } else if scanner.next == Expected::Login && !bare.starts_with('-') {
-            out.extend([open, &mask_user(bare), close]);
+        } else if scanner.next == Expected::Login && !unquoted.starts_with('-') {
+            out.extend([open, &mask_user(unquoted), close]);
             scanner.next = Expected::Plain;
-        } else if let Some(masked) = scanner.mask_attached(bare) {
+        } else if let Some(masked) = scanner.mask_attached(unquoted) {
             out.extend([open, &masked, close]);
         } else {
-            scanner.read(bare);
-            if bare.strip_suffix(':').is_some_and(is_secret) {
+            scanner.read(unquoted);
+            if unquoted.strip_suffix(':').is_some_and(is_secret) {
                 scanner.next = Expected::Secret;
             }
             out.push_str(open);
-            match bare.split_once('=') {
-                _ if !open.is_empty() => out.push_str(&mask_nested(bare, depth + 1)),
+            match unquoted.split_once('=') {
+                _ if !open.is_empty() => out.push_str(&mask_nested(unquoted, depth + 1)),
                 Some((name, value)) if !value.is_empty() && is_secret(name) => {
                     out.extend([name, "=", MASK]);
                 }
@@ -71,12 +72,12 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
                 Some((name, value)) => {
                     out.extend([name, "=", &mask_nested(value, depth + 1)]);
                 }
-                None => out.push_str(&mask_address(bare)),
+                None => out.push_str(&mask_address(unquoted)),
             }
             out.push_str(close);
         }
-        out.push_str(gap);
-        if matches!(gap, ";" | "&" | "|") {
+        out.push_str(separator);
+        if matches!(separator, ";" | "&" | "|") {
             scanner.end_command();
         }
     }
@@ -85,32 +86,32 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
 
 /// Splits text into pairs of a word and its following separator. Quoted text is not split.
 fn split_words(text: &str) -> Vec<(&str, &str)> {
-    let is_gap = |c: char| c.is_whitespace() || ",;&|?()".contains(c);
-    let mut found = Vec::new();
+    let is_separator = |c: char| c.is_whitespace() || ",;&|?()".contains(c);
+    let mut words = Vec::new();
     let mut begin = 0;
     let mut quote = None;
-    for (at, c) in text.char_indices() {
+    for (index, c) in text.char_indices() {
         match quote {
             Some(open) if c == open => quote = None,
             Some(_) => {}
             None if matches!(c, '\'' | '"')
-                && text.get(at + 1..).is_some_and(|t| t.contains(c)) =>
+                && text.get(index + 1..).is_some_and(|t| t.contains(c)) =>
             {
                 quote = Some(c);
             }
-            None if is_gap(c) => {
-                let end = at + c.len_utf8();
-                found.push((
-                    text.get(begin..at).unwrap_or_default(),
-                    text.get(at..end).unwrap_or_default(),
+            None if is_separator(c) => {
+                let end = index + c.len_utf8();
+                words.push((
+                    text.get(begin..index).unwrap_or_default(),
+                    text.get(index..end).unwrap_or_default(),
                 ));
                 begin = end;
             }
             None => {}
         }
     }
-    found.push((text.get(begin..).unwrap_or_default(), ""));
-    found
+    words.push((text.get(begin..).unwrap_or_default(), ""));
+    words
 }
 
 /// Splits a word into its opening quote, content and closing quote.
@@ -138,7 +139,7 @@ fn mask_urls(text: &str) -> String {
     while let Some((before, after)) = rest.split_once("://") {
         out.extend([before, "://"]);
         rest = after;
-        if let Some(login) = login_of(after) {
+        if let Some(login) = url_login(after) {
             out.push_str(&mask_login(login));
             rest = after.get(login.len()..).unwrap_or_default();
         }
@@ -148,11 +149,11 @@ fn mask_urls(text: &str) -> String {
 }
 
 /// Returns the part of a URL between `://` and `@`. Allows an unescaped slash in the password.
-fn login_of(after: &str) -> Option<&str> {
+fn url_login(after: &str) -> Option<&str> {
     // Stop at the next URL, to keep the scan linear.
     let url = after.split_once("://").map_or(after, |(url, _)| url);
-    let ends = |c: char| c.is_whitespace() || "'\"<>".contains(c);
-    let url = url.split(ends).next()?;
+    let ends_url = |c: char| c.is_whitespace() || "'\"<>".contains(c);
+    let url = url.split(ends_url).next()?;
     let authority = url.split(['/', '?', '#']).next()?;
     if let Some((login, _)) = authority.rsplit_once('@') {
         return Some(login);
@@ -312,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn no_text_takes_the_stack_or_panics() {
+    fn pathological_input_neither_overflows_the_stack_nor_panics() {
         for text in [
             "=".repeat(1 << 20),
             "'a=\"".repeat(10_000),

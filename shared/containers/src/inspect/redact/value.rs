@@ -61,7 +61,7 @@ pub(super) fn mask_json(value: &Value, depth: usize) -> Value {
         Value::Array(list) if list.iter().all(Value::is_string) => {
             json!(mask_words(list.iter().filter_map(Value::as_str)))
         }
-        Value::Array(list) => list.iter().map(|one| mask_json(one, depth)).collect(),
+        Value::Array(list) => list.iter().map(|item| mask_json(item, depth)).collect(),
         Value::Object(map) => Value::Object(mask_map(map, depth)),
         other => other.clone(),
     }
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_masked_by_what_they_are() {
+    fn masking_depends_on_the_field() {
         for (field, value, masked) in [
             ("Config.Env[DB_TOKEN]", json!("a b"), json!("REDACTED")),
             (

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The `-o argv` output format.
 
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
     if spec.detach && !create {
         words.push("--detach".to_owned());
     }
-    let mut lost = Vec::new();
+    let mut losses = Vec::new();
     for option in &spec.options {
         match &option.value {
             None => words.push(option.flag.to_owned()),
@@ -23,7 +24,7 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
                 words.extend([option.flag.to_owned(), word.clone()]);
             }
             Some(OptValue::File { .. }) => {
-                lost.push((
+                losses.push((
                     option.field.clone(),
                     "the option requires a file, which `-o argv` cannot provide",
                 ));
@@ -34,14 +35,14 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
     words.extend(spec.command.iter().cloned());
     if !spec.connects.is_empty() {
         let why = "additional networks need `docker network connect`: use `-o shell`";
-        lost.push(("NetworkSettings.Networks".to_owned(), why));
+        losses.push(("NetworkSettings.Networks".to_owned(), why));
     }
     if !spec.unset_variables.is_empty() {
         let why =
             "a variable without a value must be unset in the environment that runs the command";
-        lost.push(("Config.Env".to_owned(), why));
+        losses.push(("Config.Env".to_owned(), why));
     }
-    for (field, why) in lost {
+    for (field, why) in losses {
         spec.loss(&field, why);
     }
     json!(words)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The `-o compose` output format. A setting that Compose cannot express is recorded as a loss.
 
 use serde_json::{Map, Value, json};
 
@@ -17,7 +18,7 @@ pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (St
     for request in requests {
         file.service = Map::new();
         file.losses.extend(request.losses.iter().cloned());
-        service(request, facts, &mut file);
+        add_service(request, facts, &mut file);
         let service = escape_dollars(Value::Object(std::mem::take(&mut file.service)));
         services.insert(service_name(&request.name, &services), service);
     }
@@ -28,13 +29,13 @@ pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (St
             root.insert(key.to_owned(), escape_dollars(Value::Object(map)));
         }
     }
-    let head = if redacted {
+    let header = if redacted {
         "# REDACTED: values are masked, so this does not create the same container\n"
     } else {
         ""
     };
     (
-        format!("{head}{}", yaml::write(&Value::Object(root))),
+        format!("{header}{}", yaml::write(&Value::Object(root))),
         file.losses,
     )
 }
@@ -65,7 +66,7 @@ fn escape_dollars(value: Value) -> Value {
     }
 }
 
-fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
+fn add_service(request: &Request, facts: &EngineFacts, file: &mut File) {
     let config = |key: &str| of(&request.config, key);
     let host = |key: &str| of(&request.host_config, key);
     file.set("image", json!(request.image));
@@ -87,11 +88,11 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
             file.set(key, json!(true));
         }
     }
-    entrypoint_and_command(request, file);
-    environment(config("Env"), file);
+    add_entrypoint_and_command(request, file);
+    add_environment(config("Env"), file);
     // Use a map, because a label's name may contain "=".
     file.set("labels", config("Labels").clone());
-    streams(request, file);
+    report_stream_losses(request, file);
     for (field, value) in unknown_fields(request) {
         file.loss(&field, format!("compose has no key to set it to {value}"));
     }
@@ -104,14 +105,14 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
     if let Some(seconds) = config("StopTimeout").as_i64() {
         file.set("stop_grace_period", json!(format!("{seconds}s")));
     }
-    health(config("Healthcheck"), file);
-    restart(host("RestartPolicy"), file);
+    add_health_check(config("Healthcheck"), file);
+    add_restart_policy(host("RestartPolicy"), file);
     if flag(host("AutoRemove")) {
         file.loss("HostConfig.AutoRemove", "compose has no --rm");
     }
     compose_resources::add(request, facts, file);
     compose_volumes::add(request, file);
-    network(request, file);
+    add_networking(request, file);
     let log = host("LogConfig");
     let default = facts.logging_driver.as_deref().unwrap_or("json-file");
     if text(at(log, "Type")) != default || !is_empty(at(log, "Config")) {
@@ -124,7 +125,7 @@ fn service(request: &Request, facts: &EngineFacts, file: &mut File) {
     }
 }
 
-fn streams(request: &Request, file: &mut File) {
+fn report_stream_losses(request: &Request, file: &mut File) {
     let config = |key: &str| of(&request.config, key);
     if flag(config("StdinOnce")) {
         file.loss(
@@ -143,7 +144,7 @@ fn streams(request: &Request, file: &mut File) {
     }
 }
 
-fn entrypoint_and_command(request: &Request, file: &mut File) {
+fn add_entrypoint_and_command(request: &Request, file: &mut File) {
     let entrypoint = of(&request.config, "Entrypoint");
     match list(entrypoint) {
         [Value::String(only)] if only.is_empty() => {
@@ -155,7 +156,7 @@ fn entrypoint_and_command(request: &Request, file: &mut File) {
     file.set("command", of(&request.config, "Cmd").clone());
 }
 
-fn environment(env: &Value, file: &mut File) {
+fn add_environment(env: &Value, file: &mut File) {
     let env = texts(env);
     if env.iter().any(|entry| !entry.contains('=')) {
         file.loss(
@@ -166,7 +167,7 @@ fn environment(env: &Value, file: &mut File) {
     file.set("environment", json!(env));
 }
 
-fn health(health: &Value, file: &mut File) {
+fn add_health_check(health: &Value, file: &mut File) {
     let mut check = Map::new();
     match texts(at(health, "Test")).as_slice() {
         [] => {}
@@ -190,7 +191,7 @@ fn health(health: &Value, file: &mut File) {
     file.set("healthcheck", Value::Object(check));
 }
 
-fn restart(policy: &Value, file: &mut File) {
+fn add_restart_policy(policy: &Value, file: &mut File) {
     let count = int(at(policy, "MaximumRetryCount"));
     match text(at(policy, "Name")) {
         "" | "no" => {}
@@ -199,7 +200,7 @@ fn restart(policy: &Value, file: &mut File) {
     }
 }
 
-fn network(request: &Request, file: &mut File) {
+fn add_networking(request: &Request, file: &mut File) {
     let config = |key: &str| of(&request.config, key);
     let host = |key: &str| of(&request.host_config, key);
     let mode = text(host("NetworkMode"));
@@ -209,7 +210,7 @@ fn network(request: &Request, file: &mut File) {
             let name = &endpoint.network;
             file.networks
                 .insert(name.clone(), json!({ "name": name, "external": true }));
-            networks.insert(name.clone(), attachment(&endpoint.settings, file));
+            networks.insert(name.clone(), network_attachment(&endpoint.settings, file));
         }
         file.set("networks", Value::Object(networks));
     } else {
@@ -257,12 +258,12 @@ fn network(request: &Request, file: &mut File) {
     let is_bound = |port: &str| {
         host("PortBindings")
             .get(port)
-            .is_some_and(|it| !is_empty(it))
+            .is_some_and(|bound| !is_empty(bound))
     };
-    let unbound = pairs(host("PortBindings"));
+    let port_bindings = pairs(host("PortBindings"));
     let mut expose: Vec<&str> = pairs(config("ExposedPorts"))
         .into_iter()
-        .chain(unbound)
+        .chain(port_bindings)
         .map(|(port, _)| port)
         .filter(|port| !is_bound(port))
         .collect();
@@ -290,7 +291,8 @@ fn network(request: &Request, file: &mut File) {
     file.set("external_links", json!(links));
 }
 
-fn attachment(settings: &Map<String, Value>, file: &mut File) -> Value {
+/// Returns a service's entry for one network, and collects its links in `file.links`.
+fn network_attachment(settings: &Map<String, Value>, file: &mut File) -> Value {
     let mut entry = Map::new();
     let ipam = of(settings, "IPAMConfig");
     for (key, value) in [

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The state that is collected while containers are converted to Compose services.
 
 use serde_json::{Map, Value};
 
@@ -7,10 +8,12 @@ use crate::inspect::spec::Loss;
 /// A Compose file under construction.
 #[derive(Default)]
 pub(super) struct File {
+    /// The service that is being built.
     pub(super) service: Map<String, Value>,
     pub(super) volumes: Map<String, Value>,
     pub(super) networks: Map<String, Value>,
     pub(super) losses: Vec<Loss>,
+    /// The links of the service's networks, which become its `external_links`.
     pub(super) links: Vec<String>,
 }
 

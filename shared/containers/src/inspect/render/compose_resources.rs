@@ -83,13 +83,14 @@ pub(super) fn add(request: &Request, facts: &EngineFacts, file: &mut File) {
     }
     let nano = int(host("NanoCpus"));
     if nano > 0 {
-        let whole = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
+        let cpus = format!("{}.{:09}", nano / 1_000_000_000, nano % 1_000_000_000);
         file.set(
             "cpus",
-            json!(whole.trim_end_matches('0').trim_end_matches('.')),
+            json!(cpus.trim_end_matches('0').trim_end_matches('.')),
         );
     }
     let shm = int(host("ShmSize"));
+    // Omit Docker's default of 64 MiB.
     if shm != 0 && shm != 67_108_864 {
         file.set("shm_size", json!(shm));
     }
@@ -106,13 +107,13 @@ pub(super) fn add(request: &Request, facts: &EngineFacts, file: &mut File) {
     if !runtime.is_empty() && runtime != facts.default_runtime.as_deref().unwrap_or("runc") {
         file.set("runtime", json!(runtime));
     }
-    security(request, file);
-    ulimits(host("Ulimits"), file);
-    block_devices(request, file);
-    devices(request, file);
+    add_security_options(request, file);
+    add_ulimits(host("Ulimits"), file);
+    add_block_io_limits(request, file);
+    add_devices(request, file);
 }
 
-fn security(request: &Request, file: &mut File) {
+fn add_security_options(request: &Request, file: &mut File) {
     let mut options: Vec<Value> = list(of(&request.host_config, "SecurityOpt")).to_vec();
     let is_profile = |option: &Value| {
         let text = text(option);
@@ -141,24 +142,24 @@ fn security(request: &Request, file: &mut File) {
     file.set("security_opt", Value::Array(options));
 }
 
-fn ulimits(ulimits: &Value, file: &mut File) {
+fn add_ulimits(ulimits: &Value, file: &mut File) {
     let map: Map<String, Value> = list(ulimits)
         .iter()
-        .map(|one| {
-            let limits = json!({ "soft": at(one, "Soft"), "hard": at(one, "Hard") });
-            (text(at(one, "Name")).to_owned(), limits)
+        .map(|ulimit| {
+            let limits = json!({ "soft": at(ulimit, "Soft"), "hard": at(ulimit, "Hard") });
+            (text(at(ulimit, "Name")).to_owned(), limits)
         })
         .collect();
     file.set("ulimits", Value::Object(map));
 }
 
-fn block_devices(request: &Request, file: &mut File) {
+fn add_block_io_limits(request: &Request, file: &mut File) {
     let host = |key: &str| of(&request.host_config, key);
     let mut config = Map::new();
     if int(host("BlkioWeight")) != 0 {
         config.insert("weight".to_owned(), host("BlkioWeight").clone());
     }
-    for (key, field, from, to) in [
+    for (key, field, inspect_key, compose_key) in [
         ("weight_device", "BlkioWeightDevice", "Weight", "weight"),
         ("device_read_bps", "BlkioDeviceReadBps", "Rate", "rate"),
         ("device_write_bps", "BlkioDeviceWriteBps", "Rate", "rate"),
@@ -167,7 +168,7 @@ fn block_devices(request: &Request, file: &mut File) {
     ] {
         let entries: Vec<Value> = list(host(field))
             .iter()
-            .map(|one| json!({ "path": at(one, "Path"), to: at(one, from) }))
+            .map(|device| json!({ "path": at(device, "Path"), compose_key: at(device, inspect_key) }))
             .collect();
         if !entries.is_empty() {
             config.insert(key.to_owned(), Value::Array(entries));
@@ -176,7 +177,7 @@ fn block_devices(request: &Request, file: &mut File) {
     file.set("blkio_config", Value::Object(config));
 }
 
-fn devices(request: &Request, file: &mut File) {
+fn add_devices(request: &Request, file: &mut File) {
     let host = |key: &str| of(&request.host_config, key);
     let mut devices = Vec::new();
     for device in list(host("Devices")) {
@@ -187,20 +188,20 @@ fn devices(request: &Request, file: &mut File) {
     }
     file.set("devices", json!(devices));
     let mut requests = Vec::new();
-    for one in list(host("DeviceRequests")) {
+    for wanted in list(host("DeviceRequests")) {
         let mut entry = Map::new();
-        if !is_empty(at(one, "Driver")) {
-            entry.insert("driver".to_owned(), at(one, "Driver").clone());
+        if !is_empty(at(wanted, "Driver")) {
+            entry.insert("driver".to_owned(), at(wanted, "Driver").clone());
         }
-        match int(at(one, "Count")) {
+        match int(at(wanted, "Count")) {
             0 => {}
             -1 => drop(entry.insert("count".to_owned(), json!("all"))),
             count => drop(entry.insert("count".to_owned(), json!(count))),
         }
-        if !is_empty(at(one, "DeviceIDs")) {
-            entry.insert("device_ids".to_owned(), at(one, "DeviceIDs").clone());
+        if !is_empty(at(wanted, "DeviceIDs")) {
+            entry.insert("device_ids".to_owned(), at(wanted, "DeviceIDs").clone());
         }
-        let capabilities = list(at(one, "Capabilities"));
+        let capabilities = list(at(wanted, "Capabilities"));
         if capabilities.len() > 1 {
             file.loss(
                 "HostConfig.DeviceRequests",
@@ -209,8 +210,8 @@ fn devices(request: &Request, file: &mut File) {
         }
         let first = capabilities.first().map(texts).unwrap_or_default();
         entry.insert("capabilities".to_owned(), json!(first));
-        if !pairs(at(one, "Options")).is_empty() {
-            entry.insert("options".to_owned(), at(one, "Options").clone());
+        if !pairs(at(wanted, "Options")).is_empty() {
+            entry.insert("options".to_owned(), at(wanted, "Options").clone());
         }
         requests.push(Value::Object(entry));
     }

@@ -27,7 +27,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
         // A bind at the same path replaces the anonymous volume.
         let mounted = texts(host("Binds"))
             .iter()
-            .any(|bind| bind.split(':').nth(1).is_some_and(|it| same_path(it, path)));
+            .any(|bind| bind.split(':').nth(1).is_some_and(|target| same_path(target, path)));
         if !mounted {
             volumes.push(json!(path));
         }
@@ -51,7 +51,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
     file.set("tmpfs", json!(tmpfs));
     let from: Vec<String> = texts(host("VolumesFrom"))
         .iter()
-        .map(|one| format!("container:{one}"))
+        .map(|container| format!("container:{container}"))
         .collect();
     file.set("volumes_from", json!(from));
     if !is_empty(host("VolumeDriver")) {
@@ -62,6 +62,8 @@ pub(super) fn add(request: &Request, file: &mut File) {
     }
 }
 
+/// Converts an element of `HostConfig.Mounts` to Compose's long volume syntax, and declares its
+/// named volume as external.
 fn long_form(mount: &Value, file: &mut File) -> Value {
     for key in unknown_keys(mount) {
         let why = format!(

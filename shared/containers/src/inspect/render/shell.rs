@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The default output format: a command that can be pasted into a shell.
 
 use base::shell::quote;
 
@@ -24,8 +25,8 @@ pub enum Verb {
 /// create`, `docker network connect` and `docker start`.
 pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
     let program = spec.program();
-    let run = style.verb == Verb::Run && !spec.needs_script();
-    let (line, and) = match style.one_line {
+    let is_single_run = style.verb == Verb::Run && !spec.needs_script();
+    let (option_break, and_then) = match style.one_line {
         true => (" ", " && "),
         false => (" \\\n  ", " &&\n"),
     };
@@ -45,23 +46,23 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         }
         text.push(' ');
     }
-    text.extend([program, if run { " run" } else { " create" }]);
-    if run && spec.detach {
+    text.extend([program, if is_single_run { " run" } else { " create" }]);
+    if is_single_run && spec.detach {
         text.push_str(" --detach");
     }
     for option in &spec.options {
-        text.push_str(line);
+        text.push_str(option_break);
         text.push_str(option.flag);
         match &option.value {
             None => {}
             Some(Value::Word(word)) => {
                 // Joining with "=" prevents the value from being read as an option.
-                let joined = if word.starts_with('-') || word.is_empty() {
+                let separator = if word.starts_with('-') || word.is_empty() {
                     '='
                 } else {
                     ' '
                 };
-                text.push(joined);
+                text.push(separator);
                 text.push_str(&quote(word));
             }
             Some(Value::File { prefix, content }) => {
@@ -69,7 +70,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
             }
         }
     }
-    text.push_str(line);
+    text.push_str(option_break);
     text.push_str(&quote(&spec.image));
     for word in &spec.command {
         text.push(' ');
@@ -79,15 +80,15 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
         if connect.reconnect {
             let network = quote(&connect.network);
             text.push_str(&format!(
-                "{and}{program} network disconnect {network} {}",
+                "{and_then}{program} network disconnect {network} {}",
                 quote(&spec.name)
             ));
         }
-        text.push_str(and);
+        text.push_str(and_then);
         text.push_str(&connect_line(program, connect, &spec.name));
     }
-    if style.verb == Verb::Run && !run {
-        text.push_str(&format!("{and}{program} start {}", quote(&spec.name)));
+    if style.verb == Verb::Run && !is_single_run {
+        text.push_str(&format!("{and_then}{program} start {}", quote(&spec.name)));
     }
     text
 }

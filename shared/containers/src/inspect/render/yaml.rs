@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! A minimal YAML writer for Compose files.
 
 use serde_json::Value;
 
@@ -6,17 +7,17 @@ use serde_json::Value;
 /// be read as another type or as YAML syntax.
 pub(super) fn write(value: &Value) -> String {
     let mut out = String::new();
-    block(value, 0, &mut out);
+    write_block(value, 0, &mut out);
     out
 }
 
-fn block(value: &Value, depth: usize, out: &mut String) {
+fn write_block(value: &Value, depth: usize, out: &mut String) {
     let indent = "  ".repeat(depth);
     match value {
         Value::Object(map) if !map.is_empty() => {
             for (key, value) in map {
                 out.push_str(&format!("{indent}{}:", key_text(key)));
-                nested(value, depth, out);
+                write_child(value, depth, out);
             }
         }
         Value::Array(list) if !list.is_empty() => {
@@ -25,11 +26,11 @@ fn block(value: &Value, depth: usize, out: &mut String) {
                 match value {
                     Value::Object(map) if !map.is_empty() => {
                         let mut inner = String::new();
-                        block(value, depth + 1, &mut inner);
+                        write_block(value, depth + 1, &mut inner);
                         out.push(' ');
                         out.push_str(inner.trim_start_matches(' '));
                     }
-                    other => nested(other, depth, out),
+                    other => write_child(other, depth, out),
                 }
             }
         }
@@ -37,7 +38,8 @@ fn block(value: &Value, depth: usize, out: &mut String) {
     }
 }
 
-fn nested(value: &Value, depth: usize, out: &mut String) {
+/// Writes the value that follows a `key:` or a `-`.
+fn write_child(value: &Value, depth: usize, out: &mut String) {
     let is_block = match value {
         Value::Object(map) => !map.is_empty(),
         Value::Array(list) => !list.is_empty(),
@@ -45,12 +47,13 @@ fn nested(value: &Value, depth: usize, out: &mut String) {
     };
     if is_block {
         out.push('\n');
-        block(value, depth + 1, out);
+        write_block(value, depth + 1, out);
     } else {
         out.push_str(&format!(" {}\n", scalar(value)));
     }
 }
 
+/// Quotes a key, unless it is a lower-case word that YAML reads as a string.
 fn key_text(key: &str) -> String {
     let plain = !key.is_empty()
         && key.chars().all(|c| c.is_ascii_lowercase() || c == '_')
@@ -94,14 +97,14 @@ mod tests {
     use super::write;
 
     #[test]
-    fn it_reads_back_as_the_same_data() -> Result<(), Box<dyn std::error::Error>> {
+    fn output_parses_to_the_original_data() -> Result<(), Box<dyn std::error::Error>> {
         let data = json!({
             "services": {"a: b": {"command": ["x", "", "yes", "1", "- y", "\u{7f}\t\n'\"\\", "# c"],
             "nested": [{"k": 1, "l": [true, null]}, {}, []], "empty": {}, "no": "on"}}
         });
         let text = write(&data);
-        let back: serde_json::Value = serde_saphyr::from_str(&text)?;
-        assert_eq!(back, data, "{text}");
+        let parsed: serde_json::Value = serde_saphyr::from_str(&text)?;
+        assert_eq!(parsed, data, "{text}");
         Ok(())
     }
 }
