@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Parses the command line, runs the subcommand, and turns its result into an exit code.
 
 use std::ffi::OsString;
 

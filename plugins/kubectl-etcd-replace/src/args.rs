@@ -174,14 +174,14 @@ mod tests {
     use super::{ReplaceArgs, node_directory};
 
     #[derive(Parser)]
-    struct Only {
+    struct TestCli {
         #[command(flatten)]
         replace: ReplaceArgs,
     }
 
-    /// What is printed at the end of a failed run is pasted as it is.
+    /// Users paste the command that a failed run prints, so it must parse to the same flags.
     #[test]
-    fn the_command_that_goes_on_repeats_every_flag() {
+    fn the_resume_command_repeats_every_flag() {
         let given = [
             "x",
             "--aside-dir=/mnt/old data",
@@ -193,14 +193,14 @@ mod tests {
             "--trust-image-version",
             "--docker-host=ssh://root@{address}",
         ];
-        let replace = Only::parse_from(given).replace;
+        let replace = TestCli::parse_from(given).replace;
         let command = replace.options().unwrap().resume_command("n2");
         let words = shlex::split(&command).unwrap();
         assert_eq!(words[..4], ["kubectl", "etcd-replace", "resume", "n2"]);
-        let again = Only::parse_from(["x".to_owned()].iter().chain(&words[4..])).replace;
+        let again = TestCli::parse_from(["x".to_owned()].iter().chain(&words[4..])).replace;
         assert_eq!(format!("{again:?}"), format!("{replace:?}"));
 
-        let command = Only::parse_from(["x"]).replace.options().unwrap();
+        let command = TestCli::parse_from(["x"]).replace.options().unwrap();
         assert_eq!(
             command.resume_command("n2"),
             "kubectl etcd-replace resume n2"

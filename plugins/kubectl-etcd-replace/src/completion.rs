@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Provides the values for shell completion.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

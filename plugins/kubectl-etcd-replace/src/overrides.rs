@@ -55,6 +55,7 @@ impl FromArgMatches for Overrides {
     }
 }
 
+/// Adds no flags, because each command selects its own with [`flags`].
 impl Args for Overrides {
     fn augment_args(command: Command) -> Command {
         command
@@ -71,7 +72,7 @@ mod tests {
 
     /// `rollback` and `cleanup` need none, but earlier releases accepted them.
     #[test]
-    fn every_override_that_a_refusal_names_exists_and_means_that_refusal() {
+    fn each_override_flag_parses_to_its_refusal() {
         for command in ["node", "plan", "resume", "rollback", "cleanup"] {
             for id in RefusalId::ALL
                 .iter()

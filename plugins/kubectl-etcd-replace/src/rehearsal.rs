@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//!
+//! A rehearsal runs a replacement or a recovery on a disposable cluster in the local Docker engine.
 
 //! Runs a rehearsal, and removes everything that it created even if it fails.
 
@@ -100,9 +102,9 @@ async fn rehearse(
     options: RehearsalOptions,
 ) -> Result<Ending, ShownError> {
     let printer = setup.printer;
-    let on = (&setup.engine, setup.address.clone());
+    let docker = (&setup.engine, setup.address.clone());
     let lost_quorum = options.lost_quorum;
-    let rehearsal = Rehearsal::prepare(folder, id, on, spec, options, printer).await?;
+    let rehearsal = Rehearsal::prepare(folder, id, docker, spec, options, printer).await?;
     if lost_quorum {
         return Box::pin(recover(setup, &rehearsal))
             .await
@@ -111,7 +113,7 @@ async fn rehearse(
     let began = Instant::now();
     let mut replacement =
         Replacement::open(rehearsal.environment(printer), &rehearsal.member()).await?;
-    Ok(match run(setup, &mut replacement).await {
+    Ok(match run_operation(setup, &mut replacement).await {
         Ok(_) => Ending::Finished(Box::new(
             rehearsal.report(&replacement.context.run(), began.elapsed())?,
         )),
@@ -126,7 +128,7 @@ async fn recover(setup: &RehearsalSetup, rehearsal: &Rehearsal) -> Result<u8, Sh
         ..Choices::default()
     };
     let mut recovery = Recovery::open(rehearsal.environment(printer), choices).await?;
-    let mut report = match run(setup, &mut recovery).await {
+    let mut report = match run_operation(setup, &mut recovery).await {
         Ok(report) => report,
         Err(code) => return Ok(code),
     };
@@ -139,7 +141,7 @@ async fn recover(setup: &RehearsalSetup, rehearsal: &Rehearsal) -> Result<u8, Sh
 }
 
 /// Runs an operation without a confirmation and without advice on resuming it. The error is the exit code.
-async fn run(setup: &RehearsalSetup, operation: &mut impl Operation) -> Result<engine::Report, u8> {
+async fn run_operation(setup: &RehearsalSetup, operation: &mut impl Operation) -> Result<engine::Report, u8> {
     let plan = Plan::of(operation);
     if setup.output == Format::Text {
         output::plan(setup.printer, &plan);

@@ -26,6 +26,7 @@ pub(crate) fn before_refusal(run: &Run, has_changed: bool) -> String {
     }
 }
 
+/// Describes one step that has begun. Returns `None` if it has left nothing to report.
 fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option<String> {
     use StepId::*;
     let disposition = match id {
@@ -42,7 +43,7 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
     };
     let member = member
         .as_ref()
-        .map_or_else(String::new, |it| format!(" {it}"));
+        .map_or_else(String::new, |name| format!(" {name}"));
     Some(format!("{id}{member}: {state}, and {disposition}"))
 }
 
@@ -51,7 +52,7 @@ mod tests {
     use super::StepId::*;
     use super::*;
 
-    fn refused_at_last(steps: &[StepId], outcome: Option<Outcome>, has_changed: bool) -> String {
+    fn describe_refusal_in_last_step(steps: &[StepId], outcome: Option<Outcome>, has_changed: bool) -> String {
         let begun: Vec<_> = steps.iter().map(|id| (*id, None)).collect();
         let run = Run {
             done: begun[..begun.len() - 1].to_vec(),
@@ -67,17 +68,17 @@ mod tests {
     fn a_moved_leader_and_a_stopped_member_are_listed() {
         let steps = [Observe, Lock, MoveLeader, Snapshot, Save, Stop, Remove];
         assert_eq!(
-            refused_at_last(&steps, Some(Outcome::Refused), false),
+            describe_refusal_in_last_step(&steps, Some(Outcome::Refused), false),
             "Before the refusal:\n  lock: done, and undone\n  move leader: done, and not undone\n  \
              snapshot: done, and kept as a.db\n  stop: done, and undone"
         );
-        assert!(refused_at_last(&steps, None, false).ends_with("stop: done, and not undone"));
+        assert!(describe_refusal_in_last_step(&steps, None, false).ends_with("stop: done, and not undone"));
     }
 
     #[test]
     fn the_refused_step_counts_only_if_it_reached_a_change() {
         let text =
-            |has_changed| refused_at_last(&[Observe, Stop], Some(Outcome::Refused), has_changed);
+            |has_changed| describe_refusal_in_last_step(&[Observe, Stop], Some(Outcome::Refused), has_changed);
         assert_eq!(text(false), "nothing was changed");
         assert!(text(true).ends_with("stop: begun, and undone"));
     }

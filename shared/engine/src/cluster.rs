@@ -28,6 +28,7 @@ const SILENCE_SECONDS: u32 = 10;
 /// A handshake takes milliseconds, and seconds on an overloaded machine.
 const SLOW_DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A handle to the cluster that the access flags select. It caches the discovery of the members.
 pub struct Cluster {
     backend: Rc<dyn Backend>,
     settings: Settings,
@@ -78,7 +79,7 @@ impl Cluster {
         self.discovery.borrow().as_ref()?.etcdctl.clone()
     }
 
-    /// A cluster that is reached in the same way, and about which nothing is known yet.
+    /// Returns a new handle with the same settings and no cached discovery.
     pub fn rediscover(&self) -> Self {
         Self::new(Rc::clone(&self.backend), self.settings.clone())
     }
@@ -106,7 +107,7 @@ impl Cluster {
         Ok(lock::holder(&self.client(member.endpoint()).await?).await?)
     }
 
-    /// Verifies certificates against the CA in use, if there is one.
+    /// Returns a certificate verifier for the CA in use, if there is one.
     pub fn ca(&self) -> Option<Arc<dyn rustls::client::danger::ServerCertVerifier>> {
         let discovery = self.discovery.borrow();
         let tls = &discovery
@@ -127,7 +128,7 @@ impl Cluster {
         Some(kubernetes.server.clone())
     }
 
-    /// Whether that API server responded.
+    /// Whether the API server responded during discovery.
     pub fn has_api_server(&self) -> bool {
         let discovery = self.discovery.borrow();
         let kubernetes = discovery
@@ -154,7 +155,7 @@ impl Cluster {
     async fn discover(
         &self,
         seeds: Option<Vec<Endpoint>>,
-        hashes: bool,
+        with_hashes: bool,
     ) -> Result<Observation, ShownError> {
         let mut access = self.backend.access(self.settings.clone()).await?;
         if access.etcdctl.is_some() && self.settings.via.is_none() && !self.avoids_helper_pod {
@@ -168,7 +169,7 @@ impl Cluster {
         }
         let options = ObserveOptions {
             only_known: seeds.is_some(),
-            without_hash: !hashes,
+            without_hash: !with_hashes,
             ..ObserveOptions::default()
         };
         if let Some(seeds) = seeds {
@@ -208,15 +209,16 @@ impl Cluster {
         Ok(observation)
     }
 
-    /// Asks only the members again. With `hashes`, it compares their data.
-    pub async fn observe_members(&self, hashes: bool) -> Result<Observation, ShownError> {
+    /// Probes the known members without repeating discovery. `with_hashes` also compares their
+    /// data.
+    pub async fn observe_members(&self, with_hashes: bool) -> Result<Observation, ShownError> {
         let discovery = self.discovery.borrow().clone();
         let Some(discovery) = discovery else {
             return self.observe_fully().await;
         };
         let mut retry = Retry::for_seconds(SILENCE_SECONDS);
         loop {
-            let observation = ask_again(self.settings.clone(), discovery.clone(), hashes).await?;
+            let observation = observe_known_members(self.settings.clone(), discovery.clone(), with_hashes).await?;
             let (Some(expected_id), Some(other)) = (
                 discovery.cluster,
                 ClusterView::new(&observation).answering_cluster(),
@@ -246,7 +248,7 @@ impl Cluster {
             dial_timeout: self.settings.dial_timeout.max(SLOW_DIAL_TIMEOUT),
             ..self.settings.clone()
         };
-        ask_again(settings, discovery, true).await
+        observe_known_members(settings, discovery, true).await
     }
 
     /// A client of the member at `endpoint`, logged in if a user is given.
@@ -256,7 +258,7 @@ impl Cluster {
             .discovery
             .borrow()
             .as_ref()
-            .and_then(|it| it.login.clone());
+            .and_then(|discovery| discovery.login.clone());
         if let Some(login) = login {
             client.authenticate(&login.name, &login.password).await?;
         }
@@ -280,10 +282,10 @@ impl Cluster {
     }
 }
 
-async fn ask_again(
+async fn observe_known_members(
     settings: Settings,
     discovery: Discovery,
-    hashes: bool,
+    with_hashes: bool,
 ) -> Result<Observation, ShownError> {
     let (sender, processes) = mpsc::unbounded_channel();
     for process in discovery.processes {
@@ -306,7 +308,7 @@ async fn ask_again(
         settings: Arc::new(settings),
     };
     let options = ObserveOptions {
-        without_hash: !hashes,
+        without_hash: !with_hashes,
         only_known: true,
         ..ObserveOptions::default()
     };

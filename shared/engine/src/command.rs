@@ -54,7 +54,7 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
         }
         _ => {}
     }
-    if is_refused(operation, &plan) {
+    if report_refusals(operation, &plan) {
         return Ok(exit::REFUSED);
     }
     if plan.steps.is_empty() {
@@ -71,7 +71,7 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
 
 /// Continues an unfinished run, which the user has already confirmed.
 pub async fn resume<O: Operation>(operation: &mut O) -> Result<u8, ShownError> {
-    match is_refused(operation, &Plan::of(operation)) {
+    match report_refusals(operation, &Plan::of(operation)) {
         true => Ok(exit::REFUSED),
         false => execute(operation, Format::Text).await,
     }
@@ -99,7 +99,8 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
     Ok(exit::DONE)
 }
 
-fn is_refused(operation: &impl Operation, plan: &Plan) -> bool {
+/// Prints the plan's refusals, and returns whether any of them blocks the operation.
+fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
     output::refusals(operation.context().printer, &plan.summary.refusals);
     if plan.is_refused() {
         suggest_resume(operation);
@@ -107,6 +108,7 @@ fn is_refused(operation: &impl Operation, plan: &Plan) -> bool {
     plan.is_refused()
 }
 
+/// Asks the user to confirm `action` by typing `answer`. Returns false without a terminal.
 async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bool, ShownError> {
     let printer = context.printer;
     let unchanged = match context.has_begun() {
@@ -153,7 +155,7 @@ async fn interruptible<O: Operation, T>(
 ) -> Result<T, Halt> {
     let context = operation.context();
     let (stop, printer) = (context.stop.clone(), context.printer);
-    let twice = async {
+    let second_interrupt = async {
         shutdown_signal().await;
         stop.stop();
         printer.warning("stopping after the current change; press Ctrl-C again to stop now");
@@ -161,7 +163,7 @@ async fn interruptible<O: Operation, T>(
     };
     tokio::select! {
         result = Box::pin(work(operation)) => result,
-        () = twice => Err(Failure::Stopped.into()),
+        () = second_interrupt => Err(Failure::Stopped.into()),
     }
 }
 

@@ -31,7 +31,7 @@ use crate::journal::{Event, Journal, Run, load_all};
 use crate::progress::Progress;
 use crate::{Backend, Cluster, Failure, Kind, Options, stamp};
 
-/// What a command passes to an operation.
+/// The flags, printer and backend with which a command opens an operation.
 #[derive(Clone)]
 pub struct Environment {
     pub options: Options,
@@ -79,6 +79,8 @@ impl Environment {
     }
 }
 
+/// The journal, locks and progress display of a run. A run is one execution of an operation, and
+/// spans several processes if it is resumed.
 pub struct Context {
     pub cluster: Rc<Cluster>,
     pub options: Options,
@@ -106,12 +108,12 @@ pub struct Context {
 impl Run {
     /// A run that has no journal yet. `named` is the user's name for its subject.
     pub fn new(operation: Kind, named: &str) -> Self {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-        let plain = named.chars().map(|c| if is_plain(c) { c } else { '_' });
-        let plain: String = plain.take(64).collect();
+        let is_safe_in_path = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
+        let safe_name = named.chars().map(|c| if is_safe_in_path(c) { c } else { '_' });
+        let safe_name: String = safe_name.take(64).collect();
         let stamp = stamp(Timestamp::now());
         Self {
-            run: format!("{stamp}-{plain}-{}", std::process::id()),
+            run: format!("{stamp}-{safe_name}-{}", std::process::id()),
             operation,
             member: Self::ALL_MEMBERS.to_owned(),
             named: named.to_owned(),
@@ -123,7 +125,7 @@ impl Run {
 }
 
 impl Context {
-    /// `run` is a new run, or an unfinished one that is resumed.
+    /// Creates the context of a new run, or of an unfinished one that is resumed.
     pub fn new(cluster: Cluster, options: Options, printer: Printer, mut run: Run) -> Self {
         run.folder = options.runs.join(&run.run);
         let since = run.begun_at.unwrap_or_else(Timestamp::now);
@@ -165,7 +167,8 @@ impl Context {
         }
     }
 
-    /// What the journal says about this run, including the events of this process.
+    /// Returns the state of this run according to its journal, including the events of this
+    /// process.
     pub fn run(&self) -> Run {
         self.run.borrow().clone()
     }
@@ -251,8 +254,8 @@ impl Context {
     }
 
     fn resume_name(&self) -> String {
-        let own = || self.run().resume_name().to_owned();
-        self.outer_run.clone().unwrap_or_else(own)
+        let own_name = || self.run().resume_name().to_owned();
+        self.outer_run.clone().unwrap_or_else(own_name)
     }
 
     pub fn resume_command(&self) -> String {

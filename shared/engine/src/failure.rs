@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The ways in which a step can fail, and the conversions from other errors.
 
 use base::error::{Kind, ShownError};
 use diagnosis::model::Refusal;

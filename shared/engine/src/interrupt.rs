@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Handles Ctrl-C at prompts and during work that changes nothing.
 
 //! Ctrl-C while nothing is being changed.
 
@@ -11,7 +12,7 @@ use cli::system::shutdown_signal;
 pub async fn unless_stopped<T>(
     work: impl Future<Output = Result<T, ShownError>>,
 ) -> Result<T, ShownError> {
-    until_stopped(work, "stopped by Ctrl-C: nothing was changed").await
+    run_until_interrupt(work, "stopped by Ctrl-C: nothing was changed").await
 }
 
 /// Reads the user's answer to a prompt.
@@ -25,10 +26,10 @@ pub async fn read_line() -> Result<String, ShownError> {
         let _ = sender.send(line);
     });
     let line = async { Ok(line.await.unwrap_or_default()) };
-    until_stopped(line, "stopped by Ctrl-C at the prompt").await
+    run_until_interrupt(line, "stopped by Ctrl-C at the prompt").await
 }
 
-async fn until_stopped<T>(
+async fn run_until_interrupt<T>(
     work: impl Future<Output = Result<T, ShownError>>,
     message: &str,
 ) -> Result<T, ShownError> {

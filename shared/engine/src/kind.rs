@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Identifies the operation of a run in journals, plans and messages.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,13 +7,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// The default, because the first journal format has no other operation.
+    /// The replacement of a member. It is the default because the first journal format names no
+    /// operation.
     #[default]
     Node,
     Recover,
     Remove,
     Defrag,
-    /// What `node` does with a learner.
+    /// The promotion of a learner, which `node` performs instead of replacing it.
     Promote,
     MoveLeader,
 }

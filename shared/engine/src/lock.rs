@@ -16,12 +16,17 @@ pub const KEY: &str = "kubectl-etcd.io/replace/lock";
 /// How long the lock outlives a process that was killed.
 pub(crate) const TIME_TO_LIVE: Duration = Duration::from_secs(30);
 
+// Values of `CompareResult` and `CompareTarget` in etcd's rpc.proto.
+const RESULT_EQUAL: i32 = 0;
+const TARGET_CREATE_REVISION: i32 = 1;
+const TARGET_VALUE: i32 = 3;
+
 /// Reads the holder with a linearizable read.
 pub async fn holder(client: &EtcdClient) -> Result<Option<LockHolder>, EtcdError> {
-    Ok(value_of(client).await?.map(|value| parse_holder(&value)))
+    Ok(read_value(client).await?.map(|value| parse_holder(&value)))
 }
 
-async fn value_of(client: &EtcdClient) -> Result<Option<Vec<u8>>, EtcdError> {
+async fn read_value(client: &EtcdClient) -> Result<Option<Vec<u8>>, EtcdError> {
     let request = RangeRequest {
         key: KEY.as_bytes().to_vec(),
         ..RangeRequest::default()
@@ -49,25 +54,25 @@ pub enum Attempt {
     HeldBy(LockHolder),
 }
 
-/// Takes the lock if it is free, or if it belongs to a process of this run that has `exited`.
+/// Takes the lock if it is free, or if it belongs to a process of this run in `exited_tokens`.
 pub async fn take(
     client: &EtcdClient,
     holder: &LockHolder,
-    exited: &[String],
+    exited_tokens: &[String],
 ) -> Result<Attempt, EtcdError> {
-    let found = value_of(client).await?;
-    if let Some(theirs) = other_holder(found.as_deref(), holder, exited) {
-        return Ok(Attempt::HeldBy(theirs));
+    let stored_value = read_value(client).await?;
+    if let Some(blocking_holder) = other_holder(stored_value.as_deref(), holder, exited_tokens) {
+        return Ok(Attempt::HeldBy(blocking_holder));
     }
     // The write succeeds only if the key is still as it was read.
-    let (target, union) = match found {
-        None => (1, CompareUnion::CreateRevision(0)),
-        Some(value) => (3, CompareUnion::Value(value)),
+    let (target, union) = match stored_value {
+        None => (TARGET_CREATE_REVISION, CompareUnion::CreateRevision(0)),
+        Some(value) => (TARGET_VALUE, CompareUnion::Value(value)),
     };
     let lease = client.lease_grant(TIME_TO_LIVE).await?;
     let request = TxnRequest {
         compare: vec![Compare {
-            result: 0,
+            result: RESULT_EQUAL,
             target,
             key: KEY.as_bytes().to_vec(),
             union: Some(union),
@@ -93,16 +98,16 @@ pub async fn take(
     })))
 }
 
-/// The other holder, if the value that was `found` prevents `holder` from taking the lock.
+/// Returns the current holder if it prevents `holder` from taking the lock.
 fn other_holder(
-    found: Option<&[u8]>,
+    stored_value: Option<&[u8]>,
     holder: &LockHolder,
-    exited: &[String],
+    exited_tokens: &[String],
 ) -> Option<LockHolder> {
-    let current_holder = parse_holder(found?);
+    let current_holder = parse_holder(stored_value?);
     // The key has our own token if the response to an earlier attempt was lost.
     let can_take_over =
-        current_holder.token == holder.token || exited.contains(&current_holder.token);
+        current_holder.token == holder.token || exited_tokens.contains(&current_holder.token);
     (current_holder.run != holder.run || !can_take_over).then_some(current_holder)
 }
 
@@ -111,7 +116,7 @@ pub async fn release(
     client: &EtcdClient,
     is_ours: impl Fn(&LockHolder) -> bool,
 ) -> Result<(), EtcdError> {
-    let Some(value) = value_of(client).await? else {
+    let Some(value) = read_value(client).await? else {
         return Ok(());
     };
     if !is_ours(&parse_holder(&value)) {
@@ -120,8 +125,8 @@ pub async fn release(
     let key = KEY.as_bytes().to_vec();
     let request = TxnRequest {
         compare: vec![Compare {
-            result: 0,
-            target: 3,
+            result: RESULT_EQUAL,
+            target: TARGET_VALUE,
             key: key.clone(),
             union: Some(CompareUnion::Value(value)),
         }],
@@ -157,9 +162,9 @@ mod tests {
             token: token.to_owned(),
             ..LockHolder::default()
         };
-        let (ours, exited) = (holder("r", "now"), ["before".to_owned()]);
-        let theirs = |found: Option<&[u8]>| other_holder(found, &ours, &exited);
-        assert_eq!(theirs(None), None);
+        let (ours, exited_tokens) = (holder("r", "now"), ["before".to_owned()]);
+        let blocking_holder = |stored_value: Option<&[u8]>| other_holder(stored_value, &ours, &exited_tokens);
+        assert_eq!(blocking_holder(None), None);
         for (run, token, is_free) in [
             ("r", "before", true),
             ("r", "now", true),
@@ -170,9 +175,9 @@ mod tests {
             let current_holder = holder(run, token);
             let value = serde_json::to_vec(&current_holder).unwrap();
             let want = (!is_free).then_some(current_holder);
-            assert_eq!(theirs(Some(&value)), want, "{run} {token}");
+            assert_eq!(blocking_holder(Some(&value)), want, "{run} {token}");
         }
-        let unreadable = theirs(Some(b"mine!")).unwrap();
+        let unreadable = blocking_holder(Some(b"mine!")).unwrap();
         assert_eq!(unreadable.run, "unknown");
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The traits that an operation and its steps implement to run on the engine.
 
 //! What an operation must provide to run on the engine.
 

@@ -16,6 +16,7 @@ const DEFAULT_WAIT: Duration = Duration::from_secs(1800);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Choices {
+    /// The safety checks that the user has overridden, with flags such as `--even-if-no-room`.
     pub overridden: Vec<RefusalId>,
     pub no_learner: bool,
     /// The names or ids of other broken members to remove together with the target.
@@ -100,12 +101,12 @@ impl Options {
     }
 
     pub fn health_command(&self) -> String {
-        self.with_access("kubectl etcd-health".to_owned(), [])
+        self.append_flags("kubectl etcd-health".to_owned(), [])
     }
 
     /// A command of this plugin with the access flags in use.
     pub fn command(&self, arguments: &str) -> String {
-        self.with_access(format!("kubectl etcd-replace {arguments}"), [])
+        self.append_flags(format!("kubectl etcd-replace {arguments}"), [])
     }
 
     /// Builds the `resume` command with every flag, so that it also works without the journal.
@@ -131,15 +132,15 @@ impl Options {
         let overrides = choices.overridden.iter();
         let overrides = overrides.map(|id| id.override_flag().map(str::to_owned));
         let flags = flags.into_iter().chain(removed).chain(overrides);
-        self.with_access(format!("kubectl etcd-replace {arguments}"), flags)
+        self.append_flags(format!("kubectl etcd-replace {arguments}"), flags)
     }
 
     pub fn rollback_command(&self, name: &str) -> String {
-        self.command_on("rollback", name, [self.helper_flag()])
+        self.command_for_name("rollback", name, [self.helper_flag()])
     }
 
     pub fn cleanup_command(&self, member: &str) -> String {
-        self.command_on("cleanup", member, [self.aside_flag(), self.helper_flag()])
+        self.command_for_name("cleanup", member, [self.aside_flag(), self.helper_flag()])
     }
 
     fn helper_flag(&self) -> Option<String> {
@@ -150,17 +151,18 @@ impl Options {
         path_flag("--aside-dir", self.aside_dir.as_deref().map(Path::new))
     }
 
-    fn command_on(
+    fn command_for_name(
         &self,
         verb: &str,
         name: &str,
         flags: impl IntoIterator<Item = Option<String>>,
     ) -> String {
         let command = format!("kubectl etcd-replace {verb} {}", quote(name));
-        self.with_access(command, flags)
+        self.append_flags(command, flags)
     }
 
-    fn with_access(
+    /// Appends `flags` and then the access flags to a command line.
+    fn append_flags(
         &self,
         command: String,
         flags: impl IntoIterator<Item = Option<String>>,

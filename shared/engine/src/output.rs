@@ -28,11 +28,11 @@ pub enum Format {
 
 /// Prints a value as YAML, or else as JSON.
 pub fn data(printer: Printer, format: Format, value: &impl Serialize) -> Result<(), ShownError> {
-    let broken = |error: String| ShownError::failed("cannot write the result").caused_by(error);
+    let serialize_error = |error: String| ShownError::failed("cannot write the result").caused_by(error);
     // A writer for each type would make the binary larger.
-    let value = serde_json::to_value(value).map_err(|e| broken(e.to_string()))?;
+    let value = serde_json::to_value(value).map_err(|e| serialize_error(e.to_string()))?;
     printer.data(&match format {
-        Format::Yaml => serde_saphyr::to_string(&value).map_err(|e| broken(e.to_string()))?,
+        Format::Yaml => serde_saphyr::to_string(&value).map_err(|e| serialize_error(e.to_string()))?,
         _ => format!("{value:#}"),
     });
     Ok(())
@@ -63,7 +63,7 @@ pub fn plan(printer: Printer, plan: &Plan) {
         true => format!("Plan: {}.", summary.title),
         false => Style::Heading.paint(&summary.title),
     }];
-    lines.extend(facts(printer, &summary.facts));
+    lines.extend(fact_lines(printer, &summary.facts));
     if !summary.table.rows.is_empty() {
         lines.push(format!("\n{}", table(printer, &summary.table)));
     }
@@ -97,7 +97,7 @@ pub fn report(
     printer: Printer,
     format: Format,
     report: &Report,
-    took: Duration,
+    elapsed: Duration,
 ) -> Result<(), ShownError> {
     if format == Format::Text {
         let files = [
@@ -111,7 +111,7 @@ pub fn report(
             "{} {} in {:.1} s: {}",
             Style::Good.paint(report.outcome),
             report.subject,
-            took.as_secs_f64(),
+            elapsed.as_secs_f64(),
             report.result
         )];
         lines.extend(
@@ -129,7 +129,7 @@ pub fn report(
     Ok(())
 }
 
-fn facts(printer: Printer, facts: &[(&str, String)]) -> Vec<String> {
+fn fact_lines(printer: Printer, facts: &[(&str, String)]) -> Vec<String> {
     let line = |(label, value): &(&str, String)| match printer.is_plain() {
         true => format!("{label}: {value}"),
         false => format!("  {label}: {}", wrap(printer, value, label.len() + 4)),
@@ -143,6 +143,7 @@ fn wrap(printer: Printer, text: &str, indent: usize) -> String {
     lines.join(&format!("\n{:indent$}", ""))
 }
 
+/// Formats a table as aligned columns or, with `--plain`, as one sentence per row.
 pub fn table(printer: Printer, table: &Table) -> String {
     let header: Vec<_> = table
         .columns

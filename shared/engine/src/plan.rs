@@ -15,15 +15,15 @@ pub struct Plan {
     pub steps: Vec<PlannedStep>,
 }
 
-/// What an operation says about itself in the plan.
+/// The part of a plan that the operation provides, apart from its steps.
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {
     pub schema: &'static str,
     pub cluster_id: Option<ClusterId>,
-    /// What the operation does, such as `replace member "n1"`. No text is shown if it is empty.
+    /// A phrase such as `replace member "n1"`. If it is empty, the plan is not printed as text.
     #[serde(skip)]
     pub title: String,
-    /// What the user must type to confirm.
+    /// The text that the user must type to confirm.
     #[serde(skip)]
     pub confirmation: String,
     /// Labels and their values.
@@ -34,7 +34,7 @@ pub struct Summary {
     /// The JSON fields that only this operation has.
     #[serde(flatten)]
     pub details: serde_json::Value,
-    /// What the user should know before confirming.
+    /// Remarks that the user should read before confirming.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
     pub refusals: Vec<Refusal>,
@@ -78,10 +78,10 @@ impl Plan {
             }
         });
         let mut summary = operation.summary();
-        // Everything else would follow from what this user cannot read.
-        let is_rejected = |refusal: &Refusal| refusal.id == RefusalId::NotPermitted;
-        if summary.refusals.iter().any(is_rejected) {
-            summary.refusals.retain(is_rejected);
+        // Without the permission to read from etcd, all other refusals are only consequences.
+        let is_permission_denied = |refusal: &Refusal| refusal.id == RefusalId::NotPermitted;
+        if summary.refusals.iter().any(is_permission_denied) {
+            summary.refusals.retain(is_permission_denied);
             summary.title.clear();
         }
         Self {

@@ -30,21 +30,21 @@ impl Context {
     /// Repeats `attempt` until it succeeds or `--wait` has passed.
     pub async fn wait_for<T>(
         &self,
-        what: &str,
+        activity: &str,
         attempt: impl AsyncFn() -> Result<T, ShownError>,
     ) -> Result<T, ShownError> {
-        let (progress, began) = (self.progress(what, None), Instant::now());
+        let (progress, began) = (self.progress(activity, None), Instant::now());
         loop {
             match attempt().await {
                 Ok(value) => return Ok(value),
                 Err(error) if began.elapsed() > self.options.wait() => {
                     return Err(
-                        ShownError::failed(format!("timed out {what}")).caused_by(error.message())
+                        ShownError::failed(format!("timed out {activity}")).caused_by(error.message())
                     );
                 }
                 // Failures are expected at first, while etcd is starting.
                 Err(error) if began.elapsed() > Duration::from_secs(10) => {
-                    progress.set_message(format!("{what}: {}", error.message()));
+                    progress.set_message(format!("{activity}: {}", error.message()));
                 }
                 Err(_) => {}
             }

@@ -19,7 +19,7 @@ const UNCHANGED_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct Progress {
-    /// The running step, after the steps that contain it.
+    /// The stack of running steps, the innermost last. A step can run a nested operation.
     steps: RefCell<Vec<RunningStep>>,
     bars: RefCell<Vec<WeakProgressBar>>,
 }
@@ -28,6 +28,7 @@ struct RunningStep {
     id: StepId,
     member: Option<String>,
     began: Instant,
+    /// The time and text of the last waiting message.
     printed: Option<(Instant, String)>,
 }
 
@@ -43,8 +44,8 @@ impl RunningStep {
     fn waiting_line(&mut self, message: String, now: Instant) -> Option<String> {
         let (since, interval) = match &self.printed {
             None => (self.began, FIRST_MESSAGE_DELAY),
-            Some((at, printed)) if *printed == message => (*at, UNCHANGED_INTERVAL),
-            Some((at, _)) => (*at, CHANGED_INTERVAL),
+            Some((printed_at, printed)) if *printed == message => (*printed_at, UNCHANGED_INTERVAL),
+            Some((printed_at, _)) => (*printed_at, CHANGED_INTERVAL),
         };
         let line = (now >= since + interval).then(|| self.line(&message))?;
         self.printed = Some((now, message));
@@ -78,7 +79,7 @@ impl Progress {
         bar
     }
 
-    fn bar(&self) -> Option<ProgressBar> {
+    fn current_bar(&self) -> Option<ProgressBar> {
         self.bars
             .borrow()
             .iter()
@@ -87,7 +88,7 @@ impl Progress {
     }
 
     pub fn suspend(&self, print: impl FnOnce()) {
-        match self.bar() {
+        match self.current_bar() {
             Some(bar) => bar.suspend(print),
             None => print(),
         }
@@ -97,7 +98,7 @@ impl Progress {
     pub async fn report_waits(&self, printer: Printer) -> Infallible {
         loop {
             tokio::time::sleep(FIRST_MESSAGE_DELAY / 8).await;
-            let (bar, mut steps) = (self.bar(), self.steps.borrow_mut());
+            let (bar, mut steps) = (self.current_bar(), self.steps.borrow_mut());
             let is_shown = bar.as_ref().is_some_and(|bar| !bar.is_hidden());
             let Some(step) = steps.last_mut().filter(|_| !is_shown) else {
                 continue;
@@ -123,12 +124,12 @@ mod tests {
             began,
             printed: None,
         };
-        let mut at = |seconds, message: &str| {
+        let mut line_at = |seconds, message: &str| {
             step.waiting_line(message.to_owned(), began + Duration::from_secs(seconds))
         };
-        assert_eq!(at(1, "a"), None);
-        assert_eq!(at(2, "a").as_deref(), Some("       stop  n2: a"));
-        assert_eq!((at(5, "b"), at(30, "a")), (None, None));
-        assert!(at(31, "b").is_some() && at(91, "b").is_some());
+        assert_eq!(line_at(1, "a"), None);
+        assert_eq!(line_at(2, "a").as_deref(), Some("       stop  n2: a"));
+        assert_eq!((line_at(5, "b"), line_at(30, "a")), (None, None));
+        assert!(line_at(31, "b").is_some() && line_at(91, "b").is_some());
     }
 }

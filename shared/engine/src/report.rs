@@ -17,7 +17,7 @@ pub struct Report {
     /// The object of the outcome, such as `member "n1"`.
     #[serde(skip)]
     pub subject: String,
-    /// What was verified.
+    /// The verified end state, such as `etcd accepts writes`.
     #[serde(skip)]
     pub result: String,
     /// Labels and their values.

@@ -118,6 +118,7 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
     Ok(())
 }
 
+/// Undoes a refused run if possible, and returns the failure to report.
 async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Failure {
     let undone = async {
         if matches!(failure, Failure::Refused(_))

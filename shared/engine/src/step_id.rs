@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The steps of all operations. Each row has a variant, its label and its default waiting message.
 
 use serde::{Deserialize, Serialize};
 

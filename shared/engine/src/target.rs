@@ -57,12 +57,12 @@ pub async fn locate(
         })
     };
     let mut observation = cluster.observe_fully().await?;
-    let wanted = match (unfinished, find(&observation)) {
+    let target_cluster = match (unfinished, find(&observation)) {
         (Some(run), _) => run.cluster.parse().ok(),
         (None, Ok((_, found))) => ClusterView::new(&observation).other_cluster_of(&found.target),
         (None, Err(_)) => None,
     };
-    let other = wanted.filter(|cluster| Some(*cluster) != observation.cluster_id);
+    let other = target_cluster.filter(|cluster| Some(*cluster) != observation.cluster_id);
     let seeds = other.map_or_else(Vec::new, |id| endpoints::of_cluster(&observation, id));
     if !seeds.is_empty() {
         observation = cluster.observe_at(seeds).await?;
@@ -140,14 +140,14 @@ fn process_of<'a>(
         .members
         .iter()
         .filter_map(|m| m.process.as_ref());
-    let is_anothers = |process: &&ProcessObservation| {
+    let belongs_to_other_member = |process: &&ProcessObservation| {
         let mut others = observation.listed();
         others.any(|(other, _)| other.id != listed.id && shares_url(process, other))
     };
     own.into_iter()
         .chain(all)
         .find(|process| shares_url(process, listed))
-        .or_else(|| own.filter(|process| !is_anothers(process)))
+        .or_else(|| own.filter(|process| !belongs_to_other_member(process)))
 }
 
 fn has_member_settings(member: &MemberObservation) -> bool {
@@ -163,11 +163,11 @@ fn has_member_settings(member: &MemberObservation) -> bool {
 fn unique_label(member: &MemberObservation) -> String {
     let (who, peer_urls) = match (&member.listed, &member.process) {
         (Some(listed), _) => (listed.id.to_string(), listed.peer_urls.clone()),
-        (None, Some(process)) => (process.name.clone(), own_peer_urls(process)),
+        (None, Some(process)) => (process.name.clone(), advertised_peer_urls(process)),
         (None, None) => return format!("\"{}\"", member.label),
     };
-    let at = peer_urls.join(",");
-    format!("\"{}\" ({who} at {at})", member.label)
+    let urls_text = peer_urls.join(",");
+    format!("\"{}\" ({who} at {urls_text})", member.label)
 }
 
 /// Whether `name` is a Kubernetes node. If it has neither an entry nor a process, its files name the member.
@@ -216,7 +216,7 @@ fn matches_name(member: &MemberObservation, observation: &Observation, name: &st
             return true;
         }
     }
-    let of_member = member.node.as_ref().is_some_and(|node| node.name == name);
+    let by_node_name = member.node.as_ref().is_some_and(|node| node.name == name);
     let by_address = observation.kubernetes.as_ref().is_some_and(|kubernetes| {
         kubernetes
             .nodes
@@ -231,7 +231,7 @@ fn matches_name(member: &MemberObservation, observation: &Observation, name: &st
                 })
             })
     });
-    of_member || by_address
+    by_node_name || by_address
 }
 
 /// Whether `name` is the URL, its host, or its host and port.
@@ -243,28 +243,28 @@ fn is_address(url: &str, name: &str) -> bool {
     })
 }
 
-fn own_peer_urls(process: &ProcessObservation) -> Vec<String> {
+fn advertised_peer_urls(process: &ProcessObservation) -> Vec<String> {
     process.config.urls("initial-advertise-peer-urls")
 }
 
 fn shares_url(process: &ProcessObservation, member: &ListedMember) -> bool {
-    let own = own_peer_urls(process);
+    let own = advertised_peer_urls(process);
     member.peer_urls.iter().any(|url| own.contains(url))
 }
 
 /// Compares two entries by id, and anything else by peer URL.
 fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
-    let is_at = |member: &MemberObservation, urls: &[String]| {
-        let own = member.process.as_ref().map(own_peer_urls);
+    let advertises_any = |member: &MemberObservation, urls: &[String]| {
+        let own = member.process.as_ref().map(advertised_peer_urls);
         own.unwrap_or_default().iter().any(|url| urls.contains(url))
     };
     match (&a.listed, &b.listed) {
         (Some(a), Some(b)) => a.id == b.id,
-        (Some(entry), None) => is_at(b, &entry.peer_urls),
-        (None, Some(entry)) => is_at(a, &entry.peer_urls),
+        (Some(entry), None) => advertises_any(b, &entry.peer_urls),
+        (None, Some(entry)) => advertises_any(a, &entry.peer_urls),
         (None, None) => {
-            let urls = b.process.as_ref().map(own_peer_urls);
-            is_at(a, &urls.unwrap_or_default())
+            let urls = b.process.as_ref().map(advertised_peer_urls);
+            advertises_any(a, &urls.unwrap_or_default())
         }
     }
 }

@@ -25,7 +25,7 @@ pub struct Backup {
     pub sha256: String,
     /// False if the member had no quorum, so that the snapshot may lack the latest writes.
     pub is_current: bool,
-    /// What else is needed to restore the whole Kubernetes cluster.
+    /// Names the other files that a restore of the whole Kubernetes cluster needs.
     pub also_needed: &'static str,
 }
 
@@ -94,8 +94,8 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     // The advice of these refusals concerns the operations, which keep a damaged file.
     let saved = saved.await.map_err(|failure| match failure {
         Failure::Refused(refusals) => {
-            if let Some(it) = refusals.iter().find(|it| it.id == RefusalId::NotPermitted) {
-                return ShownError::failed(&it.sentence).hinted(&it.remedy);
+            if let Some(denied) = refusals.iter().find(|refusal| refusal.id == RefusalId::NotPermitted) {
+                return ShownError::failed(&denied.sentence).hinted(&denied.remedy);
             }
             let sentences: Vec<_> = refusals
                 .into_iter()

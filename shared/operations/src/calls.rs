@@ -39,15 +39,16 @@ impl<'a> MaintenanceClient<'a> {
         Ok(Self { context, route })
     }
 
+    /// Sends `request` over the connection, or else runs the equivalent etcdctl command.
     async fn send(
         &self,
-        words: &[&str],
+        etcdctl_args: &[&str],
         request: impl AsyncFnOnce(&EtcdClient) -> Result<(), EtcdError>,
     ) -> Result<(), ShownError> {
         match &self.route {
             Route::Client(client) => Ok(request(client).await?),
             Route::Etcdctl(pods, endpoint) => {
-                let sent = pods.call(endpoint, words, self.context.options.wait());
+                let sent = pods.call(endpoint, etcdctl_args, self.context.options.wait());
                 sent.await
                     .map_err(|error| ShownError::failed(error.message))
             }
@@ -56,12 +57,12 @@ impl<'a> MaintenanceClient<'a> {
 
     /// Compacts and waits for the member to finish, which also works if it rejects a repeated request.
     pub async fn compact(&self, revision: i64) -> Result<(), ShownError> {
-        let words = ["compact", "--physical", &revision.to_string()];
-        let sent = self.send(&words, async |client| client.compact(revision).await);
+        let etcdctl_args = ["compact", "--physical", &revision.to_string()];
+        let sent = self.send(&etcdctl_args, async |client| client.compact(revision).await);
         sent.await.or_else(|error| {
             let mut texts = error.causes().iter().map(String::as_str);
-            let is_repeat = |text: &str| text.contains("has been compacted");
-            match is_repeat(error.message()) || texts.any(is_repeat) {
+            let is_already_compacted = |text: &str| text.contains("has been compacted");
+            match is_already_compacted(error.message()) || texts.any(is_already_compacted) {
                 true => Ok(()),
                 false => Err(error),
             }
@@ -74,8 +75,8 @@ impl<'a> MaintenanceClient<'a> {
     }
 
     pub async fn move_leader(&self, to: MemberId) -> Result<(), ShownError> {
-        let words = ["move-leader", &to.to_string()];
-        self.send(&words, async |client| client.move_leader(to).await)
+        let etcdctl_args = ["move-leader", &to.to_string()];
+        self.send(&etcdctl_args, async |client| client.move_leader(to).await)
             .await
     }
 
@@ -93,8 +94,8 @@ pub async fn test_write(context: &mut Context) -> Result<(), Failure> {
     };
     let endpoint = Endpoint::parse(context.survivor_endpoint()?, true)?;
     let key = format!("{KEY}-write-test");
-    for words in [&["put", &key, "1"][..], &["del", &key]] {
-        let sent = pods.call(&endpoint, words, context.options.wait()).await;
+    for etcdctl_args in [&["put", &key, "1"][..], &["del", &key]] {
+        let sent = pods.call(&endpoint, etcdctl_args, context.options.wait()).await;
         sent.map_err(|error| ShownError::failed("the test write failed").caused_by(error.message))?;
     }
     Ok(())

@@ -31,8 +31,9 @@ pub struct LeaderMove {
     context: Context,
     observation: Observation,
     /// The leader when this process began.
-    previous: Option<String>,
+    previous_leader: Option<String>,
     has_work: bool,
+    /// The other run that holds the lock in etcd, if any.
     foreign_lock: Option<LockHolder>,
 }
 
@@ -40,7 +41,7 @@ impl LeaderMove {
     /// Selects the member `name`, or else the fastest follower.
     pub async fn open(environment: Environment, name: Option<&str>) -> Result<Self, ShownError> {
         let cluster = environment.cluster().without_helper_pod();
-        let observation = sample(&cluster).await?;
+        let observation = observe_twice(&cluster).await?;
         let view = ClusterView::new(&observation);
         let successor = match name {
             // The refusal explains more than an unknown name would.
@@ -49,7 +50,7 @@ impl LeaderMove {
                 let located = target::find(&observation, name, false)?;
                 let member = view
                     .member_of(&located.target)
-                    .filter(|it| it.listed().is_some());
+                    .filter(|member| member.listed().is_some());
                 let unlisted = || {
                     ShownError::usage(format!("\"{name}\" is not a member of this cluster")).hinted(
                         format!(
@@ -93,7 +94,7 @@ impl LeaderMove {
             None => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
         };
         Self {
-            previous: leader.map(|it| it.label().to_owned()),
+            previous_leader: leader.map(|leader| leader.label().to_owned()),
             has_work: context.has_begun() || leader.map(MemberView::id) != run.old_id,
             foreign_lock: lock.filter(|holder| holder.run != run.run),
             observation,
@@ -115,17 +116,17 @@ impl LeaderMove {
 }
 
 /// Observes twice, because a disk may have become slow only recently.
-async fn sample(cluster: &Cluster) -> Result<Observation, ShownError> {
+async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
     let first = cluster.observe_without_hashes().await?;
-    if first.members.iter().all(|it| it.metrics.value().is_none()) {
+    if first.members.iter().all(|member| member.metrics.value().is_none()) {
         return Ok(first);
     }
     tokio::time::sleep(SAMPLE_INTERVAL).await;
     let mut second = cluster.observe_members(false).await?;
     for member in &mut second.members {
-        let earlier = first.members.iter().find(|it| it.id() == member.id());
+        let earlier = first.members.iter().find(|other| other.id() == member.id());
         if let Probe::Answered { value, .. } = &mut member.metrics {
-            value.before = earlier.and_then(|it| Some(it.metrics.value()?.now.clone()));
+            value.before = earlier.and_then(|earlier| Some(earlier.metrics.value()?.now.clone()));
         }
     }
     Ok(second)
@@ -144,30 +145,30 @@ impl Operation for LeaderMove {
     fn summary(&self) -> Summary {
         let (view, name, refusals) = (self.view(), self.successor_name(), self.refusals());
         let leader = view.current_leader().map(MemberView::id);
-        let seconds = |member: &MemberView<'_>| view.fsync_time(member).map(|it| it.as_secs_f64());
+        let fsync_seconds = |member: &MemberView<'_>| view.fsync_time(member).map(|time| time.as_secs_f64());
         let row = |member: &MemberView<'_>| {
             let role = match member.health.is_healthy() {
                 _ if Some(member.id()) == leader => "leader",
                 true => "follower",
                 false => "not healthy",
             };
-            let fsync = seconds(member).map(|it| format!("{:.1} ms", it * 1000.0));
+            let fsync = fsync_seconds(member).map(|seconds| format!("{:.1} ms", seconds * 1000.0));
             let cells = [member.label(), role, fsync.as_deref().unwrap_or("unknown")];
             Vec::from(cells.map(str::to_owned))
         };
         let members = view
             .voters()
-            .map(|it| json!({ "name": it.label(), "id": it.id(), "fsync_seconds": seconds(it) }));
+            .map(|voter| json!({ "name": voter.label(), "id": voter.id(), "fsync_seconds": fsync_seconds(voter) }));
         let members = Vec::from_iter(members);
         let note = self.successor().and_then(|successor| {
             if !self.has_work {
-                let is_fastest = view.fastest_successor(|_| true).is_some_and(|it| view.is_slower_than_leader(it));
+                let is_fastest = view.fastest_successor(|_| true).is_some_and(|follower| view.is_slower_than_leader(follower));
                 let why = if is_fastest { " and has the fastest disk" } else { "" };
                 Some(format!("{name} already leads{why}, so nothing is changed."))
             } else if view.is_slower_than_leader(&successor) {
                 Some(format!("The disk of {name} is slower than the leader's, so writes may take longer afterwards."))
             } else {
-                seconds(&successor).is_none().then(|| format!("The speed of the disk of {name} could not be measured."))
+                fsync_seconds(&successor).is_none().then(|| format!("The speed of the disk of {name} could not be measured."))
             }
         });
         Summary {
@@ -182,7 +183,7 @@ impl Operation for LeaderMove {
                 columns: &["MEMBER", "ROLE", "MEAN FSYNC"],
                 rows: view.voters().map(row).collect(),
             },
-            details: json!({ "leader": self.previous, "successor": self.successor().map(|it| it.label()), "members": members }),
+            details: json!({ "leader": self.previous_leader, "successor": self.successor().map(|member| member.label()), "members": members }),
             notes: Vec::from_iter(note),
             refusals,
             ..Summary::default()
@@ -218,14 +219,14 @@ impl Operation for LeaderMove {
 
     fn report(&self) -> Result<Report, ShownError> {
         let name = self.successor_name();
-        let previous = self.previous.as_deref().filter(|it| *it != name);
-        let from = previous.map_or_else(String::new, |it| format!(" from \"{it}\""));
+        let previous_leader = self.previous_leader.as_deref().filter(|leader| *leader != name);
+        let from = previous_leader.map_or_else(String::new, |leader| format!(" from \"{leader}\""));
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
         Ok(Report {
             subject: format!("the leadership{from} to \"{name}\""),
             result: "every healthy voter follows it".to_owned(),
-            details: json!({ "leader": name, "previous_leader": previous }),
+            details: json!({ "leader": name, "previous_leader": previous_leader }),
             next: vec![next.to_owned()],
             ..Report::new(
                 &self.context,
@@ -270,8 +271,8 @@ impl Step<LeaderMove> for HandOver {
 
     fn is_done(&self, operation: &LeaderMove) -> bool {
         let candidate = operation.candidate();
-        candidate.survivors().any(|it| it.id() == self.to)
-            && candidate.survivors().all(|it| it.leader() == Some(self.to))
+        candidate.survivors().any(|voter| voter.id() == self.to)
+            && candidate.survivors().all(|voter| voter.leader() == Some(self.to))
     }
 
     fn describe(&self, operation: &LeaderMove) -> StepText {
@@ -291,8 +292,8 @@ impl Step<LeaderMove> for HandOver {
         operation.recheck().await?;
         let (context, view) = (&operation.context, operation.view());
         let leader = view.current_leader().ok_or_else(|| context.no_survivor())?;
-        let calls = MaintenanceClient::to(context, leader.endpoint()).await?;
-        let cause = match tokio::time::timeout(REQUEST_TIMEOUT, calls.move_leader(self.to)).await {
+        let client = MaintenanceClient::to(context, leader.endpoint()).await?;
+        let cause = match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(self.to)).await {
             Ok(Ok(())) => {
                 "the transfer was confirmed, but an election may have followed".to_owned()
             }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Opens the node of a member, for operations that can also work without it.
 
 //! Reaches the node of a member, for operations that can also work without it.
 
@@ -30,14 +31,14 @@ pub fn located(member: &MemberView<'_>) -> Located {
 pub fn request<'a>(
     context: &'a Context,
     observation: &'a Observation,
-    located: &'a Located,
+    resolved: &'a Located,
 ) -> NodeRequest<'a> {
     NodeRequest {
         settings: context.cluster.settings(),
         observation,
-        target: &located.target,
-        named: &located.target.name,
-        process: located.process.as_ref(),
+        target: &resolved.target,
+        named: &resolved.target.name,
+        process: resolved.process.as_ref(),
         aside_dir: None,
         run: &context.holder.run,
     }

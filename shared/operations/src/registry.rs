@@ -25,7 +25,7 @@ pub struct Unfinished<'a> {
     pub destroyed: &'a [String],
 }
 
-/// What is done with an operation once it is open, whatever its type is.
+/// Opens and runs an operation of any type. The commands and the simulation each implement this.
 pub(crate) trait Driver {
     type Output;
 
@@ -55,15 +55,15 @@ impl Unfinished<'_> {
     pub async fn proceed(
         self,
         environment: Environment,
-        how: Continuation,
+        continuation: Continuation,
     ) -> Result<u8, ShownError> {
-        self.reopen(environment, how, how).await
+        self.reopen(environment, continuation, continuation).await
     }
 
     pub(crate) async fn reopen<D: Driver>(
         self,
         mut environment: Environment,
-        how: Continuation,
+        continuation: Continuation,
         driver: D,
     ) -> Result<D::Output, ShownError> {
         let Self {
@@ -78,14 +78,14 @@ impl Unfinished<'_> {
                 "`--destroyed` only applies to a recovery or a removal",
             ));
         }
-        if how != Continuation::Resume {
+        if continuation != Continuation::Resume {
             // A rollback reads nothing from that directory, which may be gone.
             environment.options.aside_dir = None;
         }
         match run.map(|run| (run.operation, run)) {
             None | Some((Kind::Node, _)) => {
                 driver
-                    .drive(Replacement::reopen(environment, name, how))
+                    .drive(Replacement::reopen(environment, name, continuation))
                     .await
             }
             Some((Kind::Remove, run)) => {

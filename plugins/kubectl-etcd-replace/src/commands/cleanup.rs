@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `cleanup`: deletes the leftovers, such as old data, that earlier runs set aside on a node.
 
 use std::io::{self, IsTerminal as _};
 
@@ -49,22 +50,23 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     };
     let mut environment = flags.environment(printer)?;
     environment.options.aside_dir.clone_from(&args.aside_dir);
-    let member = open(environment, async |it| {
-        Replacement::open(it, &args.name).await
+    // The replacement is never run. Opening it finds the member and its node.
+    let replacement = open(environment, async |env| {
+        Replacement::open(env, &args.name).await
     })
     .await?;
-    if let Some(refusal) = unfinished_run(&member)?.or_else(|| unhealthy_refusal(&member)) {
+    if let Some(refusal) = unfinished_run_refusal(&replacement)?.or_else(|| unhealthy_refusal(&replacement)) {
         show::refusals(printer, &[refusal]);
         return Ok(exit::REFUSED);
     }
-    if let Some(directory) = earlier_aside_dir(&member)? {
+    if let Some(directory) = earlier_aside_dir(&replacement)? {
         printer.note(&format!(
             "old data of this member went to \"{directory}\" on its node; list it with `--aside-dir {directory}`"
         ));
     }
-    let leftovers = unless_stopped(async { Ok(member.node.leftovers().await?) }).await?;
+    let leftovers = unless_stopped(async { Ok(replacement.node.leftovers().await?) }).await?;
     if leftovers.is_empty() {
-        printer.data(&format!("nothing is set aside in {}", member.node.place()));
+        printer.data(&format!("nothing is set aside in {}", replacement.node.place()));
         return Ok(exit::DONE);
     }
     let unknown: Vec<_> = args
@@ -84,7 +86,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         if args.confirm.contains(&leftover.name)
             || (args.confirm.is_empty() && confirm_removal(printer, leftover).await?)
         {
-            member.node.remove_leftover(leftover).await?;
+            replacement.node.remove_leftover(leftover).await?;
             printer.data(&format!("removed {}", leftover.name));
         } else {
             kept_count += 1;
@@ -92,10 +94,10 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         }
     }
     Ok(if kept_count == leftovers.len() {
-        let command = member
+        let command = replacement
             .context
             .options
-            .cleanup_command(&member.state.target.name);
+            .cleanup_command(&replacement.state.target.name);
         printer.note(&format!(
             "to delete an item, type its name when asked in a terminal, or pass `--confirm NAME` to `{command}`"
         ));
@@ -106,24 +108,24 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
 }
 
 /// The `--aside-dir` of an earlier run, unless that flag is given.
-fn earlier_aside_dir(member: &Replacement) -> Result<Option<String>, ShownError> {
-    if member.context.options.aside_dir.is_some() {
+fn earlier_aside_dir(replacement: &Replacement) -> Result<Option<String>, ShownError> {
+    if replacement.context.options.aside_dir.is_some() {
         return Ok(None);
     }
-    let runs = load_all(&member.context.options.runs)?;
-    let of_member = |run: &Run| run.member == member.state.target.name;
+    let runs = load_all(&replacement.context.options.runs)?;
+    let of_member = |run: &Run| run.member == replacement.state.target.name;
     let mut runs = runs.into_iter().filter(of_member);
     Ok(runs.find_map(|run| run.aside_dir))
 }
 
 /// Refuses while a run still needs the old data. A recovery does until all members have joined.
-fn unfinished_run(member: &Replacement) -> Result<Option<Refusal>, ShownError> {
-    let (options, view) = (&member.context.options, &member.state.node);
+fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, ShownError> {
+    let (options, view) = (&replacement.context.options, &replacement.state.node);
     let mut runs = load_all(&options.runs)?
         .into_iter()
         .filter(Run::is_unfinished);
-    let is_here = |run: &Run| {
-        run.run == member.context.holder.run
+    let uses_this_node = |run: &Run| {
+        run.run == replacement.context.holder.run
             || view
                 .data
                 .set_aside
@@ -132,8 +134,8 @@ fn unfinished_run(member: &Replacement) -> Result<Option<Refusal>, ShownError> {
     };
     // A run that another machine started shows only in its lock file.
     let run = runs
-        .find(is_here)
-        .or_else(|| view.lock.as_ref().map(|_| member.context.run()));
+        .find(uses_this_node)
+        .or_else(|| view.lock.as_ref().map(|_| replacement.context.run()));
     Ok(run.map(|run| {
         Refusal::new(
             RefusalId::Unfinished,
@@ -144,17 +146,17 @@ fn unfinished_run(member: &Replacement) -> Result<Option<Refusal>, ShownError> {
     }))
 }
 
-fn unhealthy_refusal(member: &Replacement) -> Option<Refusal> {
-    let name = &member.state.target.name;
-    let healthy = member.state.target_health().is_some_and(|h| h.is_healthy());
+fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
+    let name = &replacement.state.target.name;
+    let healthy = replacement.state.target_health().is_some_and(|h| h.is_healthy());
     // A member that was removed on purpose is not expected to run.
-    let view = ClusterView::new(&member.state.observation);
-    let runs = load_all(&member.context.options.runs).unwrap_or_default();
+    let view = ClusterView::new(&replacement.state.observation);
+    let runs = load_all(&replacement.context.options.runs).unwrap_or_default();
     let last = runs
         .iter()
-        .find(|run| run.member == *name && run.cluster == member.context.run().cluster);
+        .find(|run| run.member == *name && run.cluster == replacement.context.run().cluster);
     let is_removed = last.is_some_and(|run| run.outcome == Some(Outcome::Removed))
-        && member.state.entry().is_none()
+        && replacement.state.entry().is_none()
         && view.quorum.healthy_voters == view.quorum.voters;
     (!healthy && !is_removed).then(|| {
         Refusal::new(
@@ -162,7 +164,7 @@ fn unhealthy_refusal(member: &Replacement) -> Option<Refusal> {
             format!("member \"{name}\" is not healthy: its old data may still be needed"),
             "run `kubectl etcd-health` and fix the member first",
         )
-        .with([member.context.options.health_command()])
+        .with([replacement.context.options.health_command()])
     })
 }
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `defrag`: reclaims free space, clears a NOSPACE alarm, and raises the quota on request.
 
 use base::error::ShownError;
 use clap::Args;
@@ -28,7 +29,7 @@ pub struct DefragArgs {
     /// Defragment only this member: its node name, or its name, id or address
     pub name: Option<String>,
     /// Also raise the quota to this size, such as 4GiB. This restarts one member at a time
-    #[arg(long, value_name = "SIZE", value_parser = size, conflicts_with = "name")]
+    #[arg(long, value_name = "SIZE", value_parser = parse_quota, conflicts_with = "name")]
     pub quota: Option<u64>,
     #[command(flatten)]
     pub mode: ModeArgs,
@@ -36,14 +37,14 @@ pub struct DefragArgs {
     pub run: RunArgs,
 }
 
-fn size(text: &str) -> Result<u64, &'static str> {
+fn parse_quota(text: &str) -> Result<u64, &'static str> {
     diagnosis::quota::parse_size(text).ok_or("it must be a size such as 4GiB, 512MiB or 6GB")
 }
 
 pub async fn run(args: &DefragArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut defrag = open(environment, async |it| {
-        Defrag::open(it, name, args.quota).await
+    let mut defrag = open(environment, async |env| {
+        Defrag::open(env, name, args.quota).await
     })
     .await?;
     command::start(&mut defrag, args.mode.mode()).await

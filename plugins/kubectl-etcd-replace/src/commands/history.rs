@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `history`: lists the runs whose journals are on this machine.
 
 use base::error::ShownError;
 use clap::Args;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Declares the subcommands, and dispatches each to its module.
 
 //! One file per command and the list of them.
 
@@ -76,7 +77,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
         .build()
         .map_err(|error| ShownError::failed("cannot start").caused_by(error))?;
     runtime.block_on(async {
-        let done = match command {
+        let result = match command {
             Command::Node(args) => node::run(&args, printer).await,
             Command::Plan(args) => plan::run(&args, printer).await,
             Command::Recover(args) => recover::run(&args, printer).await,
@@ -93,6 +94,6 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
             Command::Rehearse(args) => rehearse::run(&args, printer).await,
         };
         remove_helpers(printer).await;
-        done
+        result
     })
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `move-leader`: transfers the leadership to another voter.
 
 use base::error::ShownError;
 use clap::Args;
@@ -19,7 +20,7 @@ Examples:
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 // These shared flags have no effect on a transfer.
-#[command(mut_arg("snapshot_dir", |it| it.hide(true)), mut_arg("wait", |it| it.hide(true)))]
+#[command(mut_arg("snapshot_dir", |arg| arg.hide(true)), mut_arg("wait", |arg| arg.hide(true)))]
 pub struct MoveLeaderArgs {
     /// The new leader: its node name, or its name, id or address [default: the fastest healthy follower]
     pub name: Option<String>,
@@ -31,6 +32,6 @@ pub struct MoveLeaderArgs {
 
 pub async fn run(args: &MoveLeaderArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut transfer = open(environment, async |it| LeaderMove::open(it, name).await).await?;
+    let mut transfer = open(environment, async |env| LeaderMove::open(env, name).await).await?;
     command::start(&mut transfer, args.mode.mode()).await
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `node`: replaces the member of a node, or promotes it if it is a working learner.
 
 use base::error::ShownError;
 use clap::Args;
@@ -49,7 +50,7 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
         args.replace.run.access.clone(),
         printer,
     )?;
-    let repair = open(environment, async |it| Repair::open(it, &args.name).await).await?;
+    let repair = open(environment, async |env| Repair::open(env, &args.name).await).await?;
     let mode = Mode {
         dry_run: args.dry_run,
         yes: args.yes,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `plan`: shows the plan of a replacement without changing anything.
 
 use base::error::ShownError;
 use clap::Args;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `recover`: restores a cluster that has lost its quorum.
 
 use std::path::PathBuf;
 

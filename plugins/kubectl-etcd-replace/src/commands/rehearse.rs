@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `rehearse`: practices a replacement or a recovery on a disposable cluster in Docker.
 
 use std::path::PathBuf;
 use std::time::Duration;

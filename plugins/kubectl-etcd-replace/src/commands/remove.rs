@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `remove`: takes a member out of the cluster without adding another.
 
 use base::error::ShownError;
 use clap::Args;
@@ -53,6 +54,6 @@ pub async fn run(args: &RemoveArgs, printer: Printer) -> Result<u8, ShownError> 
     };
     let mut environment = args.run.environment(printer)?;
     environment.options.aside_dir.clone_from(&args.aside_dir);
-    let mut removal = open(environment, async |it| Removal::open(it, request).await).await?;
+    let mut removal = open(environment, async |env| Removal::open(env, request).await).await?;
     command::start(&mut removal, args.mode.mode()).await
 }

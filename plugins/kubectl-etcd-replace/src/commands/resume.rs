@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `resume`: continues an interrupted run.
 
 use base::error::ShownError;
 use clap::Args;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `rollback`: undoes an unfinished run as far as possible.
 
 use base::error::ShownError;
 use clap::Args;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `salvage`: rebuilds a snapshot from damaged data directories on this machine, without a cluster.
 
 mod etcd;
 
@@ -86,7 +87,7 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
         report = unless_stopped(rebuild(args, etcd.as_deref(), printer)) => report?,
     };
     match args.output {
-        Format::Text => printer.text(&text(&report)),
+        Format::Text => printer.text(&format_report(&report)),
         format => output::data(printer, format, &report)?,
     }
     let download = etcd::download_hint(report.cluster_version);
@@ -112,7 +113,7 @@ async fn rebuild<'a>(
 ) -> Result<Report<'a>, ShownError> {
     let target = std::path::absolute(&args.file).map_err(cannot_write(&args.file))?;
     let parent = target.parent().unwrap_or(&target);
-    // Beside the result, so that it is on a disk with room for it and can be renamed.
+    // The draft is written beside the result, so that its disk has space and it can be renamed.
     let scratch = tempfile::Builder::new()
         .prefix(".salvage-")
         .tempdir_in(parent);
@@ -124,7 +125,7 @@ async fn rebuild<'a>(
         replay,
         auth_was_off: args.auth_was_off,
     };
-    let read = blocking(printer, move |watch| {
+    let read = run_with_progress(printer, move |watch| {
         Ok(Salvage::read(&paths, options, watch))
     })
     .await?;
@@ -138,10 +139,10 @@ async fn rebuild<'a>(
         etcd::check_version(etcd, &salvage).await?;
     }
     let mut summary = salvage.summary();
-    let is_agreed = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
-    if is_agreed(&summary) {
+    let may_write = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
+    if may_write(&summary) {
         (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
-        if summary.differing_records > 0 && is_agreed(&summary) && salvage.retry() {
+        if summary.differing_records > 0 && may_write(&summary) && salvage.retry() {
             (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
         }
     }
@@ -151,14 +152,14 @@ async fn rebuild<'a>(
         name.push(".review.txt");
         salvage.write_review(review_file.insert(PathBuf::from(name)))?;
     }
-    if is_agreed(&summary) {
+    if may_write(&summary) {
         let renamed = std::fs::rename(&draft, &target).and_then(|()| sync_dir(parent));
         renamed.map_err(cannot_write(&args.file))?;
     }
     Ok(Report {
         schema: "kubectl-etcd/salvage-report/v1",
-        snapshot: is_agreed(&summary).then_some(&args.file),
-        restore: is_agreed(&summary).then(|| {
+        snapshot: may_write(&summary).then_some(&args.file),
+        restore: may_write(&summary).then(|| {
             restore_snapshot(
                 args.directories
                     .iter()
@@ -204,7 +205,7 @@ async fn write_draft(
     if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
         let staged = directory.clone();
         let stage = move |watch: Watch<'_>| salvage.stage(&staged, watch).map(|_| salvage);
-        salvage = blocking(printer, stage).await?;
+        salvage = run_with_progress(printer, stage).await?;
         let _progress = printer.progress("replaying the log", None);
         etcd::replay(etcd, &directory).await.map_err(|cause| {
             ShownError::failed(format!("\"{}\" cannot replay the log", etcd.display()))
@@ -214,7 +215,7 @@ async fn write_draft(
         replayed = Some(directory.join(STAGED_DATABASE));
     }
     let draft = draft.to_owned();
-    blocking(printer, move |watch| {
+    run_with_progress(printer, move |watch| {
         let summary = salvage.finish(replayed.as_deref(), &draft, Some(REVISION_BUMP), watch)?;
         Ok((salvage, summary))
     })
@@ -231,6 +232,7 @@ async fn wait_for_sighup() {
         let ignored = status
             .lines()
             .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+        // The lowest bit of the mask is SIGHUP.
         if ignored.is_some_and(|signals| signals & 1 == 0)
             && let Ok(mut hangup) = signal(SignalKind::hangup())
         {
@@ -242,7 +244,7 @@ async fn wait_for_sighup() {
 }
 
 /// Runs `work` on another thread, so that Ctrl-C is noticed, and shows its progress.
-async fn blocking<T: Send + 'static>(
+async fn run_with_progress<T: Send + 'static>(
     printer: Printer,
     work: impl FnOnce(Watch<'_>) -> Result<T, SalvageError> + Send + 'static,
 ) -> Result<T, ShownError> {
@@ -259,7 +261,7 @@ fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
     |source| SalvageError::Write { path, source }.into()
 }
 
-fn text(report: &Report<'_>) -> String {
+fn format_report(report: &Report<'_>) -> String {
     let mut lines = report.summary.table();
     lines.push(String::new());
     if report.needs_etcd {

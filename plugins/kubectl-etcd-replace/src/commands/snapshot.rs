@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `snapshot`: saves a verified snapshot on this machine.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `status`: shows the unfinished runs on this machine, and the holder of the lock in etcd.
 
 use std::rc::Rc;
 
@@ -44,11 +45,10 @@ struct Status {
     lock_error: Option<String>,
 }
 
-/// Shows what is unfinished here, and the lock in etcd.
 pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut unfinished = load_all(&runs_directory()?)?;
     unfinished.retain(Run::is_unfinished);
-    let (lock, lock_error) = match unless_stopped(holder(args)).await {
+    let (lock, lock_error) = match unless_stopped(read_lock_holder(args)).await {
         Ok(holder) => (holder, None),
         Err(error) if error.kind() == Kind::Interrupted => return Err(error),
         // The local runs are shown even if etcd is unreachable, unless a flag may be wrong.
@@ -87,7 +87,7 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
     Ok(exit::DONE)
 }
 
-async fn holder(args: &StatusArgs) -> Result<Option<LockHolder>, ShownError> {
+async fn read_lock_holder(args: &StatusArgs) -> Result<Option<LockHolder>, ShownError> {
     let cluster = Cluster::new(Rc::new(Network), access::settings(&args.access)?);
     let holder = cluster.lock_holder(&cluster.observe_fully().await?).await?;
     // The token is only meaningful to the lock.

@@ -17,15 +17,15 @@ pub async fn continue_run(
     destroyed: &[String],
     mut options: engine::Options,
     mut access: AccessArgs,
-    how: Continuation,
+    continuation: Continuation,
     printer: Printer,
 ) -> Result<u8, ShownError> {
-    let run = find(load_all(&options.runs)?, name)?;
+    let run = select_run(load_all(&options.runs)?, name)?;
     if let Some(run) = &run {
         options.choices = options.choices.or(run.choices.clone());
         options.aside_dir = options.aside_dir.or(run.aside_dir.clone());
         if !access.any_given() {
-            access = flags_of(run)?;
+            access = stored_access_flags(run)?;
             options.access_flags = access.to_flags();
         }
     }
@@ -38,12 +38,12 @@ pub async fn continue_run(
         run: run.as_ref(),
         destroyed,
     }
-    .proceed(environment, how)
+    .proceed(environment, continuation)
     .await
 }
 
 /// Selects the unfinished run. Returns `None` if it may have been started on another machine.
-fn find(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
+fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
     runs.retain(|run| name.map_or(run.is_unfinished(), |name| run.is_called(name)));
     if runs.len() > 1 {
         let names: Vec<_> = runs
@@ -73,7 +73,7 @@ struct Flags {
     access: AccessArgs,
 }
 
-fn flags_of(run: &Run) -> Result<AccessArgs, ShownError> {
+fn stored_access_flags(run: &Run) -> Result<AccessArgs, ShownError> {
     let words: Vec<String> = run
         .access_flags
         .iter()

@@ -20,11 +20,11 @@ impl Context {
     /// The time limit counts from the loss of the quorum, however many steps wait for it.
     pub(crate) async fn observe_after_election(
         &self,
-        hashes: bool,
+        with_hashes: bool,
     ) -> Result<Observation, ShownError> {
         let mut progress = None;
         loop {
-            let observation = self.cluster.observe_members(hashes).await?;
+            let observation = self.cluster.observe_members(with_hashes).await?;
             let view = ClusterView::new(&observation);
             let since = self.no_quorum_since.take().unwrap_or_else(Instant::now);
             if view.quorum.healthy_voters > 0 {
@@ -47,6 +47,7 @@ impl Context {
     }
 }
 
+/// Whether enough voters are running to elect a leader, and access to them is not refused.
 fn may_elect(view: &ClusterView<'_>) -> bool {
     let members = view.members.iter();
     let running = members.filter(|m| (m.is_voter() && m.is_own) || m.seen.cannot_serve_login());

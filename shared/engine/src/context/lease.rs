@@ -18,7 +18,7 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Lease {
     /// `None` before the lock is taken, and if an alarm forbids writes.
     pub id: Cell<Option<i64>>,
-    /// The members through which it is renewed.
+    /// The members through which the lease is renewed.
     pub endpoints: RefCell<Vec<String>>,
 }
 
@@ -27,7 +27,7 @@ impl Lease {
     pub async fn keep_alive(&self, cluster: &Cluster) -> std::convert::Infallible {
         let mut was_renewed = true;
         loop {
-            tokio::time::sleep(pause(was_renewed)).await;
+            tokio::time::sleep(renewal_delay(was_renewed)).await;
             was_renewed = match self.id.get() {
                 Some(lease) => self.renew(cluster, lease).await,
                 None => true,
@@ -43,7 +43,7 @@ impl Lease {
             client.lease_keep_alive(lease).await
         });
         let mut answers: FuturesUnordered<_> = renewals.collect();
-        let first = async {
+        let any_succeeded = async {
             while let Some(answer) = answers.next().await {
                 // An expired lease has no seconds left.
                 if answer.is_ok_and(|seconds| seconds > 0) {
@@ -52,14 +52,14 @@ impl Lease {
             }
             false
         };
-        tokio::time::timeout(RENEWAL_TIMEOUT, first)
+        tokio::time::timeout(RENEWAL_TIMEOUT, any_succeeded)
             .await
             .unwrap_or(false)
     }
 }
 
 /// The time until the next renewal. It is short after a failure, such as during an election.
-fn pause(was_renewed: bool) -> Duration {
+fn renewal_delay(was_renewed: bool) -> Duration {
     if was_renewed {
         TIME_TO_LIVE / 4
     } else {
@@ -73,9 +73,9 @@ mod tests {
 
     /// An election takes up to twice the election timeout, which is 5 s on RKE's and kubespray's clusters.
     #[test]
-    fn it_outlives_an_election() {
+    fn the_lease_outlives_an_election() {
         let election = Duration::from_secs(10);
-        let last_kept_before = pause(true) + RENEWAL_TIMEOUT;
-        assert!(last_kept_before + election + pause(false) + RENEWAL_TIMEOUT < TIME_TO_LIVE);
+        let longest_since_renewal = renewal_delay(true) + RENEWAL_TIMEOUT;
+        assert!(longest_since_renewal + election + renewal_delay(false) + RENEWAL_TIMEOUT < TIME_TO_LIVE);
     }
 }

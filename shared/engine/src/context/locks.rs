@@ -27,7 +27,7 @@ impl Context {
 
     pub async fn lock(&mut self) -> Result<(), Failure> {
         if !self.is_locked {
-            self.take_key().await?;
+            self.acquire_etcd_lock().await?;
             self.write_lock_file().await?;
         }
         Ok(())
@@ -39,7 +39,7 @@ impl Context {
         if self.is_locked || self.peers.has_survivor() {
             return self.lock().await;
         }
-        self.warn_without_key("no other member is healthy");
+        self.warn_no_etcd_lock("no other member is healthy");
         self.write_lock_file().await
     }
 
@@ -47,7 +47,7 @@ impl Context {
     /// is refused if another run has taken the lock.
     pub async fn renew_lock(&mut self) -> Result<(), Failure> {
         match self.lease.id.take() {
-            Some(_) => self.take_key().await,
+            Some(_) => self.acquire_etcd_lock().await,
             None => Ok(()),
         }
     }
@@ -56,12 +56,12 @@ impl Context {
     pub async fn test_write(&mut self) -> Result<(), Failure> {
         self.may_change().await?;
         self.lease.id.set(None);
-        self.take_key().await?;
+        self.acquire_etcd_lock().await?;
         let lease = self.lease.id.get().map(drop);
         lease.ok_or_else(|| Failure::failed("etcd still rejects writes"))
     }
 
-    fn warn_without_key(&self, reason: &str) {
+    fn warn_no_etcd_lock(&self, reason: &str) {
         self.warn(&match self.node {
             Some(_) => {
                 format!("{reason}, so only the lock file on the node prevents a concurrent run")
@@ -74,13 +74,13 @@ impl Context {
 
     /// Takes the lock in etcd. The key of an earlier process of this run is taken over if the journal
     /// shows that the process has exited, or else when its lease expires.
-    async fn take_key(&mut self) -> Result<(), Failure> {
-        let (began, exited) = (Instant::now(), self.run().tokens);
+    async fn acquire_etcd_lock(&mut self) -> Result<(), Failure> {
+        let (began, exited_tokens) = (Instant::now(), self.run().tokens);
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
         let mut progress = None;
         loop {
             let attempt = match self.cluster.client(self.survivor_endpoint()?).await {
-                Ok(client) => lock::take(&client, &self.holder, &exited).await,
+                Ok(client) => lock::take(&client, &self.holder, &exited_tokens).await,
                 Err(error) => Err(error),
             };
             match attempt {
@@ -92,7 +92,7 @@ impl Context {
                     return refuse(other.refusal());
                 }
                 Ok(Attempt::HeldBy(other)) if began.elapsed() > MAX_EXPIRY_WAIT => {
-                    return Err(self.taken_by(&other));
+                    return Err(self.lock_taken_error(&other));
                 }
                 Ok(Attempt::HeldBy(_)) => {
                     let text = "waiting for the lock of the previous process to expire";
@@ -100,7 +100,7 @@ impl Context {
                 }
                 Err(error) if lock::writes_are_forbidden(&error) => {
                     self.lock_locally()?;
-                    self.warn_without_key(&format!("etcd rejects writes ({error})"));
+                    self.warn_no_etcd_lock(&format!("etcd rejects writes ({error})"));
                     return Ok(());
                 }
                 Err(error) if error.class() == ProbeErrorKind::Auth => {
@@ -171,7 +171,8 @@ impl Context {
         }
     }
 
-    /// Call this before every change. It fails after Ctrl-C, and unless this process holds the lock.
+    /// Fails after Ctrl-C, or if this process no longer holds the lock. Call this before every
+    /// change.
     pub async fn may_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
         self.has_changed.set(true);
@@ -202,15 +203,15 @@ impl Context {
     }
 
     async fn check_lock_file(&self) -> Result<(), Failure> {
-        let missing = "the lock file in the data directory was deleted";
-        self.check_holder(self.read_lock_file().await?, missing)
+        let message_if_missing = "the lock file in the data directory was deleted";
+        self.check_holder(self.read_lock_file().await?, message_if_missing)
     }
 
-    fn check_holder(&self, holder: Option<LockHolder>, missing: &str) -> Result<(), Failure> {
+    fn check_holder(&self, holder: Option<LockHolder>, message_if_missing: &str) -> Result<(), Failure> {
         match holder {
             Some(holder) if holder.token == self.holder.token => Ok(()),
-            Some(other) => Err(self.taken_by(&other)),
-            None => Err(self.lock_lost(missing)),
+            Some(other) => Err(self.lock_taken_error(&other)),
+            None => Err(self.lock_lost_error(message_if_missing)),
         }
     }
 
@@ -267,11 +268,11 @@ impl Context {
         Ok(())
     }
 
-    fn taken_by(&self, other: &LockHolder) -> Failure {
+    fn lock_taken_error(&self, other: &LockHolder) -> Failure {
         let LockHolder {
             run, who, since, ..
         } = other;
-        self.lock_lost(&match *run == self.holder.run {
+        self.lock_lost_error(&match *run == self.holder.run {
             true => format!(
                 "another process is running this {}, which {who} started at {since}",
                 self.run().operation.noun()
@@ -280,7 +281,7 @@ impl Context {
         })
     }
 
-    fn lock_lost(&self, reason: &str) -> Failure {
+    fn lock_lost_error(&self, reason: &str) -> Failure {
         Failure::LockLost(Box::new(ShownError::failed(reason).hinted(format!(
             "Nothing more was changed. Check who holds the lock:\n  {}\nIf nobody does, \
              resume:\n  {}",

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//!
+//! The target is the member that the operation changes. A survivor is any other healthy voter.
 
 //! The members that an operation leaves running, through which it talks to the cluster.
 
@@ -27,12 +29,13 @@ pub(crate) struct Peers {
     /// The labels of all other members, and of those that are known to be down.
     others: String,
     down: String,
-    turn: Cell<usize>,
+    /// The round-robin counter that selects an endpoint from `healthy`.
+    rotation: Cell<usize>,
 }
 
 impl Peers {
     pub fn rotate(&self) {
-        self.turn.set(self.turn.get() + 1);
+        self.rotation.set(self.rotation.get() + 1);
     }
 
     pub fn has_survivor(&self) -> bool {
@@ -58,13 +61,13 @@ impl Context {
             has_leader: followed_leader(observation).is_some(),
             others: labels(candidate.others()),
             down: labels(candidate.voters_to_bring_back()),
-            turn: self.peers.turn.clone(),
+            rotation: self.peers.rotation.clone(),
         };
     }
 
-    /// Asks the members again. With `hashes`, each of them reads its whole database.
-    pub async fn observe(&mut self, hashes: bool) -> Result<Observation, ShownError> {
-        let observation = self.observe_after_election(hashes).await?;
+    /// Asks the members again. `with_hashes` makes each of them read its whole database.
+    pub async fn observe(&mut self, with_hashes: bool) -> Result<Observation, ShownError> {
+        let observation = self.observe_after_election(with_hashes).await?;
         self.set_peers(&observation, &self.peers.target.clone());
         Ok(observation)
     }
@@ -75,13 +78,13 @@ impl Context {
     }
 
     pub fn survivor_endpoint(&self) -> Result<&str, ShownError> {
-        let Peers { healthy, turn, .. } = &self.peers;
-        let endpoint = healthy.get(turn.get() % healthy.len().max(1));
+        let Peers { healthy, rotation, .. } = &self.peers;
+        let endpoint = healthy.get(rotation.get() % healthy.len().max(1));
         Ok(endpoint.ok_or_else(|| self.no_survivor())?)
     }
 
-    /// Names the members to bring back. If none is known to be down, the network may be at fault, and
-    /// restarting a running member would cost the quorum.
+    /// Returns an error that names the members to bring back. If none is known to be down, the network
+    /// may be at fault, and restarting a running member would cost the quorum.
     pub fn no_survivor(&self) -> ShownError {
         match self.peers.down.as_str() {
             "" => ShownError::failed(

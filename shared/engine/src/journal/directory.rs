@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Writes the directory of a run: its append-only journal and the files beside it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -137,15 +138,15 @@ impl Journal {
         Ok(entry)
     }
 
-    /// Keeps the definition of the process and the two scripts beside the journal.
+    /// Saves the member's definition, and the two rescue scripts that re-create its process.
     pub fn keep_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
         self.keep_json(DEFINITION, saved)?;
-        self.keep(
+        self.write_atomically(
             RESCUE_BEFORE,
             saved.rescue_before.as_bytes(),
             private_executable(),
         )?;
-        self.keep(
+        self.write_atomically(
             RESCUE_AFTER,
             saved.rescue_after.as_bytes(),
             private_executable(),
@@ -177,28 +178,28 @@ impl Journal {
             path: name.to_owned(),
             why: error.to_string(),
         })?;
-        self.keep(name, &json, private_file())?;
+        self.write_atomically(name, &json, private_file())?;
         sync(&self.directory)
     }
 
-    fn keep(
+    fn write_atomically(
         &self,
         name: &str,
         content: &[u8],
-        mut private: OpenOptions,
+        mut open_options: OpenOptions,
     ) -> Result<(), JournalError> {
         let path = self.directory.join(name);
-        let beside = self.directory.join(format!(".{name}.new"));
-        let written = private
+        let temporary = self.directory.join(format!(".{name}.new"));
+        let written = open_options
             .write(true)
             .create(true)
             .truncate(true)
-            .open(&beside)
+            .open(&temporary)
             .and_then(|mut file| {
                 file.write_all(content)?;
                 file.sync_all()
             })
-            .and_then(|()| fs::rename(&beside, &path));
+            .and_then(|()| fs::rename(&temporary, &path));
         written.map_err(io_error(&path, "written"))
     }
 

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//! The events of a journal, which is stored as one JSON object per line.
+//!
+//! "Format 1" is the first journal format, which must remain readable.
 
 use diagnosis::model::MemberId;
 use jiff::Timestamp;
@@ -69,7 +72,7 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         member: Option<String>,
     },
-    /// What format 1 has instead of `Step` and `Done` in a recovery.
+    /// A step of a recovery in format 1, which used this instead of `Step` and `Done`.
     Recovery {
         step: StepId,
         done: bool,
@@ -88,6 +91,7 @@ pub enum Event {
         restart_policy: String,
         was_running: bool,
     },
+    /// The member's old data was renamed on its node.
     SetAside {
         from: String,
         to: String,
@@ -97,6 +101,7 @@ pub enum Event {
         from: String,
         to: String,
     },
+    /// The new member was added to the member list.
     Added {
         id: MemberId,
         learner: bool,
@@ -119,6 +124,7 @@ impl Event {
     }
 }
 
+/// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {

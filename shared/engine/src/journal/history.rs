@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Reconstructs the state of runs from the events in their journals.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,9 +16,10 @@ use super::directory::{JOURNAL, JournalError, read_json};
 use super::event::{Entry, Event, Outcome};
 use crate::{Choices, Kind, StepId};
 
-/// What the journal says about one run. `history` and `status` print this as JSON.
+/// The state of one execution of an operation. `history` and `status` print this as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Run {
+    /// The run id, which is also the name of its directory.
     pub run: String,
     pub operation: Kind,
     pub folder: PathBuf,
@@ -27,11 +29,12 @@ pub struct Run {
     pub named: String,
     /// The cluster id in hexadecimal.
     pub cluster: String,
-    /// The entry to remove, if there was one.
+    /// The member that the run acts on, if any. In a replacement or removal, this is the one to
+    /// remove.
     pub old_id: Option<MemberId>,
     /// Where the member's process runs.
     pub place: String,
-    /// The timestamp in the names of what is set aside.
+    /// The timestamp in the names that old data gets when it is set aside.
     pub stamp: String,
     /// `user@machine`.
     pub who: String,
@@ -52,6 +55,7 @@ pub struct Run {
     pub aside_dir: Option<String>,
     /// The original and the current path of everything that was set aside.
     pub set_aside: Vec<(String, String)>,
+    /// The id of the member that this run added.
     pub added: Option<MemberId>,
     /// The restart policy that the member had before the run.
     pub restart_policy: Option<String>,
@@ -93,6 +97,7 @@ impl Run {
         run.begun_at.map(|_| run)
     }
 
+    /// Updates the state with the next entry of the journal.
     pub(crate) fn apply(&mut self, entry: &Entry) {
         self.last_at = Some(entry.at);
         match entry.event.clone() {
@@ -112,13 +117,13 @@ impl Run {
                 furthest,
                 choices,
             } => {
-                let format_1 = match member == Self::ALL_MEMBERS {
+                let inferred_operation = match member == Self::ALL_MEMBERS {
                     true => Kind::Recover,
                     false => Kind::Node,
                 };
                 self.tokens.push(token);
                 *self = Self {
-                    operation: operation.unwrap_or(format_1),
+                    operation: operation.unwrap_or(inferred_operation),
                     begun_at: Some(entry.at),
                     choices: *choices.unwrap_or_default(),
                     run,
@@ -167,8 +172,8 @@ impl Run {
             Event::Copied { from, to } => {
                 self.set_aside
                     .iter_mut()
-                    .filter(|(_, now)| *now == from)
-                    .for_each(|(_, now)| now.clone_from(&to));
+                    .filter(|(_, current_path)| *current_path == from)
+                    .for_each(|(_, current_path)| current_path.clone_from(&to));
                 let mut seen = BTreeSet::new();
                 self.set_aside.retain(|pair| seen.insert(pair.clone()));
             }
@@ -188,7 +193,7 @@ impl Run {
     /// Whether the run is unfinished, and `name` is its id or a name of its member.
     pub fn is_called(&self, name: &str) -> bool {
         let names = [&self.member, &self.named, &self.run];
-        self.is_unfinished() && names.iter().any(|own| *own == name)
+        self.is_unfinished() && names.iter().any(|known| *known == name)
     }
 
     pub fn is_unfinished(&self) -> bool {
@@ -204,7 +209,7 @@ impl Run {
         }
     }
 
-    /// Reads a record that was stored with [`Journal::keep_json`](super::Journal::keep_json).
+    /// Reads a record that was stored with [`Journal::save_json`](super::Journal::save_json).
     pub fn read_json<T: serde::de::DeserializeOwned>(&self, name: &str) -> Result<T, JournalError> {
         read_json(&self.folder.join(name))
     }
@@ -244,12 +249,12 @@ pub fn load_all(runs: &Path) -> Result<Vec<Run>, JournalError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(unreadable(error)),
     };
-    let mut found = Vec::new();
+    let mut loaded = Vec::new();
     for directory in directories {
-        found.extend(Run::load(&directory.map_err(unreadable)?.path()));
+        loaded.extend(Run::load(&directory.map_err(unreadable)?.path()));
     }
-    found.sort_by_key(|run| std::cmp::Reverse(run.begun_at));
-    Ok(found)
+    loaded.sort_by_key(|run| std::cmp::Reverse(run.begun_at));
+    Ok(loaded)
 }
 
 #[cfg(test)]
@@ -286,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_last_line_loses_only_itself() {
+    fn a_torn_last_line_is_skipped() {
         let runs = tempfile::tempdir().unwrap();
         let journal = Journal::open(runs.path(), "r").unwrap();
         journal.write(begun()).unwrap();
@@ -320,7 +325,7 @@ mod tests {
 
     /// Otherwise data that the other machine has set aside would count as untouched.
     #[test]
-    fn how_far_another_machine_may_have_got_outlives_the_process_that_took_it_over() {
+    fn the_furthest_step_is_kept_after_a_takeover() {
         let read = |events: &[Event]| {
             let runs = tempfile::tempdir().unwrap();
             let journal = Journal::open(runs.path(), "r").unwrap();
@@ -342,7 +347,7 @@ mod tests {
         assert_eq!(read(&again), Some(StepId::Verify));
     }
 
-    /// What is known of the first member must not be taken for the second one's.
+    /// The progress of the first replacement must not count for the replacement of its new member.
     #[test]
     fn a_run_that_begins_again_keeps_only_what_was_set_aside() {
         let runs = tempfile::tempdir().unwrap();
@@ -386,7 +391,7 @@ mod tests {
 
     /// The step was interrupted after the copy, and then repeated.
     #[test]
-    fn what_was_copied_away_is_where_its_copy_is() {
+    fn a_copy_updates_the_path_of_set_aside_data() {
         let (member, beside, copy) = ("/d/member", "/d/member.before-1", "/mnt/b/1/member");
         let set_aside = || Event::SetAside {
             from: member.to_owned(),
@@ -407,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn only_its_owner_can_read_it_and_only_one_process_write_it() {
+    fn a_journal_is_private_and_has_one_writer() {
         use std::os::unix::fs::PermissionsExt as _;
         let runs = tempfile::tempdir().unwrap();
         let journal = Journal::open(runs.path(), "r").unwrap();
@@ -421,11 +426,11 @@ mod tests {
         assert!(is_in_use(runs.path(), "r").unwrap());
         assert!(!is_in_use(runs.path(), "another").unwrap());
         drop(journal);
-        // A program that another test starts has the lock, too, until it runs.
-        let mut looks = (0..200).map(|_| {
+        // A child that another test forks inherits the lock until it calls exec.
+        let mut probes = (0..200).map(|_| {
             std::thread::sleep(std::time::Duration::from_millis(10));
             is_in_use(runs.path(), "r").unwrap()
         });
-        assert!(looks.any(|at_work| !at_work));
+        assert!(probes.any(|in_use| !in_use));
     }
 }

@@ -43,7 +43,7 @@ impl Step<Defrag> for Analyze {
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         let context = &defrag.context;
         let report = tokio::select! {
-            report = read(defrag) => report,
+            report = read_usage(defrag) => report,
             stopped = context.until_stopped() => return Err(stopped.into()),
         };
         match report {
@@ -62,7 +62,8 @@ impl Step<Defrag> for Analyze {
     }
 }
 
-async fn read(defrag: &Defrag) -> Result<usage::Report, ShownError> {
+/// Analyzes the run's snapshot or, if there is none, the live cluster.
+async fn read_usage(defrag: &Defrag) -> Result<usage::Report, ShownError> {
     let Some(path) = defrag.context.run().snapshot else {
         let settings = defrag.context.cluster.settings().clone();
         let read = cluster::top::read_cluster(settings, Duration::ZERO, &|_| {});
@@ -71,12 +72,12 @@ async fn read(defrag: &Defrag) -> Result<usage::Report, ShownError> {
             .map_err(|_| ShownError::failed("reading the keys took more than a minute"))?;
     };
     // In a resumed run, the snapshot is older than the members' new quota.
-    let old = defrag.quota.changes.iter().map(|it| it.old_bytes);
+    let old_quotas = defrag.quota.changes.iter().map(|change| change.old_bytes);
     let quota = defrag
         .view()
         .voters()
         .filter_map(MemberView::quota_bytes)
-        .chain(old)
+        .chain(old_quotas)
         .min();
     let report = tokio::task::spawn_blocking(move || usage::read_file(&path, quota)).await;
     report.map_err(|error| ShownError::failed(format!("the analysis was aborted: {error}")))?

@@ -34,26 +34,27 @@ pub struct Defrag {
     pub(super) not_compared: Option<String>,
     /// The voters when this process began, if a quorum confirmed them.
     voters: Vec<(MemberId, String)>,
-    /// What filled the database before the compaction.
+    /// The analysis of the database's contents before the compaction.
     pub(super) contents: Option<Contents>,
     pub(super) quota: QuotaRecord,
-    /// What the plan found on the nodes whose quota is raised.
+    /// The quota changes that were checked on the nodes for the plan.
     pub(super) checked: Vec<CheckedChange>,
     pub(super) quota_refusals: Vec<Refusal>,
-    /// Whether an earlier process got as far as the restarts, and the member that it did not finish.
+    /// Whether an earlier process of this run has begun to restart members with the new quota.
     is_raising: bool,
+    /// The member whose restart an earlier process did not finish.
     interrupted: Option<Voter>,
+    /// The other run that holds the lock in etcd, if any.
     foreign_lock: Option<LockHolder>,
     snapshot_stamp: String,
 }
 
+/// A member to defragment, as measured when this process began.
 #[derive(Clone)]
 pub(super) struct Member {
     pub id: MemberId,
     pub name: String,
-    /// The size of its database when this process began.
     pub bytes: u64,
-    /// Its disk space when this process began.
     pub space: Space,
 }
 
@@ -135,7 +136,7 @@ impl Defrag {
             voters: view
                 .voters()
                 .filter(|_| observation.has_current_list())
-                .map(|it| (it.id(), it.label().to_owned()))
+                .map(|voter| (voter.id(), voter.label().to_owned()))
                 .collect(),
             contents: None,
             checked: Vec::new(),
@@ -184,9 +185,9 @@ impl Defrag {
 
     /// Whether the member gets a larger quota, and a defragmentation would not be worth its pause.
     pub(super) fn only_needs_quota(&self, id: MemberId) -> bool {
-        self.quota.members.iter().any(|it| it.id == id)
+        self.quota.members.iter().any(|voter| voter.id == id)
             && self.contents.as_ref().and_then(Contents::live_share) > Some(0.9)
-            && self.view().member(id).is_some_and(|it| !it.may_shrink())
+            && self.view().member(id).is_some_and(|member| !member.may_shrink())
     }
 
     /// Whether requests use the pods' etcdctl, which can neither hold the lock nor send a snapshot.
@@ -198,10 +199,10 @@ impl Defrag {
     pub(super) async fn recheck_space(&self, members: &[Member]) -> Result<(), Failure> {
         let view = self.view();
         let refusals = join_all(members.iter().map(async |member| {
-            let now = view.member(member.id)?;
-            let space = Space::measure(&self.context, &self.observation, now).await;
+            let current = view.member(member.id)?;
+            let space = Space::measure(&self.context, &self.observation, current).await;
             let unreadable = space.unreadable_since(member.space, &member.name);
-            unreadable.or_else(|| space.refusal(now, self.pending_snapshot_bytes()))
+            unreadable.or_else(|| space.refusal(current, self.pending_snapshot_bytes()))
         }));
         let refusals = refusals.await.into_iter().flatten().collect();
         Failure::unless_overridden(self.context.options.mark_overridden(refusals))
@@ -290,7 +291,7 @@ impl Operation for Defrag {
             if self
                 .interrupted
                 .as_ref()
-                .is_none_or(|it| it.id != member.id)
+                .is_none_or(|voter| voter.id != member.id)
             {
                 steps.push(Box::new(RaiseQuota(member.clone())));
             }
@@ -315,7 +316,7 @@ impl Operation for Defrag {
         let view = self.view();
         let is_needed = self.quota.changes.iter().any(|change| {
             let member = view.member(change.member.id);
-            member.is_some_and(|it| it.database_bytes() >= change.old_bytes)
+            member.is_some_and(|member| member.database_bytes() >= change.old_bytes)
         });
         let sentence = "etcd accepts writes, and the previous quota would raise the NOSPACE alarm";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the run instead.");
@@ -361,21 +362,21 @@ impl OnCluster for Defrag {
         if let Some(member) = self.quota.restarting() {
             return Vec::from_iter(view.restart_blocker(member.id));
         }
-        let mut found = view.defrag_blockers();
-        found.extend(self.quota_refusals.clone());
+        let mut blockers = view.defrag_blockers();
+        blockers.extend(self.quota_refusals.clone());
         if !self.has_work() {
             // The other blockers mean that the sizes behind the empty plan are unknown or too large.
-            found.retain(|refusal| refusal.id != RefusalId::DefragDefect);
-            return found;
+            blockers.retain(|refusal| refusal.id != RefusalId::DefragDefect);
+            return blockers;
         }
         if self.uses_etcdctl() {
-            found.extend(view.defrag_without_snapshot());
+            blockers.extend(view.defrag_without_snapshot());
         }
-        found.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
+        blockers.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
         let snapshot = self.pending_snapshot_bytes();
-        let no_room = |it: &Member| it.space.refusal(view.member(it.id)?, snapshot);
-        found.extend(self.members.iter().filter_map(no_room));
-        self.context.options.mark_overridden(found)
+        let no_room = |member: &Member| member.space.refusal(view.member(member.id)?, snapshot);
+        blockers.extend(self.members.iter().filter_map(no_room));
+        self.context.options.mark_overridden(blockers)
     }
 
     /// Takes the local lock, because a run that began during an alarm holds no key in etcd.

@@ -44,7 +44,7 @@ impl Step<Defrag> for RaiseQuota {
 
     fn is_done(&self, defrag: &Defrag) -> bool {
         let id = self.0.id;
-        defrag.quota.restarting().is_none_or(|it| it.id != id)
+        defrag.quota.restarting().is_none_or(|voter| voter.id != id)
             && (defrag.running_quota(id) == Some(defrag.quota.bytes) || defrag.was_removed(id))
     }
 
@@ -52,10 +52,10 @@ impl Step<Defrag> for RaiseQuota {
         let mut changes = defrag
             .checked
             .iter()
-            .map(|it| &it.change)
+            .map(|checked| &checked.change)
             .chain(&defrag.quota.changes);
-        let change = changes.find(|it| it.member.id == self.0.id);
-        let place = change.map_or_else(String::new, |it| format!(" in {}", it.change.place()));
+        let change = changes.find(|change| change.member.id == self.0.id);
+        let place = change.map_or_else(String::new, |planned| format!(" in {}", planned.change.place()));
         let (name, quota) = (&self.0.target.name, size(defrag.quota.bytes));
         StepText::new(
             format!(
@@ -83,7 +83,7 @@ impl Step<Defrag> for RaiseQuota {
         defrag.hand_over(self.0.id).await?;
         defrag.recheck().await?;
         defrag.context.may_change().await?;
-        defrag.quota.changes.retain(|it| it.member.id != self.0.id);
+        defrag.quota.changes.retain(|change| change.member.id != self.0.id);
         defrag.quota.changes.push(checked.change.clone());
         defrag
             .restart(&node, &checked.change, Direction::Apply)
@@ -97,7 +97,7 @@ impl Defrag {
     fn running_quota(&self, id: MemberId) -> Option<u64> {
         let view = self.view();
         view.member(id)
-            .filter(|it| it.health.is_healthy() && !view.is_behind(it))?
+            .filter(|member| member.health.is_healthy() && !view.is_behind(member))?
             .reported_quota()
     }
 
@@ -172,10 +172,10 @@ impl Defrag {
         self.quota.save(&self.context)?;
         match node.manager.change_quota(&change.change, direction).await {
             // The operator has finished this member by hand.
-            Err(node::NodeError::Refused(it))
-                if seems_done && it.id == RefusalId::CannotRaiseQuota => {}
+            Err(node::NodeError::Refused(refusal))
+                if seems_done && refusal.id == RefusalId::CannotRaiseQuota => {}
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
-            other => other.map_err(|error| self.failed_restart(error.shown()))?,
+            other => other.map_err(|error| self.restart_failure(error.shown()))?,
         }
         // The kubelet may still act on a manifest that an interrupted process wrote.
         let delay = if seems_done && is_pod {
@@ -196,6 +196,7 @@ impl Defrag {
         Ok(())
     }
 
+    /// Waits for at least `delay`, and until the voter is healthy with a quota of `bytes`.
     async fn wait_for_quota(
         &mut self,
         node: &ReachedNode,
@@ -203,7 +204,7 @@ impl Defrag {
         bytes: u64,
         delay: Duration,
     ) -> Result<(), Failure> {
-        let (began, mut asked) = (Instant::now(), Instant::now());
+        let (began, mut node_checked_at) = (Instant::now(), Instant::now());
         let cause = loop {
             self.observe(false).await?;
             self.check_voters_remain()?;
@@ -215,13 +216,13 @@ impl Defrag {
                 _ if began.elapsed() > self.context.options.wait() + delay => {
                     break "the time of `--wait` has passed".to_owned();
                 }
-                None if asked.elapsed() > NODE_INTERVAL => {
-                    asked = Instant::now();
-                    if let Ok(seen) = node.manager.observe().await
-                        && (seen.runtime == RuntimeState::CrashLooping
-                            || (seen.runtime == RuntimeState::Stopped && !seen.restarts_by_itself))
+                None if node_checked_at.elapsed() > NODE_INTERVAL => {
+                    node_checked_at = Instant::now();
+                    if let Ok(node_view) = node.manager.observe().await
+                        && (node_view.runtime == RuntimeState::CrashLooping
+                            || (node_view.runtime == RuntimeState::Stopped && !node_view.restarts_by_itself))
                     {
-                        break seen.exit_log_line.unwrap_or(seen.runtime_text);
+                        break node_view.exit_log_line.unwrap_or(node_view.runtime_text);
                     }
                 }
                 _ => {}
@@ -233,10 +234,10 @@ impl Defrag {
             voter.target.name,
             size(bytes)
         ));
-        Err(self.failed_restart(error.caused_by(cause)))
+        Err(self.restart_failure(error.caused_by(cause)))
     }
 
-    fn failed_restart(&self, error: ShownError) -> Failure {
+    fn restart_failure(&self, error: ShownError) -> Failure {
         let health = self.context.options.health_command();
         error
             .hinted(format!(

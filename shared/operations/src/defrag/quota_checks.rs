@@ -15,6 +15,7 @@ use super::quota_record::{Change, Voter};
 use crate::member::refusals::certificate;
 use crate::nodes::{self, ReachedNode};
 
+/// These obstacles only prevent moving the data, which a quota change does not do.
 const DATA_MOVE_OBSTACLES: [RefusalId; 2] = [RefusalId::DataSymlink, RefusalId::DataMountPoint];
 /// With these, the operator can still change the setting and restart the member.
 const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
@@ -25,7 +26,7 @@ const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
     RefusalId::ReferringContainers,
 ];
 
-/// A change that is possible, unless the node has too little room.
+/// A planned quota change, with the disk space and memory that its node has available.
 pub(super) struct CheckedChange {
     pub change: Change,
     pub room: Room,
@@ -39,13 +40,13 @@ impl Defrag {
                 .ok()?
                 .process
         };
-        let listed = self
+        let listed_process = self
             .view()
             .member(voter.id)
-            .and_then(|it| it.seen.process.clone());
+            .and_then(|member| member.seen.process.clone());
         let located = Located {
             target: voter.target.clone(),
-            process: listed.or_else(by_name),
+            process: listed_process.or_else(by_name),
         };
         let request = nodes::request(&self.context, &self.observation, &located);
         if let Some(node) = nodes::reach(&self.context, &request, false).await? {
@@ -53,7 +54,7 @@ impl Defrag {
         }
         let name = &voter.target.name;
         if located.process.is_some() {
-            return self.cannot_raise(&format!(
+            return self.refuse_quota_change(&format!(
                 "{name} runs neither in Docker, nor as a static pod, nor as a systemd service"
             ));
         }
@@ -66,7 +67,7 @@ impl Defrag {
         )
     }
 
-    fn cannot_raise<T>(&self, why: &str) -> Result<T, Failure> {
+    fn refuse_quota_change<T>(&self, why: &str) -> Result<T, Failure> {
         refuse(self.view().cannot_raise_quota(self.quota.bytes, why))
     }
 
@@ -77,34 +78,34 @@ impl Defrag {
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
         node.manager.clear_cache();
-        let seen = node.manager.observe().await?;
-        seen.lock
+        let node_view = node.manager.observe().await?;
+        node_view.lock
             .as_ref()
             .map(LockHolder::refusal)
             .map_or(Ok(()), refuse)?;
         let cluster = self.context.run().cluster;
-        let has_own_data = seen
+        let has_own_data = node_view
             .data
             .identity
-            .is_some_and(|it| it.member == voter.id && it.cluster.to_string() == cluster);
-        let hazard = if seen.settings.is_true("force-new-cluster") {
+            .is_some_and(|identity| identity.member == voter.id && identity.cluster.to_string() == cluster);
+        let hazard = if node_view.settings.is_true("force-new-cluster") {
             "it has `force-new-cluster`, so it would remove all other members".to_owned()
-        } else if seen.data.in_container_layer {
+        } else if node_view.data.in_container_layer {
             "its data is not on a volume, so a new container would not have it".to_owned()
         } else if has_own_data {
-            return Ok(seen);
-        } else if let Some(obstacle) = seen.obstacles.first() {
+            return Ok(node_view);
+        } else if let Some(obstacle) = node_view.obstacles.first() {
             obstacle.sentence.replace(" cannot be replaced safely", "")
         } else {
             format!(
                 "its write-ahead log was not found in \"{}\"",
-                seen.data.data_dir
+                node_view.data.data_dir
             )
         };
-        self.unsafe_restart(voter, &hazard)
+        self.refuse_unsafe_restart(voter, &hazard)
     }
 
-    fn unsafe_restart<T>(&self, voter: &Voter, why: &str) -> Result<T, Failure> {
+    fn refuse_unsafe_restart<T>(&self, voter: &Voter, why: &str) -> Result<T, Failure> {
         let sentence = format!("{} cannot be restarted safely: {why}", voter.target.name);
         let refusal = Refusal::new(
             RefusalId::CannotRaiseQuota,
@@ -120,49 +121,49 @@ impl Defrag {
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<CheckedChange, Failure> {
-        let (seen, view) = (self.check_start(voter, node).await?, self.view());
+        let (node_view, view) = (self.check_start(voter, node).await?, self.view());
         let member = view.member(voter.id);
         // Established connections outlive a certificate.
-        let mut certificates = seen.data.certificates.iter();
+        let mut certificates = node_view.data.certificates.iter();
         if let Some(fault) =
-            certificates.find_map(|own| certificate::fault(own, &voter.target, view.now()))
+            certificates.find_map(|own_certificate| certificate::fault(own_certificate, &voter.target, view.now()))
         {
-            return self.unsafe_restart(voter, &fault);
+            return self.refuse_unsafe_restart(voter, &fault);
         }
         let versions = member
-            .and_then(|it| it.seen.version())
-            .zip(seen.etcd_version);
+            .and_then(|member| member.seen.version())
+            .zip(node_view.etcd_version);
         if let Some((running, installed)) =
             versions.filter(|(a, b)| a.minor_pair() != b.minor_pair())
         {
-            return self.unsafe_restart(
+            return self.refuse_unsafe_restart(
                 voter,
                 &format!("it runs etcd {running}, but would start with {installed}"),
             );
         }
-        let obstacles = seen
+        let obstacles = node_view
             .obstacles
             .iter()
-            .filter(|it| !DATA_MOVE_OBSTACLES.contains(&it.refusal));
+            .filter(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
         if let Some(obstacle) =
-            obstacles.min_by_key(|it| MANUAL_CHANGE_OBSTACLES.contains(&it.refusal))
+            obstacles.min_by_key(|obstacle| MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal))
         {
             let why = obstacle.sentence.replace(" cannot be replaced safely", "");
             return match MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal) {
-                true => self.cannot_raise(&why),
-                false => self.unsafe_restart(voter, &why),
+                true => self.refuse_quota_change(&why),
+                false => self.refuse_unsafe_restart(voter, &why),
             };
         }
         let running = member.and_then(MemberView::reported_quota);
-        let Some(old_bytes) = running.filter(|_| running == configured(&seen.settings)) else {
-            return self.cannot_raise(&format!(
+        let Some(old_bytes) = running.filter(|_| running == configured(&node_view.settings)) else {
+            return self.refuse_quota_change(&format!(
                 "{} does not run with the quota in its settings",
-                seen.place
+                node_view.place
             ));
         };
         let plan = match node.manager.plan_quota(self.quota.bytes).await {
             Err(NodeError::Refused(refusal)) if refusal.id == RefusalId::CannotRaiseQuota => {
-                return self.cannot_raise(&refusal.sentence);
+                return self.refuse_quota_change(&refusal.sentence);
             }
             other => other?,
         };
@@ -173,7 +174,7 @@ impl Defrag {
                 change: plan.change,
             },
             room: Room {
-                disk_free_bytes: seen.data.free_bytes,
+                disk_free_bytes: node_view.data.free_bytes,
                 memory_available_bytes: available_memory(node).await,
                 memory_limit_bytes: plan.memory_limit_bytes,
             },
@@ -183,10 +184,10 @@ impl Defrag {
     pub(super) fn room_refusals(&self, checked: &CheckedChange) -> Vec<Refusal> {
         let view = self.view();
         let member = view.member(checked.change.member.id);
-        let found = member.map(|it| it.room_blockers(self.quota.bytes, checked.room));
+        let blockers = member.map(|member| member.room_blockers(self.quota.bytes, checked.room));
         self.context
             .options
-            .mark_overridden(found.unwrap_or_default())
+            .mark_overridden(blockers.unwrap_or_default())
     }
 
     /// Checks all nodes for the plan, so that no member is restarted if another one cannot be.

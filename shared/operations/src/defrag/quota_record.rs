@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! `quota.json`, the file beside the journal from which a quota change is resumed or rolled back.
 
 //! What a run that raises the quota stores beside its journal.
 
@@ -17,6 +18,7 @@ const FILE: &str = "quota.json";
 /// The progress of a quota change. It is empty in a run without `--quota`.
 #[derive(Default, Serialize, Deserialize)]
 pub struct QuotaRecord {
+    /// The new quota, or 0 if the run does not change it.
     pub bytes: u64,
     /// The members that had another quota, in the order of their restarts.
     pub(super) members: Vec<Voter>,
@@ -32,6 +34,7 @@ pub(super) struct Voter {
     pub target: Target,
 }
 
+/// The edit of one member's settings, with the quota that it had before.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Change {
     pub member: Voter,
@@ -56,7 +59,7 @@ impl QuotaRecord {
         wanted: Option<u64>,
     ) -> Result<Self, ShownError> {
         let bytes = wanted.unwrap_or(0);
-        match Some(Self::of(&context.run())?).filter(|it| !it.changes.is_empty()) {
+        match Some(Self::of(&context.run())?).filter(|record| !record.changes.is_empty()) {
             Some(stored) if stored.bytes == bytes => Ok(stored),
             Some(stored) => Err(ShownError::refused(format!(
                 "an unfinished run is raising the quota to {}",
@@ -71,12 +74,12 @@ impl QuotaRecord {
             None => {
                 let mut voters = Vec::from_iter(
                     view.voters()
-                        .filter(|it| it.reported_quota() != Some(bytes)),
+                        .filter(|voter| voter.reported_quota() != Some(bytes)),
                 );
-                voters.sort_by_key(|it| it.leader() == Some(it.id()));
-                let members = voters.iter().map(|it| Voter {
-                    id: it.id(),
-                    target: crate::nodes::located(it).target,
+                voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
+                let members = voters.iter().map(|voter| Voter {
+                    id: voter.id(),
+                    target: crate::nodes::located(voter).target,
                 });
                 Ok(Self {
                     bytes,
@@ -99,6 +102,6 @@ impl QuotaRecord {
         self.changes
             .last()
             .filter(|_| self.is_restarting)
-            .map(|it| &it.member)
+            .map(|change| &change.member)
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Builds the plan summary and the final report of a defragmentation.
 
 //! What the plan and the report say about a defragmentation.
 
@@ -21,8 +22,8 @@ impl Defrag {
     pub(super) fn describe_plan(&self) -> Summary {
         let (view, cluster) = (self.view(), self.context.run().cluster);
         let selected =
-            |member: &MemberView<'_>| self.members.iter().find(|it| it.id == member.id());
-        let gain = |member: &MemberView<'_>| {
+            |member: &MemberView<'_>| self.members.iter().find(|other| other.id == member.id());
+        let reclaimable_bytes = |member: &MemberView<'_>| {
             member
                 .database_bytes()
                 .saturating_sub(member.bytes_in_use())
@@ -34,19 +35,19 @@ impl Defrag {
                     .into();
             }
             // The gain and the pause depend on how much the compaction discards.
-            let (more, less) = if self.had_alarm {
+            let (gain_prefix, pause_prefix) = if self.had_alarm {
                 ("at least ", "up to")
             } else {
                 ("", "about")
             };
-            let restarts = self.quota.members.iter().any(|it| it.id == member.id());
+            let restarts = self.quota.members.iter().any(|voter| voter.id == member.id());
             let pause = selected(member)
-                .map(|_| format!("{less} {} s", member.expected_defrag_pause().as_secs()));
+                .map(|_| format!("{pause_prefix} {} s", member.expected_defrag_pause().as_secs()));
             vec![
                 member.label().to_owned(),
                 size(member.database_bytes()),
                 member.quota_bytes().map_or_else(|| "-".to_owned(), size),
-                format!("{more}{}", size(gain(member))),
+                format!("{gain_prefix}{}", size(reclaimable_bytes(member))),
                 pause.unwrap_or_else(|| if restarts { "a restart" } else { "skipped" }.to_owned()),
             ]
         };
@@ -58,9 +59,9 @@ impl Defrag {
                 "is_selected": selected(member).is_some(),
                 "size_bytes": known(member.database_bytes()),
                 "quota_bytes": member.quota_bytes(),
-                "expected_gain_bytes": known(gain(member)),
+                "expected_gain_bytes": known(reclaimable_bytes(member)),
                 "expected_pause_seconds": known(member.expected_defrag_pause().as_secs()),
-                "disk_free_bytes": selected(member).and_then(|it| it.space.free_bytes),
+                "disk_free_bytes": selected(member).and_then(|member| member.space.free_bytes),
             })
         };
         let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
@@ -85,7 +86,7 @@ impl Defrag {
                  `etcdutl defrag`."
             )),
             view.left_by_defrag().filter(|_| !self.has_work() && refusals.is_empty()),
-            selected_names(&|member| selected(member).is_some_and(|it| it.space.free_bytes.is_none())).map(|names| format!(
+            selected_names(&|member| selected(member).is_some_and(|member| member.space.free_bytes.is_none())).map(|names| format!(
                 "The free disk space of {names} was not checked, because that needs access to the node, \
                  as with `--ssh` or `--docker-host`. Each needs space for a second copy of its data."
             )),
@@ -163,7 +164,7 @@ impl Defrag {
         }
         report
             .facts
-            .extend(self.contents.iter().map(|it| ("before", it.text.clone())));
+            .extend(self.contents.iter().map(|contents| ("before", contents.text.clone())));
         if !self.quota.changes.is_empty() {
             self.describe_quota(&mut report);
         }
@@ -188,16 +189,16 @@ impl Defrag {
                 is_known.then(|| format!("Every voter already has a quota of {}.", size(bytes))),
             );
         }
-        let unread = self
+        let unknown_memory = self
             .checked
             .iter()
-            .filter(|it| it.room.memory_available_bytes.is_none());
-        let unread = labels(unread.filter_map(|it| view.member(it.change.member.id)));
-        let learners = labels(view.members.iter().filter(|it| it.seen.is_learner()));
+            .filter(|checked| checked.room.memory_available_bytes.is_none());
+        let unknown_memory = labels(unknown_memory.filter_map(|checked| view.member(checked.change.member.id)));
+        let learners = labels(view.members.iter().filter(|member| member.seen.is_learner()));
         let notes = [
             (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each pause or restart.".to_owned()),
             (bytes > SUGGESTED_MAX_BYTES).then(|| "etcd recommends at most 8 GiB. A larger database takes longer to start, to copy and to defragment.".to_owned()),
-            (!unread.is_empty()).then(|| format!("The available memory of {unread} could not be read.")),
+            (!unknown_memory.is_empty()).then(|| format!("The available memory of {unknown_memory} could not be read.")),
             (!learners.is_empty()).then(|| format!("The quota of a learner is not changed. Repeat this command after the promotion of {learners}.")),
         ];
         notes.into_iter().flatten().collect()
@@ -210,11 +211,11 @@ impl Defrag {
             .quota
             .members
             .iter()
-            .filter(|it| self.was_removed(it.id));
-        report.warnings.extend(gone.map(|it| {
+            .filter(|voter| self.was_removed(voter.id));
+        report.warnings.extend(gone.map(|voter| {
             format!(
                 "{} has left the cluster since the run began",
-                it.target.name
+                voter.target.name
             )
         }));
         if self
@@ -222,12 +223,12 @@ impl Defrag {
             .run()
             .done
             .iter()
-            .all(|it| it.0 != StepId::Defragment)
+            .all(|step| step.0 != StepId::Defragment)
         {
             report.facts.retain(|(label, _)| *label != "size");
         }
         report.subject = format!("the quota to {}", size(bytes));
-        let (mut permanent, mut cleanups, mut has_drop_in) =
+        let (mut persistence_advice, mut cleanups, mut has_drop_in) =
             (view.permanent_quota(bytes), Vec::new(), false);
         for done in &self.quota.changes {
             let name = &done.member.target.name;
@@ -242,7 +243,7 @@ impl Defrag {
             }
         }
         if has_drop_in {
-            permanent += " Remove the new drop-in when you do, because etcd does not start if both a flag and a variable set the quota.";
+            persistence_advice += " Remove the new drop-in when you do, because etcd does not start if both a flag and a variable set the quota.";
         }
         let paragraph = |text: &str, commands: &[String]| {
             commands
@@ -250,7 +251,7 @@ impl Defrag {
                 .fold(text.to_owned(), |text, it| format!("{text}\n  $ {it}"))
         };
         let next = view.after_raising_quota(self.contents.as_ref());
-        report.next = vec![permanent, paragraph(&next.text, &next.commands)];
+        report.next = vec![persistence_advice, paragraph(&next.text, &next.commands)];
         if !cleanups.is_empty() {
             report.next.push(paragraph(
                 "The old containers are stopped. Do not start them. To remove them:",

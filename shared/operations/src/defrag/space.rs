@@ -23,7 +23,7 @@ pub(super) struct Space {
     /// The free space on the member's disk, if it could be read.
     pub free_bytes: Option<u64>,
     /// The free space in the snapshot directory, if that may be on the member's disk.
-    shared_bytes: Option<u64>,
+    shared_free_bytes: Option<u64>,
 }
 
 impl Space {
@@ -44,19 +44,19 @@ impl Space {
             None => free_for_process(context, member).await,
             known => known,
         };
-        let shared_bytes = before.zip(local_free_bytes()).and_then(|(before, after)| {
+        let shared_free_bytes = before.zip(local_free_bytes()).and_then(|(before, after)| {
             // Paths and device numbers cannot be compared across ssh and containers.
-            let same = before.min(after).saturating_sub(DRIFT_BYTES)
+            let same_disk_range = before.min(after).saturating_sub(DRIFT_BYTES)
                 ..before.max(after).saturating_add(DRIFT_BYTES);
             let is_shared = match free_bytes {
-                Some(free) => same.contains(&free),
+                Some(free) => same_disk_range.contains(&free),
                 None => observation.access.via == Via::Endpoints && has_local_address(member),
             };
             is_shared.then_some(after)
         });
         Self {
             free_bytes,
-            shared_bytes,
+            shared_free_bytes,
         }
     }
 
@@ -74,7 +74,7 @@ impl Space {
                 "Free up space on that disk. During an alarm, the compaction may leave much less to copy.",
             ));
         }
-        let (free, snapshot) = self.shared_bytes.zip(snapshot_bytes)?;
+        let (free, snapshot) = self.shared_free_bytes.zip(snapshot_bytes)?;
         let sentence = format!(
             "the snapshot directory may be on the disk of {name}. It has {} free, but the snapshot \
              takes {}, and a copy of the data needs up to {}",
@@ -113,10 +113,10 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
     let process = member.seen.process.as_ref()?;
     let machine = context.cluster.settings().nodes.machine(&process.seen_on)?;
     let servers = running_servers(machine.as_ref()).await.ok()?;
-    let server = servers.iter().find(|it| {
+    let server = servers.iter().find(|server| {
         ["name", "data-dir"]
             .iter()
-            .all(|flag| it.config.get(flag) == process.config.get(flag))
+            .all(|flag| server.config.get(flag) == process.config.get(flag))
     })?;
     let path = node::Places::of(&server.config, "cwd").data_dir;
     let root = if path.starts_with('/') { "root" } else { "" };
@@ -139,5 +139,5 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
 fn has_local_address(member: &MemberView<'_>) -> bool {
     let is_local = |address: IpAddr| UdpSocket::bind((address, 0)).is_ok();
     Endpoint::parse(member.endpoint(), true)
-        .is_ok_and(|it| it.host == "localhost" || it.host.parse().is_ok_and(is_local))
+        .is_ok_and(|url| url.host == "localhost" || url.host.parse().is_ok_and(is_local))
 }

@@ -53,8 +53,8 @@ impl Step<Defrag> for Compact {
             .revision()
             .ok_or_else(|| defrag.context.no_survivor())?;
         for member in view.voters() {
-            let calls = MaintenanceClient::to(&defrag.context, member.endpoint()).await?;
-            calls.compact(revision).await?;
+            let client = MaintenanceClient::to(&defrag.context, member.endpoint()).await?;
+            client.compact(revision).await?;
         }
         defrag.observe(false).await
     }
@@ -81,8 +81,8 @@ impl Step<Defrag> for Transfer {
         let view = defrag.view();
         let leader = self.0.from.and_then(|id| view.member(id));
         if let Some((leader, successor)) = leader.zip(self.0.successor(defrag)) {
-            let calls = MaintenanceClient::to(&defrag.context, leader.endpoint()).await?;
-            if let Err(error) = calls.move_leader(successor.id()).await {
+            let client = MaintenanceClient::to(&defrag.context, leader.endpoint()).await?;
+            if let Err(error) = client.move_leader(successor.id()).await {
                 defrag.context.warn(&format!(
                     "the leader could not be moved, so requests may wait during its pause: {}",
                     error.message()
@@ -141,7 +141,7 @@ impl Step<Defrag> for Defragment {
         let member = view
             .member(*id)
             .ok_or_else(|| Failure::failed(format!("{name} is no longer a member")))?;
-        let calls = MaintenanceClient::to(context, member.endpoint()).await?;
+        let client = MaintenanceClient::to(context, member.endpoint()).await?;
         // The member continues after a client's timeout, so an error must never lead to the next one.
         let failed = |error: ShownError| {
             ShownError::failed(format!("the defragmentation of {name} did not finish"))
@@ -152,7 +152,7 @@ impl Step<Defrag> for Defragment {
                 ))
         };
         let progress = context.progress("rewriting the database", None);
-        calls.defragment().await.map_err(failed)?;
+        client.defragment().await.map_err(failed)?;
         drop(progress);
         let (_progress, began) = (
             context.progress("waiting for the member to catch up", None),
@@ -204,8 +204,8 @@ impl Step<Defrag> for Disarm {
             .into_iter()
             .filter(|alarm| alarm.kind == AlarmKind::NoSpace)
         {
-            let calls = MaintenanceClient::to(context, context.survivor_endpoint()?).await?;
-            calls.disarm(alarm).await?;
+            let client = MaintenanceClient::to(context, context.survivor_endpoint()?).await?;
+            client.disarm(alarm).await?;
             context.write(Event::Disarmed {
                 id: alarm.member_id,
             })?;
@@ -215,10 +215,10 @@ impl Step<Defrag> for Disarm {
 }
 
 fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
-    let (only, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
+    let (selected_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
     defrag
         .view()
-        .over_quota(only, contents)
+        .over_quota(selected_member, contents)
         .map_or(Ok(()), refuse)
 }
 
@@ -286,7 +286,7 @@ impl Step<Defrag> for Verify {
             .view
             .defrag_blockers()
             .into_iter()
-            .find(|it| ![RefusalId::DefragDefect, RefusalId::AnotherReplace].contains(&it.id))
+            .find(|blocker| ![RefusalId::DefragDefect, RefusalId::AnotherReplace].contains(&blocker.id))
         {
             Some(blocker) => Some(blocker.sentence),
             None if hashes.differs() => Some(format!(

@@ -34,22 +34,22 @@ impl ReplacementState {
         let Some(identity) = identity.filter(|_| self.unfinished_run.is_none()) else {
             return;
         };
-        let located = Located {
+        let resolved = Located {
             target: self.target.clone(),
             process: None,
         };
         if may_differ || Some(identity.cluster) != self.observation.cluster_id {
-            let data = other_data(context, &self.observation, &located, Rc::clone(node)).await;
-            let live = self
+            let data = other_data(context, &self.observation, &resolved, Rc::clone(node)).await;
+            let live_revision = self
                 .target_seen()
                 .and_then(|seen| Some(seen.header()?.revision));
             self.other_data = Some(OtherData {
-                has_answered_empty: live == Some(1),
+                has_answered_empty: live_revision == Some(1),
                 ..data.unwrap_or_default()
             });
             return;
         }
-        match unreplicated_writes(context, &self.observation, (&located, identity.member), Rc::clone(node)).await {
+        match unreplicated_writes(context, &self.observation, (&resolved, identity.member), Rc::clone(node)).await {
             Some(count) => self.unreplicated_writes = count,
             None => self.node.notes.push(
                 "Its log could not be compared with the cluster's. If `--force-new-cluster` removed this \

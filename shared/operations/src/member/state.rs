@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//!
+//! That member is the target, and its entry is its item in etcd's member list. The successor is the
+//! new member that a replacement adds on the same node.
 
 //! The observed state of a member that is being replaced or removed, and what follows from it.
 
@@ -33,7 +36,8 @@ pub struct ReplacementState {
     pub foreign_lock: Option<LockHolder>,
     /// How many writes only this member has, after `--force-new-cluster` removed it.
     pub unreplicated_writes: usize,
-    /// What its files showed before the run began, if it was stopped or they have another cluster id.
+    /// A summary of the target's files before the run began, if they may differ from the cluster's
+    /// data.
     pub(crate) other_data: Option<crate::member_files::forced::OtherData>,
     /// `None` until the run has begun.
     pub unfinished_run: Option<UnfinishedRun>,
@@ -126,7 +130,7 @@ impl ReplacementState {
         Candidate::new(self.view(), self.target.clone())
     }
 
-    /// Like [`Self::listing`], with what the node, the journal and the options add.
+    /// Like [`Self::base_candidate`], with what the node, the journal and the options add.
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
         let is_unlisted = self.node.data.identity.is_some_and(|identity| {
             // A member that was wiped and started alone usually gets another cluster id.
@@ -204,7 +208,7 @@ impl ReplacementState {
         self.listing().others().cloned().collect()
     }
 
-    /// The healthy voters among them.
+    /// The healthy voters other than the target.
     pub fn survivors(&self) -> Vec<MemberView<'_>> {
         self.listing().survivors().cloned().collect()
     }
@@ -287,7 +291,7 @@ impl ReplacementState {
         self.listing().etcdctl(arguments)
     }
 
-    /// Commands that reach the members as they were reached.
+    /// Returns the builder of manual commands, which use the same access as this observation.
     pub fn commands(&self) -> Commands<'_> {
         Commands(&self.observation)
     }
@@ -307,10 +311,10 @@ impl ReplacementState {
     /// Whether the process already has the new settings: `existing`, the current member list, and no
     /// forbidden flag.
     pub(crate) fn definition_is_new(&self) -> bool {
-        let parts = |text: &str| {
-            let mut parts: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
-            parts.sort();
-            parts
+        let sorted_peers = |text: &str| {
+            let mut sorted_peers: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
+            sorted_peers.sort();
+            sorted_peers
         };
         let settings = &self.node.settings;
         self.node.has_current_definition
@@ -319,7 +323,7 @@ impl ReplacementState {
             && (self.node.joins_itself
                 || settings
                     .get("initial-cluster")
-                    .is_some_and(|list| parts(list) == parts(&initial_cluster(&self.listing()))))
+                    .is_some_and(|list| sorted_peers(list) == sorted_peers(&initial_cluster(&self.listing()))))
     }
 
     /// Whether the new entry has been added, and the old data is gone.
@@ -351,14 +355,14 @@ impl ReplacementState {
 
 fn initial_cluster(candidate: &Candidate<'_>) -> String {
     let target = &candidate.target;
-    let own = candidate
+    let target_urls = candidate
         .entry()
         .map_or(&target.peer_urls, |e| &e.peer_urls);
     let others = candidate.others().filter_map(MemberView::listed);
     let mut members: Vec<_> = others
         .map(|entry| (&entry.name, &entry.peer_urls))
         .collect();
-    members.push((&target.name, own));
+    members.push((&target.name, target_urls));
     members.sort();
     let pairs = members
         .iter()

@@ -40,11 +40,11 @@ impl CopyDirectory {
             )
         };
         for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-            let is_ours = entry
+            let is_copy_directory = entry
                 .file_name()
                 .to_string_lossy()
                 .starts_with(COPIES_PREFIX);
-            if is_ours && matches!(lock(&entry.path(), false), Ok(Some(_))) {
+            if is_copy_directory && matches!(lock(&entry.path(), false), Ok(Some(_))) {
                 let _ = fs::remove_dir_all(entry.path());
             }
         }
@@ -64,7 +64,7 @@ impl Drop for CopyDirectory {
     }
 }
 
-/// A file on a node, by its path below `member/`.
+/// Maps each file's path below `member/` to its full path on the node and its metadata.
 pub(crate) type Listing = BTreeMap<String, (String, Metadata)>;
 
 /// One member's files and their check.
@@ -119,11 +119,11 @@ impl MemberFiles {
             return Ok(None);
         }
         match (workspace.inspect_member(&listing).await?)
-            .and_then(|it| check_against_listing(it, &listing))
+            .and_then(|summary| check_against_listing(summary, &listing))
         {
             Ok(summary) => {
                 (self.listing, self.summary) = (listing, Some(summary));
-                self.note_changes(workspace).await.map(|()| None)
+                self.detect_database_writes(workspace).await.map(|()| None)
             }
             Err(reason) => {
                 (self.is_copied, self.listing, self.summary) = (true, Listing::new(), None);
@@ -164,13 +164,13 @@ impl MemberFiles {
         for outdated in previous.keys().map(|name| self.directory.join(name)) {
             fs::remove_file(&outdated).map_err(local_error(&outdated))?;
         }
-        self.note_changes(workspace).await?;
+        self.detect_database_writes(workspace).await?;
         let (snap, wal) = (self.directory.join("snap"), self.directory.join("wal"));
         self.summary = Some(blocking(move || Ok(MemberSummary::read(&snap, &wal)?)).await?);
         Ok(())
     }
 
-    async fn note_changes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
+    async fn detect_database_writes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
         let now = workspace.metadata(&workspace.places.database()).await?;
         let listed = self.listing.get("snap/db");
         self.is_changing = listed.is_some_and(|file| Some(file.1) != now);
@@ -186,7 +186,7 @@ impl MemberFiles {
         self.summary.as_ref()?.log.as_ref()
     }
 
-    /// The member that its log belongs to.
+    /// The member id in the write-ahead log.
     pub fn log_owner(&self) -> Option<MemberId> {
         Some(MemberId(self.log()?.identity?.member_id))
     }
@@ -218,7 +218,7 @@ fn check_against_listing(
     }
 }
 
-/// How far a database has come, if it is sound.
+/// Returns the applied index and revision of a database that has passed its check.
 pub(crate) fn sound(summary: &DatabaseSummary) -> Option<Database> {
     let database = Database {
         applied_index: summary.identity.as_ref()?.consistent_index.unwrap_or(0),

@@ -14,17 +14,18 @@ use super::files::{CopyDirectory, MemberFiles, listed, read_history};
 use super::workspace::Workspace;
 use crate::nodes::{self, ReachedNode};
 
-/// What the files of a member show. The default is that they were not read.
+/// A summary of the files of a member whose data may differ from the cluster's. The default means
+/// that they were not read.
 #[derive(Clone, Debug, Default)]
 pub struct OtherData {
     pub members: Vec<ListedMember>,
     pub revision: Option<i64>,
     pub is_database_sound: bool,
-    /// Whether its log does not lead from an empty database to its data.
+    /// Whether the log lacks the history from an empty database, as it does after a restore.
     pub is_restored: bool,
     /// Whether hashes showed that the running cluster has all of its data.
     pub is_in_cluster: bool,
-    /// Whether it was running at the first revision. This is also known without the files.
+    /// Whether the member responded with revision 1. This is also known without the files.
     pub has_answered_empty: bool,
     /// The number of writes in its log.
     pub writes: Option<usize>,
@@ -33,14 +34,14 @@ pub struct OtherData {
 pub async fn other_data(
     context: &Context,
     observation: &Observation,
-    located: &Located,
+    resolved: &Located,
     manager: std::rc::Rc<dyn node::MemberManager>,
 ) -> Option<OtherData> {
-    let machine = nodes::request(context, observation, located).discovered_node();
+    let machine = nodes::request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
     let mut files = MemberFiles::default();
     files
-        .check_on_node(&workspace(&ReachedNode { manager, machine }).await?)
+        .check_on_node(&open_workspace(&ReachedNode { manager, machine }).await?)
         .await
         .ok()?;
     let identity = files
@@ -49,7 +50,7 @@ pub async fn other_data(
     Some(OtherData {
         members: identity
             .iter()
-            .flat_map(|it| &it.members)
+            .flat_map(|identity| &identity.members)
             .map(listed)
             .collect(),
         revision: files.database().and_then(|database| database.revision),
@@ -57,8 +58,8 @@ pub async fn other_data(
         is_restored: files
             .log()
             .and_then(|log| log.replay.as_ref())
-            .is_some_and(|it| !it.has_full_history),
-        is_in_cluster: ClusterView::new(observation).has_writes_of(&located.target),
+            .is_some_and(|replay| !replay.has_full_history),
+        is_in_cluster: ClusterView::new(observation).has_writes_of(&resolved.target),
         has_answered_empty: false,
         writes: files.log().filter(|log| log.ending.is_whole()).map(|log| {
             log.history
@@ -74,14 +75,14 @@ pub async fn other_data(
 pub async fn unreplicated_writes(
     context: &Context,
     observation: &Observation,
-    (located, id): (&Located, MemberId),
+    (resolved, id): (&Located, MemberId),
     own_node: std::rc::Rc<dyn node::MemberManager>,
 ) -> Option<usize> {
     let copies =
         CopyDirectory::create(&context.options.snapshot_dir(), &context.holder.token).ok()?;
-    let machine = nodes::request(context, observation, located).discovered_node();
+    let machine = nodes::request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
-    let own = read_log(
+    let target_log = read_log(
         context,
         ReachedNode {
             manager: own_node,
@@ -90,25 +91,25 @@ pub async fn unreplicated_writes(
         &copies,
     )
     .await?;
-    let mut lost = None;
+    let mut lost_writes = None;
     // Only the forced member is certain to have the removal in its log.
     for member in ClusterView::new(observation)
         .voters()
         .filter(|member| member.health.is_healthy())
     {
-        let located = nodes::located(member);
+        let resolved = nodes::located(member);
         if let Ok(Some(node)) = nodes::reach(
             context,
-            &nodes::request(context, observation, &located),
+            &nodes::request(context, observation, &resolved),
             false,
         )
         .await
             && let Some(log) = read_log(context, node, &copies).await
         {
-            lost = lost.max(Some(writes_lost_by_force(&own, &log, id)));
+            lost_writes = lost_writes.max(Some(writes_lost_by_force(&target_log, &log, id)));
         }
     }
-    lost
+    lost_writes
 }
 
 async fn read_log(
@@ -116,12 +117,12 @@ async fn read_log(
     node: ReachedNode,
     copies: &CopyDirectory,
 ) -> Option<WalHistory> {
-    read_history(context, &workspace(&node).await?, copies)
+    read_history(context, &open_workspace(&node).await?, copies)
         .await
         .ok()?
 }
 
-async fn workspace(node: &ReachedNode) -> Option<Workspace> {
+async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     let view = node.manager.observe().await.ok()?;
     let places = Places {
         data_dir: view.data.data_dir,

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Runs the inspector, an embedded program that checks a member's files on its node. It runs from
+//! memory and changes nothing.
 
 //! Runs the inspector, which checks files on their node. It runs from memory and changes nothing.
 
@@ -50,6 +52,7 @@ impl Workspace {
         Ok(result.and_then(|json| serde_json::from_slice(&json).map_err(|e| e.to_string())))
     }
 
+    /// Returns the inspector for the node's architecture, which an ELF header from the node shows.
     #[cfg(feature = "inspector")]
     async fn inspector_binary(&self) -> Option<Vec<u8>> {
         let header = (self.machine).read_range("/proc/self/exe", 0, inspector::HEADER_BYTES);

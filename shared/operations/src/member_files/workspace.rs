@@ -24,6 +24,7 @@ const PART_BYTES: u64 = 8 << 20;
 const COPY_BYTES: u64 = 128 << 20;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Access to one member's files on its node.
 pub(crate) struct Workspace {
     /// The node, or a container without a network that has the member's image and data.
     pub machine: Arc<dyn Machine>,
@@ -53,7 +54,7 @@ impl Workspace {
     }
 
     /// Returns `None` if the path does not exist.
-    async fn read<T>(
+    async fn read_if_exists<T>(
         &self,
         path: &str,
         call: impl Future<Output = io::Result<T>>,
@@ -66,12 +67,12 @@ impl Workspace {
     }
 
     pub async fn metadata(&self, path: &str) -> Result<Option<Metadata>, ShownError> {
-        self.read(path, self.machine.metadata(path)).await
+        self.read_if_exists(path, self.machine.metadata(path)).await
     }
 
     /// The regular files in a directory, which need not exist.
     pub async fn files(&self, directory: &str) -> Result<Vec<(String, Metadata)>, ShownError> {
-        let names = self.read(directory, self.machine.list(directory)).await?;
+        let names = self.read_if_exists(directory, self.machine.list(directory)).await?;
         let mut files = Vec::new();
         for name in names.unwrap_or_default() {
             let metadata = self.metadata(&format!("{directory}/{name}")).await?;
@@ -84,6 +85,7 @@ impl Workspace {
         Ok(files)
     }
 
+    /// Returns the latest modification time of the write-ahead log's segments.
     pub(crate) async fn log_modified(&self) -> Result<Option<Timestamp>, ShownError> {
         let files = self.files(&self.places.wal()).await?.into_iter();
         let segments = files.filter(|(name, _)| name.ends_with(".wal"));
@@ -91,7 +93,7 @@ impl Workspace {
     }
 
     /// Runs one command of the node helper and returns its standard output.
-    async fn output(&self, command: &[&str], input: &[u8]) -> io::Result<Vec<u8>> {
+    async fn helper_stdout(&self, command: &[&str], input: &[u8]) -> io::Result<Vec<u8>> {
         let output = in_time(self.machine.run_helper(command, input)).await?;
         if output.code == Some(0) {
             return Ok(output.stdout);
@@ -106,7 +108,7 @@ impl Workspace {
     }
 
     pub async fn helper(&self, command: &[&str]) -> Result<(), ShownError> {
-        let result = self.output(command, &[]).await.map(drop);
+        let result = self.helper_stdout(command, &[]).await.map(drop);
         result.map_err(|error| self.error(&format!("run `{}`", command.join(" ")), error))
     }
 
@@ -128,7 +130,7 @@ impl Workspace {
             .truncate(true)
             .open(to);
         let mut file = file.map_err(local_error(to))?;
-        let end = self.output(&["data-end", from], &[]).await.ok();
+        let end = self.helper_stdout(&["data-end", from], &[]).await.ok();
         let end = end
             .and_then(|bytes| bytes.try_into().ok())
             .map_or(size, u64::from_le_bytes);
@@ -155,7 +157,7 @@ impl Workspace {
     }
 
     pub async fn append(&self, to: &str, bytes: &[u8]) -> Result<(), ShownError> {
-        let result = self.output(&["append", to], bytes).await.map(drop);
+        let result = self.helper_stdout(&["append", to], bytes).await.map(drop);
         result.map_err(|error| self.error(&format!("write \"{to}\""), error))
     }
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Finds backups on this machine and on the nodes, verifies them, and suggests the best one to
+//! restore.
 
 //! Backups as the distributions write them: where they are, and how they become a plain snapshot.
 
@@ -24,7 +26,7 @@ use crate::member_files::files::{append_checksum, blocking, check_database, loca
 use crate::member_files::workspace::Workspace;
 
 /// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
-const DIRECTORIES: [&str; 4] = [
+const SNAPSHOT_DIRECTORIES: [&str; 4] = [
     "/opt/rke/etcd-snapshots",
     "/var/lib/rancher/rke2/server/db/snapshots",
     "/var/lib/rancher/k3s/server/db/snapshots",
@@ -51,7 +53,7 @@ struct Backup {
 }
 
 impl Backup {
-    fn place(&self) -> String {
+    fn location(&self) -> String {
         let machine = self.node.as_ref().map(|node| node.machine.name());
         format!(
             "{} on {}",
@@ -104,7 +106,7 @@ impl Recovery {
                 has_own_procedure(&self.observation)
                     && self
                         .evidence()
-                        .is_ok_and(|it| it.best_intact_member().is_none())
+                        .is_ok_and(|evidence| evidence.best_intact_member().is_none())
             }
             _ => false,
         };
@@ -127,7 +129,7 @@ impl Recovery {
         let mut best: Option<(&Backup, i64)> = None;
         for backup in found.iter().take(MAX_CHECKS) {
             let _ = fs::remove_file(&copy);
-            let checked = self.revision_of(backup, &copy).await;
+            let checked = self.verify_and_read_revision(backup, &copy).await;
             let state = match &checked {
                 Ok(revision) => format!("revision {revision}, sound"),
                 Err(error) => {
@@ -138,7 +140,7 @@ impl Recovery {
                     format!("not usable: {why}")
                 }
             };
-            lines.push(format!("{}: {} old, {state}", backup.place(), backup.age()));
+            lines.push(format!("{}: {} old, {state}", backup.location(), backup.age()));
             let Ok(revision) = checked else { continue };
             // Copying a file can change its time, so the revision decides.
             if best.is_none_or(|(_, highest)| revision > highest)
@@ -169,13 +171,13 @@ impl Recovery {
         };
         text.extend(lines.iter().map(|line| format!("\n  {line}")));
         if let Some((backup, revision)) = best {
-            *text += &format!("\nThe best is {}.", backup.place());
-            self.offer(backup, revision, &best_copy, refusal);
+            *text += &format!("\nThe best is {}.", backup.location());
+            self.add_restore_advice(backup, revision, &best_copy, refusal);
         }
     }
 
     /// Adds the way to restore `backup`, which was downloaded to `copy` if it is on a node.
-    fn offer(&self, backup: &Backup, revision: i64, copy: &Path, refusal: &mut Refusal) {
+    fn add_restore_advice(&self, backup: &Backup, revision: i64, copy: &Path, refusal: &mut Refusal) {
         if refusal.id == RefusalId::NotOursToChange {
             refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
             if let Some(distribution) = self.observation.distribution()
@@ -231,7 +233,7 @@ impl Recovery {
     }
 
     /// The revision of a backup that can be restored. One from a node is left at `copy`, as a plain snapshot.
-    async fn revision_of(&self, backup: &Backup, copy: &Path) -> Result<i64, ShownError> {
+    async fn verify_and_read_revision(&self, backup: &Backup, copy: &Path) -> Result<i64, ShownError> {
         let mut path = PathBuf::from(&backup.path);
         if let Some(node) = &backup.node {
             path = self.copies.path.join("download");
@@ -261,7 +263,7 @@ impl Recovery {
         let report = report?;
         let database = sound(&report)
             .ok_or_else(|| ShownError::failed("it is damaged or is not a snapshot"))?;
-        if !self.is_own_backup(&report) {
+        if !self.is_backup_of_this_cluster(&report) {
             return Err(ShownError::failed("it belongs to another cluster"));
         }
         if !report.has_checksum {
@@ -276,7 +278,7 @@ impl Recovery {
     }
 
     /// Whether a backup shares an id or address with the members. The user did not choose it, so it must.
-    fn is_own_backup(&self, report: &DatabaseSummary) -> bool {
+    fn is_backup_of_this_cluster(&self, report: &DatabaseSummary) -> bool {
         report.identity.as_ref().is_some_and(|identity| {
             let mut members = self.members.iter();
             members.any(|member| {
@@ -292,7 +294,7 @@ impl Recovery {
     fn nodes_to_search(&self) -> Vec<Rc<Workspace>> {
         let nodes = self.context.cluster.settings().nodes.all().into_iter();
         let workspaces = nodes.filter_map(|node| {
-            let config = node.installation.map(|it| it.config).unwrap_or_default();
+            let config = node.installation.map(|installation| installation.config).unwrap_or_default();
             let places = Places::of(&config, "/");
             Some(Rc::new(Workspace::new(
                 node.machine.ok()?,
@@ -304,7 +306,7 @@ impl Recovery {
         workspaces.collect()
     }
 
-    /// The newest first. A directory that cannot be read is skipped.
+    /// Lists the backups, the newest first. A directory that cannot be read is skipped.
     async fn find_backups(&self) -> Vec<Backup> {
         let entries = fs::read_dir(self.context.options.snapshot_dir());
         let local = entries.into_iter().flatten().flatten().filter_map(|entry| {
@@ -319,11 +321,11 @@ impl Recovery {
             })
         });
         let mut found: Vec<_> = local.collect();
-        let servers = self.members.iter().filter_map(|it| it.server.as_ref());
-        let configured = Vec::from_iter(servers.filter_map(|it| it.snapshot_directory.as_deref()));
+        let servers = self.members.iter().filter_map(|member| member.server.as_ref());
+        let configured = Vec::from_iter(servers.filter_map(|server| server.snapshot_directory.as_deref()));
         for node in self.nodes_to_search() {
             found.extend(
-                files_on(&node, &configured)
+                backup_files_on(&node, &configured)
                     .await
                     .into_iter()
                     .map(|(path, metadata)| Backup {
@@ -334,28 +336,28 @@ impl Recovery {
                     }),
             );
         }
-        let is_other = |path: &str| {
+        let is_not_a_backup = |path: &str| {
             [".part", ".txt", ".rkestate", ".tar.gz"]
                 .iter()
                 .any(|end| path.ends_with(end))
         };
-        found.retain(|backup| !is_other(&backup.path) && !backup.path.contains(controls_terminal));
+        found.retain(|backup| !is_not_a_backup(&backup.path) && !backup.path.contains(controls_terminal));
         found.sort_by_key(|backup| std::cmp::Reverse(backup.modified));
         found
     }
 }
 
-async fn files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, Metadata)> {
-    let mut directories = BTreeSet::from(DIRECTORIES.map(str::to_owned));
+async fn backup_files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, Metadata)> {
+    let mut directories = BTreeSet::from(SNAPSHOT_DIRECTORIES.map(str::to_owned));
     directories.extend(
         configured
             .iter()
-            .map(|it| it.trim_end_matches('/').to_owned()),
+            .map(|path| path.trim_end_matches('/').to_owned()),
     );
     // RKE2 and k3s may have another `data-dir`.
     let server = node.places.data_dir.split_once("/server/db");
-    let own = server.map(|(root, _)| format!("{root}/server/db/snapshots"));
-    directories.extend(own);
+    let data_dir_snapshots = server.map(|(root, _)| format!("{root}/server/db/snapshots"));
+    directories.extend(data_dir_snapshots);
     let mut found = Vec::new();
     for directory in directories {
         let files = node.files(&directory).await.unwrap_or_default().into_iter();

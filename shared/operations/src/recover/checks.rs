@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Checks the preconditions of a recovery, in the snapshot and on the nodes, before any change.
 
 //! What a recovery requires of the snapshot and the nodes. All of it is checked before any change.
 
@@ -47,9 +48,9 @@ impl Recovery {
 
     pub(crate) fn check_snapshot_version(&self) -> Result<(), Failure> {
         let written_by = self.snapshot.as_ref().and_then(|snapshot| {
-            let found = snapshot.identity.as_ref()?;
-            let version = found.storage_version.as_ref();
-            version.or(found.cluster_version.as_ref())?.parse().ok()
+            let identity = snapshot.identity.as_ref()?;
+            let version = identity.storage_version.as_ref();
+            version.or(identity.cluster_version.as_ref())?.parse().ok()
         });
         let minors = written_by.zip(self.first().version);
         match minors.map(|(a, b): (Version, Version)| (a.minor_pair(), b.minor_pair())) {
@@ -98,8 +99,8 @@ impl Recovery {
             let on_node = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
             let on_node = on_node.map(|o| Refusal::new(o.refusal, &o.sentence, &o.remedy));
             // Once this run has stopped a member, its log no longer shows why it is down.
-            let seen = view.member_of(&member.record.target);
-            on_node.or_else(|| would_fail(&view, seen.filter(|_| !self.context.has_begun())?))
+            let observed = view.member_of(&member.record.target);
+            on_node.or_else(|| would_fail(&view, observed.filter(|_| !self.context.has_begun())?))
         };
         let members = self.members.iter().filter(|member| rejoins(member));
         let refusals: Vec<_> = members.filter_map(cause).collect();
@@ -140,7 +141,7 @@ impl Recovery {
         }
         if let Some(held) = refusals
             .iter_mut()
-            .find(|it| it.id == RefusalId::HeldByAService)
+            .find(|refusal| refusal.id == RefusalId::HeldByAService)
         {
             let consent = self.command("recover --even-if-held", |_| {});
             held.commands.extend((!self.is_resumed).then_some(consent));
@@ -157,10 +158,10 @@ impl Recovery {
         let refusal = |member: &Member| {
             let (node, target) = (&member.node.as_ref()?.view, &member.record.target);
             let mut certificates = node.data.certificates.iter();
-            let why = certificates.find_map(|own| fault(own, target, view.now()))?;
+            let why = certificates.find_map(|certificate| fault(certificate, target, view.now()))?;
             let commands = view
                 .member_of(target)
-                .map(|seen| view.add_configured_addresses(seen));
+                .map(|observed| view.add_configured_addresses(observed));
             let sentence = format!("the certificate of {} is not valid: {why}", member.name());
             let remedy = "issue it again from the same CA, with the member's new address as a subject alternative name";
             Some(
@@ -182,12 +183,12 @@ impl Recovery {
             .databases()
             .chain(&self.snapshot)
             .map(|report| report.file_bytes);
-        let database = sizes.max().unwrap_or(0);
+        let database_bytes = sizes.max().unwrap_or(0);
         // A salvage replays at most one log, and the members' logs are of a similar size.
         let salvaged = self.salvage.as_ref().map(|_| self.record.first);
         let files = (source.log.or(salvaged).into_iter())
             .flat_map(|member| &self.members[member].files.listing);
-        let log: u64 = files
+        let log_bytes: u64 = files
             .filter(|(name, _)| name.starts_with("wal/"))
             .map(|(_, file)| file.1.size_bytes)
             .sum();
@@ -198,10 +199,10 @@ impl Recovery {
             .filter(|(_, member)| rejoins(member))
         {
             let view = &member.reached()?.0.view;
-            let needed = 2 * database
+            let needed = 2 * database_bytes
                 + NEW_LOG_BYTES
                 + if position == self.record.first {
-                    log
+                    log_bytes
                 } else {
                     0
                 };
@@ -223,7 +224,7 @@ impl Recovery {
 
     /// Refuses a replay that lacks a needed password. It has no TLS, so a certificate is not enough.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
-        let mut identities = (self.databases().chain(&self.snapshot)).flat_map(|it| &it.identity);
+        let mut identities = (self.databases().chain(&self.snapshot)).flat_map(|database| &database.identity);
         let needs_login = match self.salvage() {
             Some(salvage) => salvage.needs_replay() && salvage.is_auth_enabled(),
             None => {

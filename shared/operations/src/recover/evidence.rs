@@ -27,36 +27,36 @@ use engine::refuse;
 impl Recovery {
     /// Reads the files of the members that are known, and then of those that these files name.
     pub(crate) async fn read_members(&mut self) -> Result<(), Failure> {
-        let mut unknown = self.observed_list();
+        let mut unread_members = self.observed_list();
         let view = ClusterView::new(&self.observation);
         // The list of a restored or forced member leaves out the nodes that have the other data.
         if has_quorum(&self.observation) || view.is_divided() || view.quorum.voters == 1 {
-            unknown.extend(view.unlisted_relatives());
+            unread_members.extend(view.unlisted_relatives());
         }
-        unknown.retain(|entry| !self.members.iter().any(|m| m.is_at(&entry.peer_urls)));
+        unread_members.retain(|entry| !self.members.iter().any(|m| m.is_at(&entry.peer_urls)));
         // Old etcd versions can leave a removed member's entry in the list.
-        unknown.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
-        unknown.dedup_by(|a, b| a.peer_urls == b.peer_urls);
+        unread_members.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
+        unread_members.dedup_by(|a, b| a.peer_urls == b.peer_urls);
         self.salvage = None;
         loop {
             let progress = self.context.progress("checking the members' files", None);
-            self.add_members(unknown.into_iter().map(record).collect())
+            self.add_members(unread_members.into_iter().map(new_record).collect())
                 .await?;
             self.check_on_nodes().await?;
             drop(progress);
             self.check_local_space().await?;
             self.check_copies().await?;
-            unknown = self.survey().unknown_members();
-            if unknown.is_empty() {
+            unread_members = self.survey().unknown_members();
+            if unread_members.is_empty() {
                 // The salvaged member list may be the only one that can be read.
                 self.read_salvage().await?;
-                unknown = self.survey().unknown_members();
+                unread_members = self.survey().unknown_members();
             }
-            if unknown.is_empty() {
+            if unread_members.is_empty() {
                 break;
             }
             // `--destroyed` must be able to name an earlier address of a member that has moved.
-            for entry in &mut unknown {
+            for entry in &mut unread_members {
                 if self.members.iter().any(|m| m.name() == entry.name) {
                     entry.name = entry.id.to_string();
                 }
@@ -107,7 +107,7 @@ impl Recovery {
         }
         let listed = self.observation.listed();
         listed
-            .map(|(entry, seen)| advertised(entry, seen))
+            .map(|(entry, observed)| advertised(entry, observed))
             .collect()
     }
 
@@ -166,12 +166,14 @@ impl Recovery {
         self.survey_for(self.requested())
     }
 
+    /// Collects the facts about all members, with the member at index `requested` as the chosen
+    /// source.
     pub(super) fn survey_for(&self, requested: Option<usize>) -> Survey<'_> {
         Survey {
             members: self
                 .members
                 .iter()
-                .map(|m| self.facts(m, requested))
+                .map(|m| self.member_facts(m, requested))
                 .collect(),
             snapshot: self.snapshot.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
@@ -184,11 +186,11 @@ impl Recovery {
         }
     }
 
-    fn facts<'a>(&self, member: &'a Member, source: Option<usize>) -> MemberFacts<'a> {
+    fn member_facts<'a>(&self, member: &'a Member, source: Option<usize>) -> MemberFacts<'a> {
         let (files, view) = (&member.files, member.node.as_ref().map(|node| &node.view));
-        let seen = member.seen(&self.observation);
-        let status = seen.and_then(|seen| seen.status.value());
-        let listed = seen.and_then(|seen| seen.listed.as_ref());
+        let observed = member.seen(&self.observation);
+        let status = observed.and_then(|observed| observed.status.value());
+        let listed = observed.and_then(|observed| observed.listed.as_ref());
         let mut peer_urls = member.record.target.peer_urls.clone();
         peer_urls.extend(listed.iter().flat_map(|entry| entry.peer_urls.clone()));
         let is_running = match (view, &member.process) {
@@ -207,7 +209,7 @@ impl Recovery {
                     .to_owned(),
             );
         }
-        let is_sound = files.summary.as_ref().is_some_and(|it| it.is_sound);
+        let is_sound = files.summary.as_ref().is_some_and(|summary| summary.is_sound);
         MemberFacts {
             name: member.name().to_owned(),
             peer_urls,
@@ -252,7 +254,7 @@ impl Recovery {
     }
 }
 
-fn record(entry: ListedMember) -> MemberRecord {
+fn new_record(entry: ListedMember) -> MemberRecord {
     MemberRecord {
         target: Target {
             name: entry.name,

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use super::Recovery;
 use super::member::Member;
 
-/// What the ports of a member show.
+/// The result of probing a member's ports, ordered from the weakest response to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Response {
     None,
@@ -51,13 +51,13 @@ impl Recovery {
             "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
         );
         // Health cannot read the files, so it would only advise this dry run again.
-        let outvoted_member = self.members.iter().find(|member| {
-            let seen = view.member_of(&member.record.target);
+        let minority_member = self.members.iter().find(|member| {
+            let observed = view.member_of(&member.record.target);
             evidence.is_some()
                 && member.node.is_some()
-                && seen.is_some_and(|seen| view.outvoted(seen).is_some())
+                && observed.is_some_and(|observed| view.outvoted(observed).is_some())
         });
-        let Some(name) = outvoted_member.map(|member| base::shell::quote(member.name())) else {
+        let Some(name) = minority_member.map(|member| base::shell::quote(member.name())) else {
             return refuse(refusal.with([self.context.options.health_command()]));
         };
         let remedy = format!(
@@ -78,7 +78,7 @@ impl Recovery {
         let strongest_response = unreached
             .zip(responses)
             .max_by_key(|(_, response)| *response);
-        let reach = "make its node reachable with `--ssh USER@HOST` or `--docker-host URL`";
+        let access_advice = "make its node reachable with `--ssh USER@HOST` or `--docker-host URL`";
         match strongest_response {
             None | Some((_, Response::None)) => Ok(()),
             Some((member, Response::Running)) => refuse(Refusal::new(
@@ -88,7 +88,7 @@ impl Recovery {
                     member.name(),
                     member.record.target.peer_urls.join(",")
                 ),
-                reach,
+                access_advice,
             )),
             Some((member, Response::HasQuorum)) => refuse(Refusal::new(
                 RefusalId::HasQuorum,
@@ -98,7 +98,7 @@ impl Recovery {
                     member.record.target.peer_urls.join(",")
                 ),
                 format!(
-                    "{reach}, then run `kubectl etcd-health`. It prints the command that joins this node to that cluster again"
+                    "{access_advice}, then run `kubectl etcd-health`. It prints the command that joins this node to that cluster again"
                 ),
             )),
         }
@@ -106,10 +106,10 @@ impl Recovery {
 
     /// Checks whether a member responds. A member known only from files was not observed, so it is dialed.
     async fn probe(&self, member: &Member) -> Response {
-        if let Some(seen) = member.seen(&self.observation) {
-            return match seen.answered()
-                || seen.cannot_serve_login()
-                || seen.peer_tls.value().is_some()
+        if let Some(observed) = member.seen(&self.observation) {
+            return match observed.answered()
+                || observed.cannot_serve_login()
+                || observed.peer_tls.value().is_some()
             {
                 true => Response::Running,
                 false => Response::None,
@@ -157,14 +157,14 @@ impl Recovery {
             ..known
         });
         // A loopback URL would lead to whichever node the connection is made from.
-        let own = member.record.target.client_urls.iter();
-        let own = own.filter(|url| {
+        let stored_urls = member.record.target.client_urls.iter();
+        let stored_urls = stored_urls.filter(|url| {
             let host = Endpoint::parse(url, true).map(|endpoint| endpoint.host);
             host.is_ok_and(|host| guess.as_ref().is_some_and(|guess| guess.host == host))
         });
-        match own.cloned().collect::<Vec<_>>() {
-            own if own.is_empty() => Vec::from_iter(guess.map(|guess| guess.to_string())),
-            own => own,
+        match stored_urls.cloned().collect::<Vec<_>>() {
+            stored_urls if stored_urls.is_empty() => Vec::from_iter(guess.map(|guess| guess.to_string())),
+            stored_urls => stored_urls,
         }
     }
 }

@@ -1,4 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Handles members that hold different data. It compares the running members, and builds the
+//! commands with which the operator chooses a source and accepts a loss.
+//!
+//! A history is a group of running members whose data is not known to differ.
 
 //! What a recovery adds when the members hold different data: the comparison of the running
 //! members, and the commands with which the operator chooses and consents.
@@ -18,20 +22,20 @@ impl Recovery {
         histories: &'h [History<'v>],
         member: &Member,
     ) -> Option<&'h History<'v>> {
-        let seen = member.seen(&self.observation)?;
+        let observed = member.seen(&self.observation)?;
         histories
             .iter()
-            .find(|history| history.members().iter().any(|m| std::ptr::eq(m.seen, seen)))
+            .find(|history| history.members().iter().any(|m| std::ptr::eq(m.seen, observed)))
     }
 
     /// The positions of the members that answer with other data than `member`.
     pub(super) fn opponents_of(&self, member: &Member) -> Vec<usize> {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
-        let own = self.history_of(&histories, member);
+        let own_history = self.history_of(&histories, member);
         let differs = |other: &usize| {
-            let theirs = self.history_of(&histories, &self.members[*other]);
-            own.zip(theirs).is_some_and(|(a, b)| !std::ptr::eq(a, b))
+            let other_history = self.history_of(&histories, &self.members[*other]);
+            own_history.zip(other_history).is_some_and(|(a, b)| !std::ptr::eq(a, b))
         };
         (0..self.members.len()).filter(differs).collect()
     }
@@ -40,9 +44,9 @@ impl Recovery {
     pub(super) fn shared_revision(&self, member: &Member, source: usize) -> Option<i64> {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
-        let own = self.history_of(&histories, member)?;
+        let own_history = self.history_of(&histories, member)?;
         let source = self.history_of(&histories, &self.members[source])?;
-        (!std::ptr::eq(own, source) && source.contains(own)).then(|| own.revision())
+        (!std::ptr::eq(own_history, source) && source.contains(own_history)).then(|| own_history.revision())
     }
 
     /// Stores the hash results for a resumed run, which cannot get hashes from stopped members.
@@ -79,10 +83,10 @@ impl Recovery {
 
     /// Adds the command that accepts the loss which a refusal describes.
     pub(super) fn with_consent(&self, refusal: Refusal) -> Refusal {
-        let asks = refusal.id == RefusalId::NewerDataExists
+        let needs_consent = refusal.id == RefusalId::NewerDataExists
             && refusal.commands.is_empty()
             && !self.is_resumed;
-        refusal.with(asks.then(|| self.command("recover", |flags| flags.accept_data_loss = true)))
+        refusal.with(needs_consent.then(|| self.command("recover", |flags| flags.accept_data_loss = true)))
     }
 
     /// This command again, with changed flags.

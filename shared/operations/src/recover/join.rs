@@ -24,10 +24,12 @@ use super::Recovery;
 use super::member::Member;
 use crate::replace::{Joiner, Replacement};
 
-/// After a shorter download, the next step ends the back-off. Doing it twice restarts the kubelet twice.
+/// If the snapshot is downloaded within this time, ending the API server's restart back-off is left
+/// to the next step. Doing it in both steps would restart the kubelet twice.
 const SHORT_DOWNLOAD: Duration = Duration::from_secs(2);
 
 impl Recovery {
+    /// Starts the first member with the restored data, and checks that it accepts writes.
     pub(crate) async fn start(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
         self.update_snapshot_path().await?;
@@ -44,10 +46,10 @@ impl Recovery {
         node.manager
             .start(&self.definition(self.record.first)?)
             .await?;
-        let what = format!("waiting for {} to start", self.first().name());
+        let activity = format!("waiting for {} to start", self.first().name());
         let (client, header) = self
             .context
-            .wait_for(&what, async || {
+            .wait_for(&activity, async || {
                 let answer = async {
                     let client = self
                         .context
@@ -92,7 +94,7 @@ impl Recovery {
         let name = self.first().name();
         self.context.note(&format!("{name} accepts writes again"));
         // Waiting for the node ends its API server's back-off, which a long download must not delay.
-        let revive = async {
+        let end_api_server_backoff = async {
             tokio::time::sleep(SHORT_DOWNLOAD).await;
             node.manager.wait_ready(&self.context.stop).await;
             pending::<Infallible>().await
@@ -100,7 +102,7 @@ impl Recovery {
         tokio::select! {
             biased;
             saved = self.save_and_remove_scratch() => saved?,
-            never = revive => match never {},
+            never = end_api_server_backoff => match never {},
         }
         // This also replaces the cached topology, which would make the new cluster look like an accident.
         self.observe_new_cluster().await?;
@@ -168,8 +170,8 @@ impl Recovery {
         options.runs = self.member_runs(position);
         // A second voter would halt the cluster until it has started, so a learner is always safer.
         options.choices.overridden.push(RefusalId::VoterBesideOne);
-        let earlier = load_all(&options.runs)?.pop();
-        if earlier.as_ref().is_none_or(Run::is_unfinished) {
+        let earlier_run = load_all(&options.runs)?.pop();
+        if earlier_run.as_ref().is_none_or(Run::is_unfinished) {
             self.context.run_mut().snapshot = Some(self.data()?.snapshot.clone());
             let (node, _) = self.members[position].reached()?;
             if !node.is_locked_by(&self.context.holder.run) && !self.has_new_data(node) {
@@ -179,7 +181,7 @@ impl Recovery {
                 )));
             }
             let cluster = self.observe_new_cluster().await?;
-            if earlier.is_none() && !self.has_new_data(node) {
+            if earlier_run.is_none() && !self.has_new_data(node) {
                 node.manager.stop().await?;
                 self.set_aside(position).await?;
             }
@@ -246,14 +248,14 @@ impl Recovery {
         let known = member
             .seen(&self.observation)
             // A member that has moved was asked at its old address.
-            .filter(|seen| {
-                seen.answered()
-                    || seen
+            .filter(|observed| {
+                observed.answered()
+                    || observed
                         .listed
                         .iter()
                         .any(|entry| member.is_at(&entry.peer_urls))
             })
-            .and_then(|seen| seen.endpoint.as_ref());
+            .and_then(|observed| observed.endpoint.as_ref());
         let url = known.or(member.record.target.client_urls.first());
         Ok(Endpoint::parse(url.map_or("", String::as_str), true)?)
     }

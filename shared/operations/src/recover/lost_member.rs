@@ -27,42 +27,42 @@ impl Recovery {
         for (position, member) in self.members.iter().enumerate() {
             let has_begun =
                 position == self.record.first || !load_all(&self.member_runs(position))?.is_empty();
-            is_needed |= has_begun && self.was_lost(member);
+            is_needed |= has_begun && self.was_destroyed_during_run(member);
         }
         if !is_needed {
             return Ok(());
         }
         self.check_unreached_are_silent().await?;
-        let retry = NO_QUORUM_TIMEOUT.min(self.context.options.wait());
+        let timeout = NO_QUORUM_TIMEOUT.min(self.context.options.wait());
         let began = Instant::now();
         let (list, has_quorum) = self
             .context
             .wait_for("removing the destroyed members", async || {
                 match self.member_list().await {
-                    Some((client, list)) => Ok((list.clone(), self.remove(&client, &list).await?)),
-                    None if began.elapsed() >= retry => Ok((Vec::new(), false)),
+                    Some((client, list)) => Ok((list.clone(), self.remove_destroyed_entries(&client, &list).await?)),
+                    None if began.elapsed() >= timeout => Ok((Vec::new(), false)),
                     None => Err(ShownError::failed("no member of the new cluster answers")),
                 }
             })
             .await?;
         if !has_quorum {
-            return Err(self.close(&list).await?.into());
+            return Err(self.close_without_quorum(&list).await?.into());
         }
         for position in 0..self.members.len() {
-            if self.was_lost(&self.members[position]) {
+            if self.was_destroyed_during_run(&self.members[position]) {
                 self.members[position].record.has_joined = false;
             }
         }
         Ok(self.store()?)
     }
 
-    fn was_lost(&self, member: &Member) -> bool {
+    fn was_destroyed_during_run(&self, member: &Member) -> bool {
         member.record.address.is_some() && member.node.is_none() && self.is_destroyed(member)
     }
 
-    fn is_lost(&self, entry: &ListedMember) -> bool {
+    fn is_destroyed_entry(&self, entry: &ListedMember) -> bool {
         let mut members = self.members.iter();
-        members.any(|member| self.was_lost(member) && member.is_at(&entry.peer_urls))
+        members.any(|member| self.was_destroyed_during_run(member) && member.is_at(&entry.peer_urls))
     }
 
     /// The list of the first member of the new cluster that answers. A learner gives none.
@@ -80,20 +80,20 @@ impl Recovery {
     }
 
     /// Removes the destroyed members. Returns false if too few voters remain to agree on that.
-    async fn remove(&self, client: &EtcdClient, list: &[ListedMember]) -> Result<bool, ShownError> {
+    async fn remove_destroyed_entries(&self, client: &EtcdClient, list: &[ListedMember]) -> Result<bool, ShownError> {
         let voters = list.iter().filter(|entry| !entry.is_learner);
-        let remaining = voters.clone().filter(|entry| !self.is_lost(entry));
+        let remaining = voters.clone().filter(|entry| !self.is_destroyed_entry(entry));
         if remaining.count() < quorum_size(voters.count()) {
             return Ok(false);
         }
-        for entry in list.iter().filter(|entry| self.is_lost(entry)) {
+        for entry in list.iter().filter(|entry| self.is_destroyed_entry(entry)) {
             client.member_remove(entry.id).await?;
         }
         Ok(true)
     }
 
     /// Ends the run and returns the error that says how to continue.
-    async fn close(&mut self, list: &[ListedMember]) -> Result<ShownError, Failure> {
+    async fn close_without_quorum(&mut self, list: &[ListedMember]) -> Result<ShownError, Failure> {
         let (mut waiting, mut has_source) = (Vec::new(), false);
         for (position, node) in self.nodes() {
             let member = &self.members[position];
@@ -108,7 +108,7 @@ impl Recovery {
                 node.manager.release().await?;
             }
         }
-        let lost = self.members.iter().filter(|member| self.was_lost(member));
+        let lost = self.members.iter().filter(|member| self.was_destroyed_during_run(member));
         let lost: Vec<_> = lost.map(|member| quote(member.name())).collect();
         let mut command = "recover".to_owned();
         if !has_source {

@@ -24,10 +24,10 @@ use crate::member_files::workspace::Workspace;
 #[derive(Default)]
 pub(crate) struct Member {
     pub record: MemberRecord,
-    /// Its id in the newest member list.
+    /// The member's id in the newest member list.
     pub id: Option<MemberId>,
     pub process: Option<ProcessObservation>,
-    /// Its etcd release, as found before it was stopped.
+    /// The etcd release, as found before the member was stopped.
     pub version: Option<Version>,
     /// `None` if its node is unreachable, or its distribution has its own recovery command.
     pub node: Option<Node>,
@@ -38,14 +38,14 @@ pub(crate) struct Member {
     pub absence: Option<String>,
     /// Why its node must not be changed.
     pub refusal: Option<Refusal>,
-    /// Its RKE2 or k3s settings, from which that distribution's procedure is written.
+    /// The node's RKE2 or k3s settings, from which that distribution's procedure is written.
     pub server: Option<distributions::Server>,
 }
 
 pub(crate) struct Node {
     pub manager: Rc<dyn MemberManager>,
     pub view: NodeView,
-    /// The engine or machine.
+    /// The address of the Docker engine or the machine.
     pub address: String,
 }
 
@@ -98,15 +98,15 @@ impl Member {
         member.connect(recovery, &request).await?;
         if let Some(node) = &member.node {
             // The member restarts with its own settings, which the member list may lag behind.
-            let mut own = Target {
+            let mut configured = Target {
                 peer_urls: record.target.peer_urls,
                 ..Target::default()
             };
-            target::complete(&mut own, &node.view.settings);
-            if own.name.is_empty() {
-                own.name = record.target.name;
+            target::complete(&mut configured, &node.view.settings);
+            if configured.name.is_empty() {
+                configured.name = record.target.name;
             }
-            record.target = own;
+            record.target = configured;
         }
         if record.target.name.is_empty() {
             record.target.name = record.target.peer_urls.join(",");
@@ -119,6 +119,7 @@ impl Member {
         })
     }
 
+    /// Opens the member's node and files. If that is not possible, it records the reason in `self`.
     async fn connect(
         &mut self,
         recovery: &Recovery,
@@ -213,7 +214,7 @@ impl Member {
         &self.record.target.name
     }
 
-    /// Whether this is its name, its id or the name of its node.
+    /// Whether `name` is the member's name, its id or the name of its node.
     pub fn is_called(&self, name: &str) -> bool {
         let node = self
             .process
@@ -225,7 +226,7 @@ impl Member {
             || ids.into_iter().flatten().any(|id| id.to_string() == name)
     }
 
-    /// Its part of an `--initial-cluster` value.
+    /// Formats this member's part of an `--initial-cluster` value.
     pub fn peers(&self) -> String {
         let urls = self.record.target.peer_urls.iter();
         let pairs = urls.map(|url| format!("{}={url}", self.name()));
@@ -246,11 +247,11 @@ impl Member {
             .iter()
             .flat_map(|process| &process.host)
             .filter(|_| !addresses.is_empty());
-        let own: Vec<_> = host
+        let host_addresses: Vec<_> = host
             .flat_map(|host| &host.addresses)
-            .map(|own| own.address.to_string())
+            .map(|interface| interface.address.to_string())
             .collect();
-        addresses.extend(own);
+        addresses.extend(host_addresses);
         addresses
     }
 
@@ -262,7 +263,7 @@ impl Member {
             .any(|url| peer_urls.contains(url))
     }
 
-    /// What its client port answered.
+    /// Finds this member in an observation by its peer URLs.
     pub fn seen<'a>(&self, observation: &'a Observation) -> Option<&'a MemberObservation> {
         let mut listed = observation.listed();
         let entry = listed.find(|(entry, seen)| {
@@ -274,6 +275,7 @@ impl Member {
         })
     }
 
+    /// Returns the node and the workspace, or an error if the node is unreachable.
     pub fn reached(&self) -> Result<(&Node, &Workspace), ShownError> {
         self.node
             .as_ref()

@@ -97,6 +97,7 @@ impl Recovery {
             })
     }
 
+    /// Fails if `--destroyed` names an unknown member, or one whose node is reachable.
     pub(crate) fn check_destroyed(&self, names: &[String]) -> Result<(), ShownError> {
         for name in names {
             if self.members[self.position(name)?].node.is_some() {

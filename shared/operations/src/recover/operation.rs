@@ -30,8 +30,10 @@ pub struct Recovery {
     pub(super) copies: CopyDirectory,
     /// The check of `--snapshot`.
     pub(super) snapshot: Option<DatabaseSummary>,
-    /// With `--salvage`, unless the sound files are enough. A refusal waits for those that come first.
+    /// The result of `--salvage`, unless the sound files are enough. A refusal is stored here, so
+    /// that other refusals can be reported first.
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
+    /// The database and log that were chosen for the restore.
     pub(super) source: Option<Source>,
     /// The check of the replayed database, if that is restored on its node and not from a snapshot.
     pub(super) replayed: Option<DatabaseSummary>,
@@ -112,6 +114,7 @@ impl Operation for Recovery {
     }
 }
 
+/// The steps of a recovery, in order. `describe` states the effect of each.
 enum Stage {
     Reobserve,
     Lock,

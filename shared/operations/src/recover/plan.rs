@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//!
+//! The source is the database and log to restore. The first member starts the new cluster alone.
 
 //! Chooses the source and the first member, and builds the plan that the user confirms.
 
@@ -19,7 +21,7 @@ use super::programs::{Needs, Programs};
 use super::record::Salvaged;
 use crate::member_files::files::sound;
 
-/// What a recovery would do.
+/// The planned source, members and expected result of a recovery, or the reasons to refuse it.
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
     pub cluster_id: Option<ClusterId>,
@@ -55,6 +57,7 @@ impl Recovery {
         Ok(())
     }
 
+    /// Runs the checks in order, and fills in `plan` until one of them refuses.
     pub(crate) async fn prepare(&mut self, plan: &mut Plan) -> Result<(), Failure> {
         self.check_snapshot().await?;
         self.check_quorum_is_lost(None)?;
@@ -83,7 +86,7 @@ impl Recovery {
         };
         plan.source = Some(self.describe(source));
         plan.loss = Some(evidence.loss(source, None));
-        self.record.first = self.choose_first(source)?;
+        self.record.first = self.choose_first_member(source)?;
         let others = self
             .members
             .iter()
@@ -141,7 +144,7 @@ impl Recovery {
         }
         let blocker = self.with_salvage_advice(blocker, evidence);
         let blocker = blocker.map(|refusal| self.with_consent(refusal));
-        if let Some(refusal) = self.foreign_database().or(blocker) {
+        if let Some(refusal) = self.foreign_database_refusal().or(blocker) {
             return refuse(refusal);
         }
         self.record.highest_revision = self
@@ -153,7 +156,7 @@ impl Recovery {
             .ok_or_else(|| Failure::failed("there is no data to restore"))
     }
 
-    fn foreign_database(&self) -> Option<Refusal> {
+    fn foreign_database_refusal(&self) -> Option<Refusal> {
         let is_foreign = |database: &DatabaseSummary| {
             let identity = database.identity.as_ref();
             identity.is_some_and(|identity| !self.is_of_this_cluster(identity))
@@ -197,7 +200,7 @@ impl Recovery {
     }
 
     /// Prefers the oldest etcd version, which the others can join, and then the node that has the database.
-    fn choose_first(&self, source: Source) -> Result<usize, Failure> {
+    fn choose_first_member(&self, source: Source) -> Result<usize, Failure> {
         let possible = self
             .members
             .iter()

@@ -19,7 +19,7 @@ use super::member::Member;
 use super::record::Choices;
 use crate::member_files::workspace::{Workspace, in_time};
 
-const DIRECTORIES: [&str; 7] = [
+const BINARY_DIRECTORIES: [&str; 7] = [
     "/usr/local/bin",
     "/usr/bin",
     "/opt/bin",
@@ -42,7 +42,7 @@ pub(crate) struct Programs {
     /// Whether the node can bump the revision and check a database by itself, so that a replayed
     /// database need not make a round trip to this machine.
     pub restores_alone: bool,
-    /// What the replaying etcd needs in order to accept everything that the members accepted.
+    /// The flags with which the replaying etcd accepts everything that the members accepted.
     pub etcd_flags: Vec<String>,
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn failure(output: io::Result<CommandOutput>) -> String {
     log_message(fatal_line(text.lines()).as_deref().unwrap_or(last))
 }
 
-/// What the replay requires of the node and its etcd.
+/// The requirements of the replay on the node and its etcd.
 #[derive(Clone, Copy)]
 pub(crate) struct Needs {
     /// False only if a snapshot is restored alone.
@@ -99,8 +99,8 @@ impl Program {
         })
     }
 
-    /// Runs it without etcd's environment variables. In a container, it
-    /// always runs in `/`. Dropping the call kills it.
+    /// Runs the program in `directory`, without etcd's environment variables. In a container, it
+    /// always runs in `/`. Dropping the future kills it.
     pub async fn run(
         &self,
         workspace: &Workspace,
@@ -120,8 +120,9 @@ impl Program {
         workspace.machine.run_helper(&command, &self.binary).await
     }
 
-    /// What it prints for `--help` or `--version`, or why it does not run.
-    async fn ask(&self, workspace: &Workspace, arguments: &[&str]) -> Result<String, ShownError> {
+    /// Returns stdout and stderr of a call such as `--version`. They may only say why it did not
+    /// run.
+    async fn output_text(&self, workspace: &Workspace, arguments: &[&str]) -> Result<String, ShownError> {
         let output = in_time(self.run(workspace, "/", arguments)).await;
         let output = output.map_err(|error| workspace.error("run a program", error))?;
         Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
@@ -140,7 +141,7 @@ impl Programs {
                 workspace.can_inspect()
             );
             let etcd = etcd?;
-            let help = etcd.ask(workspace, &["--help"]).await?;
+            let help = etcd.output_text(workspace, &["--help"]).await?;
             Ok::<_, Failure>(Self {
                 etcd,
                 restore: Program::default(),
@@ -148,7 +149,7 @@ impl Programs {
                 etcd_flags: replay_flags(&help, &node.view.settings),
             })
         };
-        let (restore, for_replay) = tokio::join!(restore_tool(member, choices), for_replay);
+        let (restore, for_replay) = tokio::join!(find_restore_tool(member, choices), for_replay);
         let ((restore, can_bump), for_replay) = (restore?, for_replay?);
         Ok(Self {
             restore,
@@ -191,15 +192,15 @@ fn can_bump(help: &str, tool: Option<Version>) -> bool {
 }
 
 /// Finds an etcdutl or etcdctl that can restore, and returns whether it can also bump the revision.
-async fn restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bool), Failure> {
+async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bool), Failure> {
     let (node, workspace) = member.reached()?;
-    for program in candidates(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await? {
+    for program in candidate_programs(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await? {
         let help = program
-            .ask(workspace, &["snapshot", "restore", "--help"])
+            .output_text(workspace, &["snapshot", "restore", "--help"])
             .await?;
         // From 3.6, etcdctl cannot restore.
         if help.contains("--initial-cluster-token") {
-            let version = version_in(&program.ask(workspace, &["version"]).await?);
+            let version = version_in(&program.output_text(workspace, &["version"]).await?);
             if can_restore_for(version, member.version) {
                 return Ok((program, can_bump(&help, version)));
             }
@@ -235,42 +236,42 @@ async fn find_replay_etcd(
     needs: Needs,
 ) -> Result<Program, Failure> {
     let (node, workspace) = member.reached()?;
-    let Some(own) = node.view.etcd_version else {
+    let Some(installed) = node.view.etcd_version else {
         return refuse(Refusal::new(
             RefusalId::NoRestoreTool,
             format!("the etcd version of {} is unknown", node.view.place),
             "check that its image or binary is present on the node",
         ));
     };
-    if let Some(refusal) = too_old(member.name(), own, needs.oldest_etcd) {
+    if let Some(refusal) = too_old_refusal(member.name(), installed, needs.oldest_etcd) {
         return refuse(refusal);
     }
     let required_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
     let required_fix = |version| required_fix(version).filter(|_| needs.replays_a_learner);
-    for program in candidates(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
-        let version = version_in(&program.ask(workspace, &["--version"]).await?);
-        if version.is_some_and(|v| v.minor_pair() == own.minor_pair() && required_fix(v).is_none())
+    for program in candidate_programs(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
+        let version = version_in(&program.output_text(workspace, &["--version"]).await?);
+        if version.is_some_and(|v| v.minor_pair() == installed.minor_pair() && required_fix(v).is_none())
         {
             return isolate(program, workspace, needs.peers_use_tls).await;
         }
     }
-    let (name, wanted) = (member.name(), required_fix(own).unwrap_or(own));
-    let sentence = match wanted == own {
+    let (name, wanted) = (member.name(), required_fix(installed).unwrap_or(installed));
+    let sentence = match wanted == installed {
         true => {
-            format!("no etcd {own} binary could be run on the node of {name} to replay the log")
+            format!("no etcd {installed} binary could be run on the node of {name} to replay the log")
         }
-        false => format!("the log adds a learner, and etcd {own} on {name} cannot replay that"),
+        false => format!("the log adds a learner, and etcd {installed} on {name} cannot replay that"),
     };
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
 /// Refuses an etcd that would misread the log. That can happen because the first member has the oldest.
-fn too_old(name: &str, own: Version, oldest: Option<MinorVersion>) -> Option<Refusal> {
-    let oldest = oldest.filter(|oldest| MinorVersion(own.major, own.minor) < *oldest)?;
+fn too_old_refusal(name: &str, installed: Version, oldest: Option<MinorVersion>) -> Option<Refusal> {
+    let oldest = oldest.filter(|oldest| MinorVersion(installed.major, installed.minor) < *oldest)?;
     Some(Refusal::new(
         RefusalId::NoRestoreTool,
         format!(
-            "the log holds authentication requests of etcd {oldest}, and etcd {own} on {name} would misread them, which can empty a password"
+            "the log holds authentication requests of etcd {oldest}, and etcd {installed} on {name} would misread them, which can empty a password"
         ),
         format!(
             "change the image or binary of {name} to etcd {oldest}, and run this command again"
@@ -327,7 +328,7 @@ fn download_refusal(sentence: String, version: Version, program: &str, flag: &st
 }
 
 /// The file that the user gave, or else the programs in the member's image and on its node.
-async fn candidates(
+async fn candidate_programs(
     member: &Member,
     given: Option<&Path>,
     names: &[&str],
@@ -338,12 +339,12 @@ async fn candidates(
     let (node, workspace) = member.reached()?;
     let mut programs = Vec::new();
     if let Some(image) = node.manager.pod_image().await? {
-        let _turn = MOUNT_LOCK.lock().await;
+        let _mount_guard = MOUNT_LOCK.lock().await;
         let found = in_time(from_image(workspace, &image, names)).await;
         programs.extend(found.map_err(|error| workspace.error("read etcd's image", error))?);
     }
     for name in names {
-        for path in DIRECTORIES.map(|directory| format!("{directory}/{name}")) {
+        for path in BINARY_DIRECTORIES.map(|directory| format!("{directory}/{name}")) {
             if workspace
                 .metadata(&path)
                 .await?
@@ -395,7 +396,7 @@ mod tests {
 
     #[test]
     fn an_etcd_that_would_empty_a_password_is_refused() {
-        let refusal = |minor, oldest| too_old("cp1", Version::new(3, minor, 23), oldest);
+        let refusal = |minor, oldest| too_old_refusal("cp1", Version::new(3, minor, 23), oldest);
         let hashed = Some(salvage::HASHES_PASSWORDS);
         assert!(
             refusal(4, hashed)

@@ -52,9 +52,9 @@ pub(crate) struct Record {
 pub(crate) struct MemberRecord {
     pub target: Target,
     pub role: Role,
-    /// The engine or machine on which this recovery locks and stops it, if that was reached.
+    /// The Docker engine or machine on which the member is locked and stopped, if it was reached.
     pub address: Option<String>,
-    /// When its log had last been written at the time the source was chosen.
+    /// The modification time of the member's log when the source was chosen.
     pub log_modified: Option<Timestamp>,
     pub has_joined: bool,
     /// The revision up to which hashes showed that the source has all of its writes.
@@ -68,7 +68,7 @@ pub(crate) struct RecoveredData {
     pub source: String,
     /// A verified copy on this machine. It may not exist until the step `start` is done.
     pub snapshot: PathBuf,
-    /// Its revision before the bump.
+    /// The revision of the data before the restore adds `REVISION_BUMP`.
     pub revision: i64,
     pub loss: Loss,
     #[serde(default)]

@@ -19,6 +19,7 @@ use super::Recovery;
 use super::programs::failure;
 use crate::member_files::workspace::{Workspace, in_time};
 
+/// The size of the SHA-256 checksum at the end of a snapshot file.
 const CHECKSUM_BYTES: u64 = 32;
 
 impl Recovery {
@@ -99,8 +100,8 @@ impl Recovery {
         let segments = segments
             .iter()
             .map(|segment| (log, format!("wal/{}", segment.name), segment.used_bytes));
-        let mut wanted: Vec<_> = segments.collect();
-        wanted.extend(
+        let mut files_to_copy: Vec<_> = segments.collect();
+        files_to_copy.extend(
             start
                 .raft_snapshot
                 .iter()
@@ -114,7 +115,7 @@ impl Recovery {
             self.snapshot_file().as_ref().zip(self.snapshot.as_ref()),
         ) {
             (BaseData::Member(member), _) => {
-                wanted.insert(0, (member, "snap/db".to_owned(), u64::MAX))
+                files_to_copy.insert(0, (member, "snap/db".to_owned(), u64::MAX))
             }
             (BaseData::Snapshot, Some((path, report))) => {
                 let size = report.file_bytes - CHECKSUM_BYTES;
@@ -125,7 +126,7 @@ impl Recovery {
             }
             _ => {}
         }
-        for (owner, name, limit) in wanted {
+        for (owner, name, limit) in files_to_copy {
             let files = &self.members[owner].files;
             let (original, metadata) = files
                 .listing
@@ -163,18 +164,18 @@ impl Recovery {
         Ok(replay.end.index)
     }
 
-    /// Runs etcd alone on the staged copy, and kills it after `then` has used it.
+    /// Runs etcd alone on the staged copy, and kills it after `use_client` has used it.
     async fn replay(
         &self,
         end: u64,
-        then: impl AsyncFnOnce(EtcdClient) -> Result<i64, ShownError>,
+        use_client: impl AsyncFnOnce(EtcdClient) -> Result<i64, ShownError>,
     ) -> Result<i64, ShownError> {
         let (_, workspace) = self.first().reached()?;
         let data_dir = format!("--data-dir={}", workspace.scratch);
         let flags = self.programs.etcd_flags.iter().map(String::as_str);
         let arguments: Vec<_> =
             (REPLAY_FLAGS.into_iter().chain([&*data_dir]).chain(flags)).collect();
-        let work = async { then(self.replayed_client(workspace, end).await?).await };
+        let work = async { use_client(self.replayed_client(workspace, end).await?).await };
         tokio::select! {
             output = self.programs.etcd.run(workspace, &workspace.scratch, &arguments) => {
                 Err(workspace.error("replay the log", failure(output)))
@@ -237,6 +238,7 @@ impl Recovery {
     }
 }
 
+/// The machine and path of the socket on which the replaying etcd serves clients.
 struct UnixSocket(Arc<dyn Machine>, String);
 
 impl UnixSocket {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Builds the plan summary and the final report of a recovery.
 
 //! What the plan and the report say about a recovery.
 
@@ -31,7 +32,7 @@ impl Recovery {
         let result = plan
             .loss
             .as_ref()
-            .map(|expected| ("expected result", loss(expected)));
+            .map(|expected| ("expected result", styled_loss(expected)));
         let problems = plan.candidates.iter().flat_map(|member| {
             member
                 .problems
@@ -45,7 +46,7 @@ impl Recovery {
             confirmation: cluster.unwrap_or_else(|| "recover".to_owned()),
             facts: (source
                 .into_iter()
-                .chain(plan.salvage.iter().flat_map(facts))
+                .chain(plan.salvage.iter().flat_map(salvage_facts))
                 .chain(result))
             .collect(),
             table: Table {
@@ -112,8 +113,8 @@ impl Recovery {
                 counted(members.len() as u64, "member")
             ),
             result: members.join(", "),
-            facts: (data.salvage.iter().flat_map(facts).chain([
-                ("result", loss(&data.loss)),
+            facts: (data.salvage.iter().flat_map(salvage_facts).chain([
+                ("result", styled_loss(&data.loss)),
                 ("source", data.source.clone()),
                 ("revision", format!("{} before the bump", data.revision)),
                 ("cluster", cluster_id.to_string()),
@@ -144,7 +145,7 @@ impl Recovery {
     }
 }
 
-fn facts(
+fn salvage_facts(
     Salvaged {
         summary,
         review_file,
@@ -187,7 +188,7 @@ fn row(member: &Candidate) -> Vec<String> {
     ]
 }
 
-fn loss(loss: &Loss) -> String {
+fn styled_loss(loss: &Loss) -> String {
     match loss {
         Loss::None => Style::Good,
         Loss::AtLeast { .. } => Style::Bad,

@@ -20,6 +20,8 @@ use crate::member_files::workspace::Workspace;
 
 /// The new member directory, below the scratch directory.
 pub(crate) const RESTORED: &str = "restored/member";
+/// A revision from this value up can only be the result of damage.
+const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
 
 impl Recovery {
     /// Whether the replayed database is restored where it is. Otherwise it is saved on this machine
@@ -115,7 +117,7 @@ impl Recovery {
         // Clients may have seen the revision of a damaged database, unless that number is garbage.
         let revisions = self.databases().filter_map(|database| database.revision);
         let highest = revisions
-            .filter(|revision| *revision < 1 << 50)
+            .filter(|revision| *revision < IMPLAUSIBLE_REVISION)
             .chain(data.salvage.iter().map(|s| s.summary.highest_revision))
             .fold(self.record.highest_revision.max(data.revision), i64::max);
         let revision = highest + REVISION_BUMP;

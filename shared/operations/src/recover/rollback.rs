@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Rolls a recovery back. That is possible until the new cluster accepts a write, or later if its
+//! only member was destroyed.
 
 //! Rolls a recovery back.
 
@@ -35,6 +37,7 @@ impl Recovery {
         self.is_only_member_unreachable() && self.is_destroyed(self.first())
     }
 
+    /// Whether the start of the first member has begun but not finished, and its node is reachable.
     pub(super) fn is_start_pending(&self) -> bool {
         let first = self.first();
         self.record.step == StepId::Start && !first.record.has_joined && first.node.is_some()
@@ -45,8 +48,8 @@ impl Recovery {
         let (node, workspace) = self.first().reached()?;
         let is_unused = async || {
             let history = read_history(&self.context, workspace, &self.copies).await?;
-            let is_whole = history.filter(|history| history.offset() == 0);
-            Ok::<_, ShownError>(is_whole.is_some_and(|history| !history.has_writes()))
+            let complete_history = history.filter(|history| history.offset() == 0);
+            Ok::<_, ShownError>(complete_history.is_some_and(|history| !history.has_writes()))
         };
         // The first check leaves a cluster that is in use running. Only the second proves anything.
         if !self.has_new_data(node) || !is_unused().await? {
@@ -74,9 +77,9 @@ impl Recovery {
     }
 
     fn is_first_unreachable(&self) -> bool {
-        let seen = self.first().seen(&self.observation);
+        let observed = self.first().seen(&self.observation);
         self.first().node.is_none()
-            && !seen.is_some_and(|seen| seen.answered() || seen.peer_tls.value().is_some())
+            && !observed.is_some_and(|observed| observed.answered() || observed.peer_tls.value().is_some())
     }
 
     /// Fails if members still have to join through a first member that is unreachable.
@@ -129,6 +132,7 @@ impl Recovery {
         Ok(())
     }
 
+    /// Restores the saved definition on each node that this run has locked, and releases the locks.
     pub(crate) async fn undo(&mut self) -> Result<(), Failure> {
         if !self.has_started() {
             self.undo_swap().await?;

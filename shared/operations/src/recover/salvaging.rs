@@ -72,15 +72,16 @@ impl Recovery {
 
     pub(super) fn salvage_facts(&self) -> Option<SalvageFacts> {
         let salvage = self.salvage()?;
-        Some(facts(salvage, &salvage.summary()))
+        Some(facts_of(salvage, &salvage.summary()))
     }
 
     pub(super) fn expected_salvage(&self) -> Result<Option<Salvaged>, ShownError> {
         let salvage = self.salvage();
-        (salvage.map(|salvage| self.with_review(salvage, salvage.summary()))).transpose()
+        (salvage.map(|salvage| self.write_review_file(salvage, salvage.summary()))).transpose()
     }
 
-    fn with_review(&self, salvage: &Salvage, summary: Summary) -> Result<Salvaged, ShownError> {
+    /// Writes the list of keys to review, if there are any, and returns its path with the summary.
+    fn write_review_file(&self, salvage: &Salvage, summary: Summary) -> Result<Salvaged, ShownError> {
         let path = self.snapshot_path("").with_extension("review.txt");
         let review_file = (summary.keys_to_review > 0).then_some(path);
         if let Some(path) = &review_file {
@@ -152,7 +153,7 @@ impl Recovery {
         if summary.differing_records > 0 && accepts_data_loss && salvage.retry() {
             (salvage, summary) = self.write_draft(salvage, &draft).await?;
         }
-        evidence.salvage = Some(facts(&salvage, &summary));
+        evidence.salvage = Some(facts_of(&salvage, &summary));
         if let Some(refusal) = evidence.lossy_salvage().filter(|_| !accepts_data_loss) {
             let sentence = format!(
                 "{}. {}",
@@ -166,7 +167,7 @@ impl Recovery {
         }
         let path = self.snapshot_path("");
         std::fs::rename(&draft, &path).map_err(local_error(&path))?;
-        Ok((path, self.with_review(&salvage, summary)?))
+        Ok((path, self.write_review_file(&salvage, summary)?))
     }
 
     /// Replays the log with the first member's etcd, and writes the result to `draft`.
@@ -222,7 +223,7 @@ impl Recovery {
     }
 }
 
-fn facts(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
+fn facts_of(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
     SalvageFacts {
         applied_index: salvage.last_index(),
         members: salvage.members().iter().map(listed).collect(),

@@ -67,7 +67,7 @@ impl Recovery {
                 && member.files.database().is_none()
                 && let Some(endpoint) = member
                     .seen(&self.observation)
-                    .and_then(|seen| seen.endpoint.as_ref())
+                    .and_then(|observed| observed.endpoint.as_ref())
             {
                 let path = self.snapshot_path(&format!("-live-{position}"));
                 let client = self.context.cluster.client(endpoint).await?;
@@ -106,6 +106,8 @@ impl Recovery {
         self.choose(&self.evidence()?).map(drop)
     }
 
+    /// Replays, salvages or copies the source. Refuses if the loss is worse than the user has
+    /// accepted.
     pub(super) async fn recover_data(&mut self) -> Result<(), Failure> {
         let mut evidence = self.evidence()?;
         let source = self.choose(&evidence)?;
@@ -125,13 +127,13 @@ impl Recovery {
             }
         };
         let loss = evidence.loss(source, Some(revision));
-        let is_agreed = match loss {
+        let is_loss_accepted = match loss {
             Loss::None => true,
             _ if self.record.promised_no_loss => false,
             Loss::AtLeast { .. } => self.record.choices.accept_data_loss,
             Loss::Unknown { .. } => true,
         };
-        if !is_agreed {
+        if !is_loss_accepted {
             return refuse(Refusal::new(
                 RefusalId::NewerDataExists,
                 format!("the result is worse than the plan that you confirmed. {loss}"),
@@ -148,12 +150,13 @@ impl Recovery {
         Ok(())
     }
 
+    /// Sets the first member's old data aside, and moves the restored data into its place.
     pub(super) async fn swap(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
         for (position, node) in self.nodes() {
-            let is_held =
+            let stays_stopped =
                 node.view.runtime == RuntimeState::Stopped && !node.view.restarts_by_itself;
-            if !is_held
+            if !stays_stopped
                 || !node.is_locked_by(&self.context.holder.run)
                 || self.has_log_changed(position).await?
             {

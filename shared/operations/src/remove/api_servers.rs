@@ -54,7 +54,7 @@ impl Removal {
                 .addresses
                 .iter()
                 .chain([&node.name])
-                .any(|it| other.is_called(it));
+                .any(|name| other.is_called(name));
             if let (false, Ok(machine)) = (is_target, other.machine) {
                 hosts += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
                 let config = machine.read_text(ADMIN_CONFIG).await.unwrap_or_default();
@@ -68,9 +68,9 @@ impl Removal {
                 return Some(ApiClients::All { url, source });
             }
         }
-        let own = self.context.cluster.api_server().unwrap_or_default();
+        let kubeconfig_url = self.context.cluster.api_server().unwrap_or_default();
         Some(
-            match node::leads_to_node(&own, "", &node, server.port()).await {
+            match node::leads_to_node(&kubeconfig_url, "", &node, server.port()).await {
                 true => ApiClients::ThisKubeconfig,
                 false => ApiClients::NoneFound,
             },
@@ -133,12 +133,13 @@ impl Removal {
 
     fn is_member_url(&self, server: &ApiServer, url: &str) -> bool {
         let hosts = self.old_hosts();
-        let place = server.node.rsplit('@').next().unwrap_or_default();
-        let is_beside = place == self.record.node || hosts.iter().any(|host| host == place);
+        let server_host = server.node.rsplit('@').next().unwrap_or_default();
+        let is_on_same_node = server_host == self.record.node || hosts.iter().any(|host| host == server_host);
         Endpoint::parse(url, true)
-            .is_ok_and(|it| hosts.contains(&it.host) || (is_beside && is_loopback(&it.host)))
+            .is_ok_and(|endpoint| hosts.contains(&endpoint.host) || (is_on_same_node && is_loopback(&endpoint.host)))
     }
 
+    /// The distinct hosts in the member's peer and client URLs, except for loopback addresses.
     pub(super) fn old_hosts(&self) -> Vec<String> {
         let target = &self.record.target;
         let urls = target.peer_urls.iter().chain(&target.client_urls);
@@ -207,15 +208,15 @@ async fn stored_endpoint(context: &Context) -> Option<String> {
         ..RangeRequest::default()
     };
     let response = context.survivor().await.ok()?.range(request).await.ok()?;
-    endpoint_in(&String::from_utf8_lossy(&response.kvs.first()?.value))
+    parse_control_plane_endpoint(&String::from_utf8_lossy(&response.kvs.first()?.value))
 }
 
 /// Finds the endpoint in the stored ConfigMap, a protobuf message that contains the YAML unchanged.
-fn endpoint_in(stored: &str) -> Option<String> {
+fn parse_control_plane_endpoint(stored: &str) -> Option<String> {
     let value = stored
         .lines()
         .find_map(|line| line.strip_prefix("controlPlaneEndpoint:"))?;
-    let value = Some(value.trim_matches([' ', '"', '\''])).filter(|it| !it.is_empty())?;
+    let value = Some(value.trim_matches([' ', '"', '\''])).filter(|value| !value.is_empty())?;
     Some(match value.parse::<std::net::Ipv6Addr>() {
         Ok(address) => format!("https://[{address}]:6443"),
         Err(_) if value.contains(':') => format!("https://{value}"),
@@ -235,7 +236,7 @@ mod tests {
             ("\"\"", None),
         ] {
             let stored = format!("k8s\0\ncontrolPlaneEndpoint: {value}\ndns: {{}}");
-            assert_eq!(super::endpoint_in(&stored).as_deref(), url);
+            assert_eq!(super::parse_control_plane_endpoint(&stored).as_deref(), url);
         }
     }
 }

@@ -58,26 +58,26 @@ impl Removal {
         let runs = environment.unfinished(Kind::Remove)?;
         let found = target::locate(&cluster, name, None, |_| None).await;
         let is_same = |run: &&Run| match &found {
-            Ok((observation, _, located)) => located.is_of(run, name, observation.cluster_id),
+            Ok((observation, _, resolved)) => resolved.is_of(run, name, observation.cluster_id),
             Err(_) => run.is_called(name),
         };
         if let Some(run) = runs.iter().find(is_same) {
             return Self::reopen(environment, run, destroyed).await;
         }
-        let (mut observation, _, located) = found?;
-        check_destroyed(&observation, &located, name, destroyed)?;
-        if Candidate::new(ClusterView::new(&observation), located.target.clone()).is_joining() {
+        let (mut observation, _, resolved) = found?;
+        check_destroyed(&observation, &resolved, name, destroyed)?;
+        if Candidate::new(ClusterView::new(&observation), resolved.target.clone()).is_joining() {
             tokio::time::sleep(JOIN_TIME).await;
             observation = cluster.observe_without_hashes().await?;
         }
-        let candidate = Candidate::new(ClusterView::new(&observation), located.target.clone());
+        let candidate = Candidate::new(ClusterView::new(&observation), resolved.target.clone());
         let label = candidate.entry().map(|entry| match entry.is_started() {
             true => entry.name.clone(),
             false => entry.id.to_string(),
         });
         let run = Run {
             member: label
-                .or(Some(located.target.name.clone()).filter(|own| !own.is_empty()))
+                .or(Some(resolved.target.name.clone()).filter(|member_name| !member_name.is_empty()))
                 .unwrap_or_else(|| name.to_owned()),
             cluster: observation
                 .cluster_id
@@ -89,7 +89,7 @@ impl Removal {
         let (node, is_optional) = (candidate.node_name(), candidate.is_joining());
         let context = environment.context(cluster, run);
         let record = Record {
-            target: located.target.clone(),
+            target: resolved.target.clone(),
             node,
             stops_member: false,
             is_shrink: candidate
@@ -98,7 +98,7 @@ impl Removal {
         };
         let mut removal = Self::new(context, observation, record).await;
         removal
-            .reach_node(&located, destroyed.is_empty(), is_optional)
+            .open_node(&resolved, destroyed.is_empty(), is_optional)
             .await?;
         if let Some(node) = &removal.context.node {
             removal.state.compare_files(&removal.context, node).await;
@@ -120,17 +120,17 @@ impl Removal {
         environment.reach_node_of(run);
         let cluster = environment.cluster();
         // After the removal, a member that is gone cannot be found any more.
-        let (observation, located) =
+        let (observation, resolved) =
             match target::locate(&cluster, &run.named, Some(run), |_| None).await {
-                Ok((observation, _, located)) => (observation, located),
+                Ok((observation, _, resolved)) => (observation, resolved),
                 Err(_) => (cluster.observe_fully().await?, Located::default()),
             };
         run.check_cluster(&observation)?;
-        let located = Located {
+        let resolved = Located {
             target: record.target.clone(),
-            ..located
+            ..resolved
         };
-        check_destroyed(&observation, &located, &run.named, destroyed)?;
+        check_destroyed(&observation, &resolved, &run.named, destroyed)?;
         let mut context = environment.context(cluster, run.clone());
         context.open_journal()?;
         // Until the member is removed, a newer snapshot is a better one.
@@ -146,7 +146,7 @@ impl Removal {
         removal.definition = definition_in(&run.folder)?.filter(|_| run.restart_policy.is_some());
         if removal.record.stops_member {
             removal
-                .reach_node(&located, destroyed.is_empty(), false)
+                .open_node(&resolved, destroyed.is_empty(), false)
                 .await?;
         }
         if removal.machine == Machine::Unreachable
@@ -189,9 +189,9 @@ impl Removal {
     }
 
     /// Opens the member's node. With `is_optional`, one that cannot be changed counts as unreachable.
-    async fn reach_node(
+    async fn open_node(
         &mut self,
-        located: &Located,
+        resolved: &Located,
         may_use_pod: bool,
         is_optional: bool,
     ) -> Result<(), ShownError> {
@@ -204,7 +204,7 @@ impl Removal {
         let request = NodeRequest {
             named: &run.named,
             aside_dir: self.context.options.aside_dir.as_deref(),
-            ..nodes::request(&self.context, observation, located)
+            ..nodes::request(&self.context, observation, resolved)
         };
         let Some(node) = nodes::reach(&self.context, &request, may_use_pod && is_ready).await?
         else {
@@ -230,15 +230,15 @@ impl Removal {
 /// Fails unless `--destroyed`, which guards against a typing mistake, names the same member.
 fn check_destroyed(
     observation: &Observation,
-    located: &Located,
+    resolved: &Located,
     name: &str,
     destroyed: &[String],
 ) -> Result<(), ShownError> {
     let is_same = |other: &String| {
         *other == name
-            || *other == located.target.name
+            || *other == resolved.target.name
             || target::find(observation, other, false)
-                .is_ok_and(|found| found.target == located.target)
+                .is_ok_and(|found| found.target == resolved.target)
     };
     match destroyed.iter().find(|other| !is_same(other)) {
         Some(other) => Err(ShownError::usage(format!(

@@ -25,7 +25,7 @@ const VERIFY_SECONDS: u32 = 30;
 
 pub struct Removal {
     pub(super) context: Context,
-    /// Its view of the node is empty unless the node was reached.
+    /// The latest observation. `state.node` is empty unless the node was reached.
     pub(super) state: ReplacementState,
     pub(super) record: Record,
     pub(super) machine: Machine,
@@ -77,11 +77,11 @@ impl Operation for Removal {
             let stop = Stop { node: node.clone() };
             steps.push(Box::new(Save { node: node.clone() }));
             let after = self.stops_first.then(|| stop.clone());
-            let mut pair: Steps<Self> = vec![Box::new(stop), Box::new(RemoveMembers { after })];
+            let mut stop_and_remove: Steps<Self> = vec![Box::new(stop), Box::new(RemoveMembers { after })];
             if !self.stops_first {
-                pair.reverse();
+                stop_and_remove.reverse();
             }
-            steps.extend(pair);
+            steps.extend(stop_and_remove);
             steps.push(Box::new(SetAside {
                 node,
                 stamp: run.stamp,
@@ -125,7 +125,7 @@ impl Operation for Removal {
             self.context.check_lock_not_lost().await?;
             node.restore(definition).await?;
         } else if self.record.stops_member && self.machine == Machine::Unreachable {
-            return engine::refuse(self.node_is_unreachable());
+            return engine::refuse(self.unreachable_node_refusal());
         }
         let sentence = format!(
             "rolled back: \"{}\" is as it was before",
@@ -159,28 +159,28 @@ impl OnCluster for Removal {
 
     fn refusals(&self) -> Vec<Refusal> {
         let (candidate, options) = (self.candidate(), &self.context.options);
-        let mut found = match self.runs_successor() {
+        let mut blockers = match self.runs_successor() {
             true => Vec::new(),
             false => candidate.removal_blockers(self.machine),
         };
         if self.record.stops_member && self.machine == Machine::Unreachable {
-            found = vec![self.node_is_unreachable()];
+            blockers = vec![self.unreachable_node_refusal()];
         }
-        let names_an_owner = found.iter().any(|it| it.id == RefusalId::NotOursToChange);
+        let names_an_owner = blockers.iter().any(|blocker| blocker.id == RefusalId::NotOursToChange);
         if self.has_cluster_api && !self.removals().is_empty() && !names_an_owner {
-            found.insert(0, cluster_api_refusal(None));
+            blockers.insert(0, cluster_api_refusal(None));
         }
         if self.state.node.joins_itself && !self.stops_first {
             let sentence = "this server would add itself again, and the cluster needs its vote until it is removed";
             let remedy =
                 "Delete its Kubernetes Node instead, and then stop and disable its service.";
-            found.push(Refusal::new(RefusalId::NotOursToChange, sentence, remedy));
+            blockers.push(Refusal::new(RefusalId::NotOursToChange, sentence, remedy));
         }
-        found.extend(self.endpoint_refusal());
+        blockers.extend(self.endpoint_refusal());
         refusals::before_stop(
             &self.state,
             options,
-            found,
+            blockers,
             self.machine == Machine::Reached,
         )
     }
@@ -238,7 +238,7 @@ impl OnMember for Removal {
 }
 
 impl Removal {
-    fn node_is_unreachable(&self) -> Refusal {
+    fn unreachable_node_refusal(&self) -> Refusal {
         let name = base::shell::quote(&self.context.run().member);
         Refusal::new(
             RefusalId::NodeUnreachable,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Builds the plan summary and the final report of a removal.
 
 //! What the plan and the report say about a removal.
 

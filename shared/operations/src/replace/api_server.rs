@@ -34,14 +34,14 @@ pub(crate) async fn readiness(
             return Some(Ok(format!("the API server {server} is ready")));
         };
         if stop.is_set() || !error.is_transient() || !retry.again() {
-            return Some(Err(describe(&server, &error.to_string())));
+            return Some(Err(describe_failed_checks(&server, &error.to_string())));
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// Quotes the failed checks from a `/readyz` response, which has a line for each check.
-fn describe(server: &str, response: &str) -> String {
+fn describe_failed_checks(server: &str, response: &str) -> String {
     let failed: Vec<&str> = response
         .lines()
         .filter_map(|line| Some(line.split_once("[-]")?.1.trim()))
@@ -57,16 +57,16 @@ fn describe(server: &str, response: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::describe;
+    use super::describe_failed_checks;
 
     #[test]
-    fn the_checks_that_failed_are_named_and_the_others_are_not() {
+    fn only_failed_checks_are_quoted() {
         let response = "the API server https://a answered its readiness with 500 : [+]ping ok\n\
                     [-]etcd failed: reason withheld\n[+]log ok\nreadyz check failed";
         assert_eq!(
-            describe("https://a", response),
+            describe_failed_checks("https://a", response),
             "the API server https://a is not ready: etcd failed: reason withheld"
         );
-        assert_eq!(describe("https://a", "no\nway"), "no");
+        assert_eq!(describe_failed_checks("https://a", "no\nway"), "no");
     }
 }

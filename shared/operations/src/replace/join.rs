@@ -23,6 +23,7 @@ use crate::steps::{OnCluster as _, OnMember as _};
 /// After a removal, etcd accepts a new member only when all connections have lasted for five seconds.
 const ADD_SECONDS: u32 = 20;
 
+/// Adds the new member to the member list.
 pub struct Add;
 
 #[async_trait(?Send)]
@@ -69,8 +70,8 @@ impl Step<Replacement> for Add {
             };
             let Some(id) = list
                 .iter()
-                .find(|it| target.is_at(&it.peer_urls))
-                .map(|it| it.id)
+                .find(|entry| target.is_at(&entry.peer_urls))
+                .map(|entry| entry.id)
             else {
                 let missing = "the new member is not in the member list after it was added";
                 return Ok(response.err().or(Some(ShownError::failed(missing))));
@@ -83,6 +84,7 @@ impl Step<Replacement> for Add {
     }
 }
 
+/// Starts etcd on the node with the settings that join the existing cluster.
 pub struct Recreate;
 
 #[async_trait(?Send)]
@@ -97,13 +99,13 @@ impl Step<Replacement> for Recreate {
             state, definition, ..
         }: &Replacement,
     ) -> bool {
-        let runs = matches!(
+        let is_started = matches!(
             state.node.runtime,
             RuntimeState::Running | RuntimeState::CrashLooping
         );
         let policy = definition.as_ref().map(|saved| &saved.restart_policy);
-        let has_its_policy = policy.is_none_or(|policy| *policy == state.node.restart_policy);
-        state.runs_successor() && runs && has_its_policy
+        let has_original_policy = policy.is_none_or(|policy| *policy == state.node.restart_policy);
+        state.runs_successor() && is_started && has_original_policy
     }
 
     fn describe(&self, replacement: &Replacement) -> StepText {
@@ -163,6 +165,7 @@ const START_WARNING_DELAY: Duration = Duration::from_secs(45);
 /// After this time, the absence of a leader is no longer explained by an election.
 const ELECTION_SECONDS: u32 = 30;
 
+/// Waits until the new member is a healthy voter, and promotes it if it is a learner.
 pub struct Wait;
 
 #[async_trait(?Send)]
@@ -200,11 +203,11 @@ impl Step<Replacement> for Wait {
         let progress = replacement
             .context
             .progress("waiting for the new member", None);
-        wait(replacement, &progress).await
+        wait_until_voter(replacement, &progress).await
     }
 }
 
-async fn wait(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(), Failure> {
+async fn wait_until_voter(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(), Failure> {
     let begun = Instant::now();
     let mut promotion_error = None;
     let mut has_warned = false;
@@ -322,21 +325,21 @@ pub(crate) fn awaited(state: &ReplacementState) -> String {
         return "waiting for the new member to start".to_owned();
     }
     let status_of = |id: Option<_>| state.view().member(id?)?.seen.status.value().cloned();
-    let Some(ours) = status_of(Some(entry.id)) else {
+    let Some(new_status) = status_of(Some(entry.id)) else {
         // A member serves clients once its name is published. If that entry arrives inside the leader's
         // snapshot, it publishes again after 5 s plus twice the election timeout (publishV3 in etcd).
         return "waiting for the new member to serve clients, which may take half a minute after it has \
                 received the data"
             .to_owned();
     };
-    let theirs = state.most_advanced().map(|peer| peer.id());
-    let theirs = status_of(theirs).unwrap_or_default();
+    let peer_id = state.most_advanced().map(|peer| peer.id());
+    let peer_status = status_of(peer_id).unwrap_or_default();
     format!(
         "receiving data: revision {} of {}, {} of {} MB",
-        ours.header.revision,
-        theirs.header.revision,
-        ours.db_size_bytes / 1_000_000,
-        theirs.db_size_bytes / 1_000_000
+        new_status.header.revision,
+        peer_status.header.revision,
+        new_status.db_size_bytes / 1_000_000,
+        peer_status.db_size_bytes / 1_000_000
     )
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct Joiner {
     pub definition: MemberDefinition,
 }
 
-/// What `node` does with a member.
+/// The operation that the `node` command chooses for a member.
 pub enum Repair {
     Replace(Box<Replacement>),
     Promote(Box<Promotion>),
@@ -59,8 +59,8 @@ impl Repair {
                 Promotion::new(environment, found.cluster, found.observation, run).await;
             return Ok(Self::Promote(Box::new(promotion)));
         }
-        let replacement = Replacement::on_node(found, name, false).await?;
-        let mut replacement = replacement.unless_overtaken(environment, name).await?;
+        let replacement = Replacement::from_located(found, name, false).await?;
+        let mut replacement = replacement.restart_if_finished_elsewhere(environment, name).await?;
         replacement
             .state
             .compare_files(&replacement.context, &replacement.node)
@@ -74,6 +74,7 @@ struct LocatedMember {
     environment: Environment,
     cluster: Cluster,
     observation: Observation,
+    /// The name under which the member was found.
     named: String,
     located: Located,
     unfinished: Option<Run>,
@@ -89,21 +90,21 @@ impl LocatedMember {
         let same_name = || runs.iter().filter(|run| run.is_called(name));
         same_name().for_each(|run| environment.reach_node_of(run));
         let cluster = environment.cluster();
-        let begun = same_name().find(|_| takes_over);
+        let resumed_run = same_name().find(|_| takes_over);
         let hint = |observation: &Observation| {
             // Both the entry and the container can be gone, if somebody has pruned the engine.
-            let is_here = |run: &&Run| is_of(&run.cluster, observation.cluster_id);
-            let run = begun.filter(|_| observation.has_current_list());
-            let rescue = run.filter(is_here).and_then(|run| rescue_hint(run, false));
+            let is_of_this_cluster = |run: &&Run| matches_cluster(&run.cluster, observation.cluster_id);
+            let run = resumed_run.filter(|_| observation.has_current_list());
+            let rescue = run.filter(is_of_this_cluster).and_then(|run| rescue_hint(run, false));
             rescue.or_else(|| missing_member_hint(observation, name))
         };
-        let (observation, named, located) = target::locate(&cluster, name, begun, hint).await?;
+        let (observation, named, located) = target::locate(&cluster, name, resumed_run, hint).await?;
         let cluster_id = ClusterView::new(&observation).answering_cluster();
-        if let Some(begun) = begun {
-            check_same_cluster(&begun.member, &begun.cluster, cluster_id)?;
+        if let Some(resumed_run) = resumed_run {
+            check_same_cluster(&resumed_run.member, &resumed_run.cluster, cluster_id)?;
         }
         let unfinished =
-            begun.or_else(|| runs.iter().find(|run| located.is_of(run, name, cluster_id)));
+            resumed_run.or_else(|| runs.iter().find(|run| located.is_of(run, name, cluster_id)));
         Ok(Self {
             unfinished: unfinished.cloned(),
             environment,
@@ -119,11 +120,11 @@ impl Replacement {
     /// Opens the replacement of the member `name`. If one is unfinished, that one is continued.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let replacement = Self::find(environment.clone(), name, false).await?;
-        replacement.unless_overtaken(environment, name).await
+        replacement.restart_if_finished_elsewhere(environment, name).await
     }
 
     /// Closes a run that another machine has finished, and opens a new one.
-    async fn unless_overtaken(
+    async fn restart_if_finished_elsewhere(
         self,
         environment: Environment,
         name: &str,
@@ -141,7 +142,7 @@ impl Replacement {
     pub(crate) async fn reopen(
         environment: Environment,
         name: &str,
-        how: Continuation,
+        continuation: Continuation,
     ) -> Result<Self, ShownError> {
         let replacement = Self::find(environment, name, true).await?;
         let Self { context, state, .. } = &replacement;
@@ -157,7 +158,7 @@ impl Replacement {
             .as_ref()
             .and_then(|record| record.aside_dir.clone());
         match recorded.or(context.run().aside_dir) {
-            Some(path) if how == Continuation::Resume && context.options.aside_dir.is_none() => {
+            Some(path) if continuation == Continuation::Resume && context.options.aside_dir.is_none() => {
                 let message = format!("this replacement was started with `--aside-dir {path}`");
                 Err(ShownError::usage(message)
                     .hinted("pass the same flag again, because the old data is being moved there"))
@@ -234,7 +235,7 @@ impl Replacement {
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        Self::on_node(
+        Self::from_located(
             LocatedMember::locate(environment, name, takes_over).await?,
             name,
             takes_over,
@@ -242,7 +243,7 @@ impl Replacement {
         .await
     }
 
-    async fn on_node(
+    async fn from_located(
         found: LocatedMember,
         name: &str,
         takes_over: bool,
@@ -374,7 +375,7 @@ fn update_run(
 }
 
 /// Whether a run in `cluster` can belong to the cluster that answers.
-fn is_of(cluster: &str, answering: Option<ClusterId>) -> bool {
+fn matches_cluster(cluster: &str, answering: Option<ClusterId>) -> bool {
     answering.is_none_or(|answering| answering.to_string() == cluster)
 }
 
@@ -384,7 +385,7 @@ fn check_same_cluster(
     answering: Option<ClusterId>,
 ) -> Result<(), ShownError> {
     match answering {
-        Some(answering) if !is_of(cluster, Some(answering)) => Err(ShownError::usage(format!(
+        Some(answering) if !matches_cluster(cluster, Some(answering)) => Err(ShownError::usage(format!(
             "the unfinished replacement of \"{member}\" belongs to cluster {cluster}, but cluster {answering} was reached"
         ))
         .hinted("pass the access flags with which the replacement was started")
@@ -401,7 +402,7 @@ fn check_same_cluster(
 fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> {
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();
-    let missing = missing.find(|it| it.name == name || it.host == name)?;
+    let missing = missing.find(|member| member.name == name || member.host == name)?;
     let command = view.command_naming(
         &missing,
         &format!("kubectl etcd-replace node {}", quote(name)),
@@ -491,10 +492,10 @@ mod tests {
             old_id: Some(MemberId(0xa1)),
             ..RunRecord::default()
         };
-        let of = |run: &str, old_id| saved_on_node(Some(&record), run, Some(MemberId(old_id)));
-        assert_eq!(of("r", 0xa1), Some(record.saved.clone()));
-        assert_eq!(of("r", 0xa9), None);
-        assert_eq!(of("another", 0xa1), None);
+        let saved_for = |run: &str, old_id| saved_on_node(Some(&record), run, Some(MemberId(old_id)));
+        assert_eq!(saved_for("r", 0xa1), Some(record.saved.clone()));
+        assert_eq!(saved_for("r", 0xa9), None);
+        assert_eq!(saved_for("another", 0xa1), None);
     }
 
     /// Otherwise a rollback could start the old process after the other machine has moved its data.

@@ -34,7 +34,8 @@ pub struct Replacement {
     pub(super) snapshot_stamp: String,
     /// The other members when this process began.
     pub(super) others: Vec<(MemberId, String)>,
-    /// What the API server reports at the end. It is an error if the server is not ready.
+    /// The API server's readiness at the end, as a sentence. It is an error if the server is not
+    /// ready.
     pub(super) api_server: Option<Result<String, String>>,
 }
 

@@ -27,6 +27,7 @@ pub struct Promotion {
     observation: Observation,
     /// The learner. A later member with the same name is not promoted.
     id: MemberId,
+    /// The other run that holds the lock in etcd, if any.
     foreign_lock: Option<LockHolder>,
 }
 
@@ -40,7 +41,7 @@ impl Promotion {
         let view = &candidate.view;
         let healthy_member = candidate
             .member()
-            .filter(|it| it.health.is_healthy() && !view.has_wrong_data(it.id()));
+            .filter(|member| member.health.is_healthy() && !view.has_wrong_data(member.id()));
         let Some((entry, cluster)) = healthy_member
             .and_then(MemberView::listed)
             .zip(view.observation.cluster_id)
@@ -90,7 +91,7 @@ impl Promotion {
         let candidate = self.candidate();
         let fixed_version = candidate
             .versions()
-            .filter_map(|it| UNSAFE_LEARNERS.fixed_in(it))
+            .filter_map(|version| UNSAFE_LEARNERS.fixed_in(version))
             .max();
         let defect_note = fixed_version.map(|fixed_version| {
             format!(
@@ -205,13 +206,13 @@ impl OnCluster for Promotion {
     }
 
     fn refusals(&self) -> Vec<Refusal> {
-        let mut found = self.candidate().promotion_blockers();
-        found.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
-        self.context.options.mark_overridden(found)
+        let mut blockers = self.candidate().promotion_blockers();
+        blockers.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
+        self.context.options.mark_overridden(blockers)
     }
 
-    async fn observe(&mut self, hashes: bool) -> Result<(), Failure> {
-        self.observation = self.context.observe(hashes).await?;
+    async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
+        self.observation = self.context.observe(with_hashes).await?;
         Ok(())
     }
 }
@@ -271,7 +272,7 @@ pub(crate) async fn request_promotion(
     context.may_change().await?;
     let client = match candidate
         .survivors()
-        .find(|it| Some(it.id()) == candidate.leader())
+        .find(|voter| Some(voter.id()) == candidate.leader())
     {
         Some(leader) => context.cluster.client(leader.endpoint()).await?,
         None => context.survivor().await?,

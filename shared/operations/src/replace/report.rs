@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Builds the plan summary and the final report of a replacement.
 
 //! What the plan and the report say about a replacement.
 
@@ -23,9 +24,9 @@ impl Replacement {
         );
         let now = candidate.view.quorum.tolerance;
         // A voter counts towards the quorum before it has started.
-        let meanwhile = tolerance(healthy, others + usize::from(!candidate.adds_learner()));
+        let during = tolerance(healthy, others + usize::from(!candidate.adds_learner()));
         let after = tolerance(healthy + 1, others + 1);
-        let count = |tolerance: i64| match tolerance {
+        let format_tolerance = |tolerance: i64| match tolerance {
             0.. => tolerance.to_string(),
             _ => "no quorum".to_owned(),
         };
@@ -36,9 +37,9 @@ impl Replacement {
             "failures tolerated",
             format!(
                 "{} now, {} during the replacement, {} afterwards",
-                count(now),
-                count(meanwhile),
-                count(after)
+                format_tolerance(now),
+                format_tolerance(during),
+                format_tolerance(after)
             ),
         ));
         let id = candidate
@@ -74,7 +75,7 @@ impl Replacement {
                 "start": start(entry, process),
                 "initial_cluster": new.initial_cluster,
                 "removed_settings": new.removed,
-                "tolerance": { "now": now, "meanwhile": meanwhile, "after": after },
+                "tolerance": { "now": now, "meanwhile": during, "after": after },
             }),
             notes: view
                 .notes
@@ -91,18 +92,18 @@ impl Replacement {
     pub(super) fn describe_checks(&self) -> String {
         let place = &self.state.node.place;
         let effect = format!("Check every member and {place}. This changes nothing.");
-        let mut hidden = self.state.others();
+        let mut with_unknown_config = self.state.others();
         // Once a configuration file was read, its content replaces the flag that names it.
-        hidden.retain(|member| {
+        with_unknown_config.retain(|member| {
             let process = member.seen.process.as_ref();
             process.is_none_or(|process| process.config.get("config-file").is_some())
         });
-        match hidden.is_empty() {
+        match with_unknown_config.is_empty() {
             true => effect,
             false => format!(
                 "{effect} The configuration of {} is not visible: make sure that it does not \
                  contain --force-new-cluster.",
-                labels(&hidden)
+                labels(&with_unknown_config)
             ),
         }
     }

@@ -67,6 +67,7 @@ impl Replacement {
         Ok(true)
     }
 
+    /// Restores the old member if that is still possible, or else withdraws the new one.
     pub(super) async fn undo(&mut self) -> Result<(Outcome, String), Failure> {
         self.context.lock_for_rollback().await?;
         self.observe_again(true).await?;

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Maps the state of a member's list entry and process to the first step of its replacement. The
+//! result appears in the JSON plan and in the generated reference.
 
 //! The table of where a replacement starts.
 
@@ -40,7 +42,7 @@ pub fn start(entry: EntryState, process: ProcessState) -> Start {
     use ProcessState::{
         Absent, CrashLooping, RunningAsMember, RunningForeign, RunningSilent, Stopped,
     };
-    let at = |step, why| Start::At { step, why };
+    let start_at = |step, why| Start::At { step, why };
     match (entry, process) {
         (_, Absent) => Start::Refused {
             refusal: RefusalId::ProcessAbsent,
@@ -50,49 +52,49 @@ pub fn start(entry: EntryState, process: ProcessState) -> Start {
             refusal: RefusalId::TargetHealthy,
             why: "it is healthy, unless its data differs",
         },
-        (ListedStarted, RunningForeign) => at(
+        (ListedStarted, RunningForeign) => start_at(
             StepId::Stop,
             "it formed its own cluster, which clients must not use",
         ),
-        (ListedStarted, RunningSilent) => at(
+        (ListedStarted, RunningSilent) => start_at(
             StepId::Stop,
             "it does not respond, and stopping it can be rolled back",
         ),
         (ListedStarted, CrashLooping) => {
-            at(StepId::Stop, "it must not restart during the replacement")
+            start_at(StepId::Stop, "it must not restart during the replacement")
         }
-        (ListedStarted, Stopped) => at(
+        (ListedStarted, Stopped) => start_at(
             StepId::Stop,
             "restarts are disabled and its data is locked before the removal",
         ),
-        (ListedUnstarted, RunningAsMember) => at(
+        (ListedUnstarted, RunningAsMember) => start_at(
             StepId::Wait,
             "it was added and is joining with the right identity",
         ),
-        (ListedUnstarted, RunningForeign) => at(
+        (ListedUnstarted, RunningForeign) => start_at(
             StepId::Stop,
             "it was added and then started as a cluster of its own; the entry is kept",
         ),
-        (ListedUnstarted, RunningSilent | CrashLooping) => at(
+        (ListedUnstarted, RunningSilent | CrashLooping) => start_at(
             StepId::Stop,
             "it was added and does not come up; the entry is kept",
         ),
-        (ListedUnstarted, Stopped) => at(
+        (ListedUnstarted, Stopped) => start_at(
             StepId::Stop,
             "it was added and never started; the entry is kept",
         ),
-        (NotListed, RunningAsMember) => at(
+        (NotListed, RunningAsMember) => start_at(
             StepId::Stop,
             "it was removed and still runs from its old data",
         ),
-        (NotListed, RunningForeign) => at(
+        (NotListed, RunningForeign) => start_at(
             StepId::Stop,
             "it was removed and then started as a cluster of its own",
         ),
         (NotListed, RunningSilent | CrashLooping) => {
-            at(StepId::Stop, "it was removed and does not come up")
+            start_at(StepId::Stop, "it was removed and does not come up")
         }
-        (NotListed, Stopped) => at(StepId::Stop, "it was removed and is down"),
+        (NotListed, Stopped) => start_at(StepId::Stop, "it was removed and is down"),
     }
 }
 
@@ -107,21 +109,21 @@ pub fn markdown() -> String {
     );
     for entry in ENTRIES {
         for process in PROCESSES {
-            let (what, why) = match start(entry, process) {
+            let (first_step, why) = match start(entry, process) {
                 Start::At { step, why } => (step.to_string(), why),
                 Start::Refused { refusal, why } => (format!("refused: `{refusal}`"), why),
             };
             text.push_str(&format!(
-                "| {} | {} | {what} | {why} |\n",
-                entry_words(entry),
-                process_words(process)
+                "| {} | {} | {first_step} | {why} |\n",
+                describe_entry(entry),
+                describe_process(process)
             ));
         }
     }
     text
 }
 
-fn entry_words(entry: EntryState) -> &'static str {
+fn describe_entry(entry: EntryState) -> &'static str {
     match entry {
         EntryState::ListedStarted => "listed and started",
         EntryState::ListedUnstarted => "listed at its peer URL, never started",
@@ -129,7 +131,7 @@ fn entry_words(entry: EntryState) -> &'static str {
     }
 }
 
-fn process_words(process: ProcessState) -> &'static str {
+fn describe_process(process: ProcessState) -> &'static str {
     match process {
         ProcessState::RunningAsMember => "runs as that member",
         ProcessState::RunningForeign => "runs as another cluster",

@@ -63,7 +63,7 @@ impl Step<Replacement> for Verify {
             None => {
                 api_server::readiness(&replacement.context.cluster, &replacement.context.stop).await
             }
-            of_node => of_node,
+            node_status => node_status,
         };
         Ok(())
     }
@@ -84,10 +84,10 @@ async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     .await
 }
 
-/// What keeps this replacement from being complete. Another member that is down does not: it can be
-/// replaced only after this run has finished.
+/// Returns the reason that the replacement is not complete, if any. Another member that is down is
+/// no reason, because it can be replaced only after this run has finished.
 pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<ShownError> {
-    new_voter_fault(&state.listing(), options).or_else(|| alarm(&state.view(), options))
+    new_voter_fault(&state.listing(), options).or_else(|| alarm_error(&state.view(), options))
 }
 
 /// Why the target is not a healthy voter with the same leader and data as the others.
@@ -125,7 +125,7 @@ pub(crate) fn new_voter_fault(candidate: &Candidate<'_>, options: &Options) -> O
     None
 }
 
-fn alarm(view: &ClusterView<'_>, options: &Options) -> Option<ShownError> {
+fn alarm_error(view: &ClusterView<'_>, options: &Options) -> Option<ShownError> {
     if view.own().all(|m| m.seen.alarms.value().is_none()) {
         return Some(ShownError::failed("no member reports its alarms"));
     }

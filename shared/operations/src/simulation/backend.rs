@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//!
+//! Interruption points are numbered in the order in which a run passes them. [`Simulator::read`]
+//! and [`Simulator::change`] define where they are.
 
 //! Connects the engine to a [`World`], and interrupts it at a chosen point.
 
@@ -91,7 +94,7 @@ impl Simulator {
         self.0.points.load(Relaxed)
     }
 
-    async fn point(&self) {
+    async fn pass_point(&self) {
         if self.0.points.fetch_add(1, Relaxed) == self.0.interrupt_at.load(Relaxed) {
             self.0.interrupted.notify_one();
             self.0.resumed.notified().await;
@@ -102,17 +105,17 @@ impl Simulator {
     pub async fn read<T>(&self, read: impl FnOnce(&World) -> T) -> T {
         let bytes = journal_bytes(&self.0.runs);
         if self.0.journal_bytes.swap(bytes, Relaxed) != bytes {
-            self.point().await;
+            self.pass_point().await;
         }
         read(&self.world())
     }
 
-    /// There is a point before and after every change.
+    /// Applies a change between two interruption points, and asserts that it keeps the quorum.
     pub async fn change<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
         self.0
             .journal_bytes
             .store(journal_bytes(&self.0.runs), Relaxed);
-        self.point().await;
+        self.pass_point().await;
         let result = {
             let mut world = self.world();
             let had_quorum = world.leader().is_some();
@@ -129,7 +132,7 @@ impl Simulator {
             );
             result
         };
-        self.point().await;
+        self.pass_point().await;
         result
     }
 }

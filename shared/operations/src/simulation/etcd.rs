@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Simulates etcd's gRPC API on the state in a [`World`].
 
 //! A stand-in for etcd's gRPC API.
 
@@ -56,11 +57,12 @@ impl Simulator {
         while let Some(part) = request.body_mut().data().await {
             body.extend(part.ok()?);
         }
+        // A gRPC message begins with five bytes: a compression flag and the length.
         let (method, body) = (request.uri().path().rsplit('/').next()?, body.get(5..)?);
-        let response = match self.read(|world| read(world, position, method, body)).await {
+        let response = match self.read(|world| handle_read(world, position, method, body)).await {
             Some(response) => response,
             None => {
-                self.change(|world| change(world, position, method, body))
+                self.change(|world| handle_write(world, position, method, body))
                     .await
             }
         };
@@ -76,6 +78,7 @@ impl Simulator {
                 trailers.insert("grpc-status", 0.into());
             }
             Err(message) => {
+                // Status 9 is FAILED_PRECONDITION.
                 trailers.insert("grpc-status", 9.into());
                 trailers.insert("grpc-message", message.parse().ok()?);
             }
@@ -88,7 +91,7 @@ fn decode<T: Message + Default>(body: &[u8]) -> T {
     T::decode(body).unwrap()
 }
 
-fn members(world: &World) -> Vec<wire::Member> {
+fn wire_members(world: &World) -> Vec<wire::Member> {
     let member = |entry: ListedMember| wire::Member {
         id: entry.id.0,
         name: entry.name,
@@ -99,8 +102,8 @@ fn members(world: &World) -> Vec<wire::Member> {
     world.entries.iter().cloned().map(member).collect()
 }
 
-/// `None` if the request changes something.
-fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Response> {
+/// Answers a request to the member at `position`. Returns `None` if the request changes something.
+fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Response> {
     let Some(entry) = world.serving(position) else {
         return Some(Err("etcdserver: server stopped"));
     };
@@ -159,7 +162,7 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
         }
         "MemberList" => wire::MemberListResponse {
             header,
-            members: members(world),
+            members: wire_members(world),
         }
         .encode_to_vec(),
         "HashKV" => wire::HashKvResponse {
@@ -177,6 +180,7 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
             }
             .encode_to_vec()
         }
+        // Action 0 is GET. The alarm types are 1 for NOSPACE and 2 for CORRUPT.
         "Alarm" if decode::<wire::AlarmRequest>(body).action == 0 => {
             let alarms = world.alarms.iter().map(|alarm| wire::AlarmMember {
                 member_id: alarm.member_id.0,
@@ -207,7 +211,7 @@ fn read(world: &World, position: usize, method: &str, body: &[u8]) -> Option<Res
     }))
 }
 
-fn change(world: &mut World, position: usize, method: &str, body: &[u8]) -> Response {
+fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -> Response {
     let member = || MemberId(decode::<wire::MemberIdRequest>(body).id);
     match method {
         "Txn" => return Ok(transact(world, decode(body)).encode_to_vec()),
@@ -232,9 +236,9 @@ fn change(world: &mut World, position: usize, method: &str, body: &[u8]) -> Resp
         }
         "Compact" => {}
         "Defragment" => {
-            let own = world.serving(position).map(|entry| entry.id);
+            let member_id = world.serving(position).map(|entry| entry.id);
             assert!(
-                own != world.leader() || world.nodes.len() == 1,
+                member_id != world.leader() || world.nodes.len() == 1,
                 "the leader was defragmented"
             );
             world.nodes[position].is_fragmented = false;

@@ -38,27 +38,27 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
     match kind {
         Kind::Node => {
             // The leader is running, and its alarm prevents the lock in etcd.
-            let mut marked = world.clone();
-            marked.alarms.push(Alarm {
-                member_id: marked.leader,
+            let mut corrupt_leader = world.clone();
+            corrupt_leader.alarms.push(Alarm {
+                member_id: corrupt_leader.leader,
                 kind: AlarmKind::Corrupt,
             });
             world.corrupt(1);
-            vec![(world, 3), (marked, 3)]
+            vec![(world, 3), (corrupt_leader, 3)]
         }
         Kind::Remove => {
-            let mut gone = world.clone();
-            gone.nodes[1] = Node {
+            let mut destroyed_node = world.clone();
+            destroyed_node.nodes[1] = Node {
                 is_gone: true,
                 is_started: false,
                 restarts: false,
-                ..gone.nodes[1].clone()
+                ..destroyed_node.nodes[1].clone()
             };
-            gone.alarms.push(Alarm {
-                member_id: gone.leader,
+            destroyed_node.alarms.push(Alarm {
+                member_id: destroyed_node.leader,
                 kind: AlarmKind::NoSpace,
             });
-            vec![(gone, 2), (world, 2), (World::new(2), 1)]
+            vec![(destroyed_node, 2), (world, 2), (World::new(2), 1)]
         }
         Kind::Defrag => {
             world
@@ -84,6 +84,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
     }
 }
 
+/// Opens a new operation of this kind, and runs it with `driver`.
 pub async fn start<D: Driver>(
     kind: Kind,
     world: &World,

@@ -25,7 +25,7 @@ enum Interruption {
 /// One process of the plugin, without its prompts and its output.
 struct Process<'a> {
     simulator: &'a Simulator,
-    how: Continuation,
+    continuation: Continuation,
     interruption: Option<(Interruption, usize)>,
 }
 
@@ -40,7 +40,7 @@ impl Driver for Process<'_> {
         let mut operation = open.await?;
         let stop = operation.context().stop.clone();
         let work = async {
-            if self.how == ROLL_BACK {
+            if self.continuation == ROLL_BACK {
                 operation
                     .rollback_refusal()
                     .map_or(Ok(()), engine::refuse)?;
@@ -74,6 +74,7 @@ impl Driver for Process<'_> {
     }
 }
 
+/// One run of an operation, with the cluster's initial state and the number of voters to end with.
 struct Trial {
     kind: Kind,
     before: World,
@@ -114,7 +115,7 @@ impl Trial {
     fn start(&self, interruption: Option<(Interruption, usize)>) -> Option<Result<(), Failure>> {
         let process = Process {
             simulator: &self.simulator,
-            how: Continuation::Resume,
+            continuation: Continuation::Resume,
             interruption,
         };
         block_on(start(
@@ -125,12 +126,12 @@ impl Trial {
         ))
     }
 
-    fn proceed(&self, how: Continuation) -> Result<(), Failure> {
+    fn proceed(&self, continuation: Continuation) -> Result<(), Failure> {
         let (run, process) = (
             self.run(),
             Process {
                 simulator: &self.simulator,
-                how,
+                continuation,
                 interruption: None,
             },
         );
@@ -139,7 +140,7 @@ impl Trial {
             run: Some(&run),
             destroyed: &[],
         };
-        block_on(unfinished.reopen(self.simulator.environment(), how, process)).unwrap()
+        block_on(unfinished.reopen(self.simulator.environment(), continuation, process)).unwrap()
     }
 
     /// Checks what must hold after any finished run.
@@ -192,7 +193,7 @@ impl Trial {
 }
 
 /// Tries every `stride`th point, or every point with `SIMULATION_POINTS=all`.
-fn interrupt(interruption: Interruption, how: Continuation, stride: usize) {
+fn check_interruptions(interruption: Interruption, continuation: Continuation, stride: usize) {
     let stride = if std::env::var_os("SIMULATION_POINTS").is_some() {
         1
     } else {
@@ -200,13 +201,13 @@ fn interrupt(interruption: Interruption, how: Continuation, stride: usize) {
     };
     for (kind, incident) in Kind::ALL
         .into_iter()
-        .flat_map(|kind| incidents(kind).into_iter().map(move |it| (kind, it)))
+        .flat_map(|kind| incidents(kind).into_iter().map(move |incident| (kind, incident)))
     {
-        let whole = Trial::new(kind, &incident);
-        whole.start(None).unwrap().unwrap();
-        whole.assert_finished();
+        let uninterrupted = Trial::new(kind, &incident);
+        uninterrupted.start(None).unwrap().unwrap();
+        uninterrupted.assert_finished();
         let mut untested: BTreeSet<StepId> =
-            whole.run().done.iter().map(|(step, _)| *step).collect();
+            uninterrupted.run().done.iter().map(|(step, _)| *step).collect();
         for point in (0..).step_by(stride) {
             let trial = Trial::new(kind, &incident);
             let result = trial.start(Some((interruption, point)));
@@ -220,16 +221,16 @@ fn interrupt(interruption: Interruption, how: Continuation, stride: usize) {
             }
             untested.retain(|step| Some(*step) != run.step);
             if run.is_unfinished() {
-                match trial.proceed(how) {
+                match trial.proceed(continuation) {
                     // It is too late for a rollback, so the run must be able to finish.
-                    Err(Failure::Refused(_)) if how == ROLL_BACK => {
+                    Err(Failure::Refused(_)) if continuation == ROLL_BACK => {
                         trial.proceed(Continuation::Resume).unwrap()
                     }
                     other => other.unwrap(),
                 }
             }
             trial.assert_finished();
-            if result.is_some() && point >= whole.simulator.points() {
+            if result.is_some() && point >= uninterrupted.simulator.points() {
                 break;
             }
         }
@@ -249,17 +250,17 @@ fn interrupt(interruption: Interruption, how: Continuation, stride: usize) {
 
 #[test]
 fn every_operation_is_resumed_after_a_kill_at_any_point() {
-    interrupt(Interruption::Kill, Continuation::Resume, 1);
+    check_interruptions(Interruption::Kill, Continuation::Resume, 1);
 }
 
 #[test]
 fn every_operation_is_rolled_back_or_finished_after_a_kill() {
-    interrupt(Interruption::Kill, ROLL_BACK, 3);
+    check_interruptions(Interruption::Kill, ROLL_BACK, 3);
 }
 
 #[test]
 fn every_operation_stops_cleanly_at_ctrl_c_and_is_resumed() {
-    interrupt(Interruption::CtrlC, Continuation::Resume, 5);
+    check_interruptions(Interruption::CtrlC, Continuation::Resume, 5);
 }
 
 #[test]

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Simulates a node: its member manager, and the container in which a recovery works.
 
 //! A stand-in for a node: its member manager, and the container in which a recovery works.
 
@@ -41,7 +42,7 @@ impl SimulatedNode {
             .await)
     }
 
-    async fn run_as(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
+    async fn start_with_definition(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.simulator
             .change(|world| {
                 let node = &mut world.nodes[self.position];
@@ -53,7 +54,7 @@ impl SimulatedNode {
     }
 }
 
-fn policy(node: &Node) -> String {
+fn restart_policy_of(node: &Node) -> String {
     if node.restarts { "always" } else { "no" }.to_owned()
 }
 
@@ -76,7 +77,7 @@ impl MemberManager for SimulatedNode {
                 (false, false) => RuntimeState::Stopped,
             },
             restarts_by_itself: node.restarts,
-            restart_policy: policy(&node),
+            restart_policy: restart_policy_of(&node),
             settings: node.config(),
             etcd_version: Some(Version::new(3, 5, 30)),
             data: DataView {
@@ -99,7 +100,7 @@ impl MemberManager for SimulatedNode {
     async fn definition(&self, _: &NewStart) -> Result<MemberDefinition, NodeError> {
         Ok(self
             .read(|node| MemberDefinition {
-                restart_policy: policy(node),
+                restart_policy: restart_policy_of(node),
                 was_running: node.is_started,
                 ..MemberDefinition::default()
             })
@@ -146,7 +147,7 @@ impl MemberManager for SimulatedNode {
     }
 
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
-        self.run_as(saved).await
+        self.start_with_definition(saved).await
     }
 
     async fn undo_start(&self, _: &MemberDefinition, _: &str) -> Result<(), NodeError> {
@@ -158,7 +159,7 @@ impl MemberManager for SimulatedNode {
             saved.was_running,
             "the definition was saved after the member was stopped"
         );
-        self.run_as(saved).await
+        self.start_with_definition(saved).await
     }
 
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {

@@ -25,12 +25,14 @@ const IDS: [u64; 3] = [
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct World {
     pub cluster: ClusterId,
+    /// etcd's member list.
     pub entries: Vec<ListedMember>,
     pub leader: MemberId,
     /// How long the members have no leader after a removal, and when that last began.
     pub election_time: Duration,
     pub removed_at: Option<Instant>,
     pub added: usize,
+    /// The value of the lock's key in etcd.
     pub lock: Option<Vec<u8>>,
     pub alarms: Vec<Alarm>,
     pub nodes: Vec<Node>,
@@ -68,6 +70,7 @@ pub fn log_of(identity: WalIdentity) -> Vec<u8> {
         uint64::encode(1, &kind, &mut record);
         uint64::encode(2, &crc32c::crc32c(&data).into(), &mut record);
         bytes::encode(3, &data, &mut record);
+        // Records are aligned to 8 bytes, and the top byte of the length encodes the padding.
         let padding = (8 - record.len() % 8) % 8;
         let flag = if padding > 0 {
             (0x80 | padding as u64) << 56
@@ -77,6 +80,7 @@ pub fn log_of(identity: WalIdentity) -> Vec<u8> {
         let length = (record.len() as u64 | flag).to_le_bytes();
         [&length[..], &record, &vec![0; padding]].concat()
     };
+    // Record type 4 is a checksum, and type 1 is metadata.
     [(4, Vec::new()), (1, metadata)]
         .into_iter()
         .flat_map(frame)

@@ -31,8 +31,8 @@ pub(crate) trait OnCluster: Operation {
     /// All refusals that apply, with the overridden ones marked.
     fn refusals(&self) -> Vec<Refusal>;
 
-    /// Observes the members, and the target's node. With `hashes`, their data is compared too.
-    async fn observe(&mut self, hashes: bool) -> Result<(), Failure>;
+    /// Observes the members, and the target's node. `with_hashes` also compares their data.
+    async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure>;
 
     /// Called at the end of the first step, when the state has been checked.
     fn after_first_check(&mut self) -> Result<(), Failure> {
@@ -45,20 +45,20 @@ pub(crate) trait OnCluster: Operation {
     }
 
     /// Observes without using anything that was cached about the node.
-    async fn observe_again(&mut self, hashes: bool) -> Result<(), Failure> {
+    async fn observe_again(&mut self, with_hashes: bool) -> Result<(), Failure> {
         if let Some(node) = &self.context().node {
             node.clear_cache();
         }
-        self.observe(hashes).await
+        self.observe(with_hashes).await
     }
 
     /// Observes again and checks every refusal. Those that an election causes are waited out.
     async fn recheck(&mut self) -> Result<(), Failure> {
         engine::poll(self, SETTLE_SECONDS, async |operation| {
             operation.observe_again(true).await?;
-            let may_pass = |refusal: &Refusal| is_temporary(refusal, &operation.candidate());
+            let can_be_waited_out = |refusal: &Refusal| is_temporary(refusal, &operation.candidate());
             match Failure::unless_overridden(operation.refusals()) {
-                Err(Failure::Refused(all)) if !all.iter().all(may_pass) => {
+                Err(Failure::Refused(all)) if !all.iter().all(can_be_waited_out) => {
                     Err(Failure::Refused(all))
                 }
                 checked => Ok(checked.err()),

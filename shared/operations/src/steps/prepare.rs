@@ -51,6 +51,7 @@ impl<O: OnCluster> Step<O> for Observe {
     }
 }
 
+/// Takes the lock in etcd, and writes the lock file on the node.
 pub struct Lock {
     /// The directory of the lock file, if the operation changes a node.
     pub data_dir: Option<String>,
@@ -90,6 +91,7 @@ pub struct MoveLeader {
 }
 
 impl MoveLeader {
+    /// Returns the most advanced healthy voter that can take over the leadership.
     pub fn successor<'a>(&self, operation: &'a impl OnCluster) -> Option<MemberView<'a>> {
         let candidate = operation.candidate();
         let others = candidate.survivors().filter(|m| Some(m.id()) != self.from);

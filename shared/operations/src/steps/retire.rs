@@ -52,8 +52,8 @@ impl<O: OnMember> Step<O> for Stop {
 
     fn is_done(&self, operation: &O) -> bool {
         let data = &operation.view().data;
-        let is_held = data.locked_by_us || data.in_container_layer || !data.member_present;
-        operation.runs_successor() || (stays_down(operation.view()) && is_held)
+        let is_data_protected = data.locked_by_us || data.in_container_layer || !data.member_present;
+        operation.runs_successor() || (stays_down(operation.view()) && is_data_protected)
     }
 
     fn describe(&self, operation: &O) -> StepText {
@@ -134,8 +134,8 @@ pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Resu
         let context = operation.context();
         context.may_change().await?;
         let response = async { Ok(context.survivor().await?.member_remove(id).await?) }.await;
-        let listed = Failure::failed(format!("member {id} is still listed after its removal"));
-        let problem = response.err().unwrap_or(listed);
+        let still_listed = Failure::failed(format!("member {id} is still listed after its removal"));
+        let problem = response.err().unwrap_or(still_listed);
         Ok(is_listed(operation, id).await?.then_some(problem))
     })
     .await?;
@@ -232,7 +232,7 @@ impl<O: OnMember> Step<O> for SetAside {
             context.write(Event::SetAside { from, to })?;
         }
         if context.options.aside_dir.is_some() {
-            self.move_away(context).await?;
+            self.move_to_aside_dir(context).await?;
             // If the disk was full, it has space for these files only now.
             self.node.lock(&context.holder).await?;
             if let Some(record) = operation
@@ -247,14 +247,14 @@ impl<O: OnMember> Step<O> for SetAside {
 }
 
 impl SetAside {
-    async fn move_away(&self, context: &Context) -> Result<(), Failure> {
+    async fn move_to_aside_dir(&self, context: &Context) -> Result<(), Failure> {
         let progress = context.progress("copying the old data", Some(0));
-        let watch = |done, all| {
+        let on_progress = |done, all| {
             progress.set_length(all);
             progress.set_position(done);
             !context.stop.is_set()
         };
-        for (from, to) in self.node.copy_away(&self.stamp, &watch).await? {
+        for (from, to) in self.node.copy_away(&self.stamp, &on_progress).await? {
             context.write(Event::Copied { from, to })?;
         }
         // The lock may have been lost during a long copy.

@@ -75,7 +75,7 @@ impl<O: OnCluster> Step<O> for Snapshot {
         let source = candidate.most_advanced();
         let source = source.ok_or_else(|| context.no_survivor())?;
         let (path, directory) = (self.path(context), context.options.snapshot_dir());
-        create_private_dir(&directory).map_err(|error| unwritable(&directory, &error))?;
+        create_private_dir(&directory).map_err(|error| unwritable_refusal(&directory, &error))?;
         // The name depends only on the run, so that a file which a killed process left is removed.
         let partial = directory.join(format!("etcd-{}.db.part", context.holder.run));
         let _ = fs::remove_file(&partial);
@@ -83,7 +83,7 @@ impl<O: OnCluster> Step<O> for Snapshot {
         operation.before_snapshot().await?;
         let from = source.label().to_owned();
         let client = context.cluster.client(source.endpoint()).await;
-        let client = client.map_err(|error| failed(&from, &error.into()))?;
+        let client = client.map_err(|error| transfer_refusal(&from, &error.into()))?;
         let saved = save_snapshot(context, &client, &from, &partial, &path).await?;
         Ok(context.write(Event::Snapshot {
             path: path.display().to_string(),
@@ -110,10 +110,10 @@ pub async fn save_snapshot(
     partial: &Path,
     path: &Path,
 ) -> Result<SavedSnapshot, Failure> {
-    let sum = stream(context, client, partial).await.map_err(|failure| {
+    let sum = download(context, client, partial).await.map_err(|failure| {
         let _ = fs::remove_file(partial);
         match failure {
-            Failure::Failed(error) => failed(from, &error),
+            Failure::Failed(error) => transfer_refusal(from, &error),
             other => other,
         }
     })?;
@@ -128,9 +128,9 @@ pub async fn save_snapshot(
         report.map_err(|error| Failure::failed(format!("the check was aborted: {error}")))?;
     let report = report.map_err(ShownError::from)?;
     if !sum.trailer.matches() || !matches!(report.verdict, Verdict::Sound | Verdict::Warning) {
-        return refuse(damaged(from, partial, &report));
+        return refuse(damaged_refusal(from, partial, &report));
     }
-    fs::rename(partial, path).map_err(|error| unwritable(path, &error))?;
+    fs::rename(partial, path).map_err(|error| unwritable_refusal(path, &error))?;
     Ok(SavedSnapshot {
         sum,
         report,
@@ -138,14 +138,14 @@ pub async fn save_snapshot(
     })
 }
 
-async fn stream(context: &Context, client: &EtcdClient, to: &Path) -> Result<SnapshotSum, Failure> {
+async fn download(context: &Context, client: &EtcdClient, to: &Path) -> Result<SnapshotSum, Failure> {
     let mut stream = client.with_timeout(PART_DEADLINE).snapshot().await?;
     let file = private_file()
         .write(true)
         .create(true)
         .truncate(true)
         .open(to);
-    let mut file = file.map_err(|error| unwritable(to, &error))?;
+    let mut file = file.map_err(|error| unwritable_refusal(to, &error))?;
     let progress = context.progress("saving the snapshot", Some(0));
     // Hashing takes as long as receiving, and a sync can outlast the lock's lease, so neither may block
     // this task.
@@ -174,7 +174,7 @@ async fn stream(context: &Context, client: &EtcdClient, to: &Path) -> Result<Sna
     let (transferred, written) = tokio::join!(transfer, writer);
     transferred?;
     let written = written.map_err(io::Error::from).and_then(|result| result);
-    let verifier = written.map_err(|error| unwritable(to, &error))?;
+    let verifier = written.map_err(|error| unwritable_refusal(to, &error))?;
     verifier
         .finish()
         .map_err(|error| Failure::failed(error.to_string()))
@@ -182,7 +182,7 @@ async fn stream(context: &Context, client: &EtcdClient, to: &Path) -> Result<Sna
 
 /// Refuses if the snapshot does not fit. If that is unknown, the write fails, also before any change.
 pub fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
-    let free = free_bytes(directory).map_err(|error| unwritable(directory, &error))?;
+    let free = free_bytes(directory).map_err(|error| unwritable_refusal(directory, &error))?;
     let Some(free) = free.filter(|free| *free <= needed.saturating_add(16 * MB)) else {
         return Ok(());
     };
@@ -196,18 +196,18 @@ pub fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
         ),
         format!(
             "Choose a directory with more space with `--snapshot-dir DIRECTORY`{}.",
-            older_snapshots(directory)
+            older_snapshots_hint(directory)
         ),
     ))
 }
 
-fn older_snapshots(directory: &Path) -> String {
+fn older_snapshots_hint(directory: &Path) -> String {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let sizes = entries.filter_map(|entry| {
         let name = entry.file_name().to_string_lossy().into_owned();
-        let is_ours =
+        let is_snapshot =
             name.starts_with("etcd-") && (name.ends_with(".db") || name.ends_with(".part"));
-        is_ours.then(|| entry.metadata().map_or(0, |file| file.len()))
+        is_snapshot.then(|| entry.metadata().map_or(0, |file| file.len()))
     });
     match sizes.collect::<Vec<_>>().as_slice() {
         [] => String::new(),
@@ -219,7 +219,7 @@ fn older_snapshots(directory: &Path) -> String {
     }
 }
 
-fn unwritable(path: &Path, error: &io::Error) -> Failure {
+fn unwritable_refusal(path: &Path, error: &io::Error) -> Failure {
     Failure::Refused(vec![Refusal::new(
         RefusalId::SnapshotFailed,
         format!("cannot write \"{}\": {error}", path.display()),
@@ -227,7 +227,7 @@ fn unwritable(path: &Path, error: &io::Error) -> Failure {
     )])
 }
 
-fn failed(from: &str, error: &ShownError) -> Failure {
+fn transfer_refusal(from: &str, error: &ShownError) -> Failure {
     if error.message().contains("permission denied") {
         return Failure::Refused(vec![Refusal::not_permitted(error.message())]);
     }
@@ -238,9 +238,9 @@ fn failed(from: &str, error: &ShownError) -> Failure {
     )])
 }
 
-fn damaged(from: &str, partial: &Path, report: &DbReport) -> Refusal {
+fn damaged_refusal(from: &str, partial: &Path, report: &DbReport) -> Refusal {
     let kinds: Vec<_> = report.fault_counts.keys().cloned().collect();
-    let what = match kinds.is_empty() {
+    let faults = match kinds.is_empty() {
         true => report.verdict.word().to_owned(),
         false => kinds.join(", "),
     };
@@ -250,7 +250,7 @@ fn damaged(from: &str, partial: &Path, report: &DbReport) -> Refusal {
     );
     Refusal::new(
         RefusalId::SnapshotDamaged,
-        format!("the snapshot of \"{from}\" failed its check: {what}"),
+        format!("the snapshot of \"{from}\" failed its check: {faults}"),
         "That member's database may also be corrupt. This command shows the details.",
     )
     .with([command])

@@ -81,7 +81,7 @@ pub async fn replay(etcd: &Path, directory: &Path) -> io::Result<()> {
         .stdout(Stdio::null())
         .stderr(std::fs::File::create(&log)?)
         .spawn()?;
-    // A single look can catch a page of a transaction that is not committed yet.
+    // Two checks in a row must succeed, because one can read a page of an uncommitted transaction.
     let mut was_replayed = false;
     while child.try_wait()?.is_none() {
         let is_replayed = is_replayed(&directory.join(STAGED_DATABASE));

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Refuses a member whose certificate is outside its validity, lacks its address or has another CA.
 
 use diagnosis::model::RefusalId;
 use diagnosis::view::Target;
@@ -18,7 +19,7 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
     let mut certificates = state.node.data.certificates.iter();
     let now = state.observation.taken_at;
     let why = certificates
-        .find_map(|own| fault(own, &state.target, now).or_else(|| other_ca(own, state)))?;
+        .find_map(|certificate| fault(certificate, &state.target, now).or_else(|| issuer_problem(certificate, state)))?;
     Some(Refusal::new(
         RefusalId::CertificateAddress,
         format!(
@@ -30,9 +31,9 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
 }
 
 /// Reports a certificate of another CA, if the CA in use is known to be the survivors' for that port.
-fn other_ca(own: &OwnCertificate, state: &ReplacementState) -> Option<String> {
+fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Option<String> {
     let settings = &state.node.settings;
-    let has_peer_ca = own.setting == "peer-cert-file"
+    let has_peer_ca = certificate.setting == "peer-cert-file"
         && settings.get("peer-trusted-ca-file") != settings.get("trusted-ca-file");
     let survivor = state.most_advanced()?.seen;
     let tls = if has_peer_ca {
@@ -41,25 +42,26 @@ fn other_ca(own: &OwnCertificate, state: &ReplacementState) -> Option<String> {
         &survivor.client_tls
     };
     tls.value()?.verified.as_ref().ok()?;
-    let chain: Vec<_> = own
+    let chain: Vec<_> = certificate
         .chain
         .iter()
         .cloned()
         .map(CertificateDer::from)
         .collect();
     let (leaf, rest) = chain.split_first()?;
-    // The issuer is verified before the name, which `fault` checks.
+    // The issuer is verified before the name, which `validity_problem` checks.
     let (ca, name) = (state.ca.as_ref()?, ServerName::try_from("localhost").ok()?);
     match ca.verify_server_cert(leaf, rest, &name, &[], UnixTime::now()) {
         Err(rustls::Error::InvalidCertificate(
             UnknownIssuer | BadSignature | UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
-        )) => Some(format!("{} is not signed by the cluster's CA", own.path)),
+        )) => Some(format!("{} is not signed by the cluster's CA", certificate.path)),
         _ => None,
     }
 }
 
-pub(crate) fn fault(own: &OwnCertificate, target: &Target, now: Timestamp) -> Option<String> {
-    let urls = match own.setting.as_str() {
+/// Describes why the certificate is not valid at `now` for the target's HTTPS URLs, if it is not.
+pub(crate) fn fault(certificate: &OwnCertificate, target: &Target, now: Timestamp) -> Option<String> {
+    let urls = match certificate.setting.as_str() {
         "peer-cert-file" => &target.peer_urls,
         _ => &target.client_urls,
     };
@@ -67,17 +69,17 @@ pub(crate) fn fault(own: &OwnCertificate, target: &Target, now: Timestamp) -> Op
     let hosts: Vec<String> = https
         .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
         .collect();
-    let (path, facts) = (&own.path, &own.facts);
+    let (path, facts) = (&certificate.path, &certificate.facts);
     if hosts.is_empty() {
         return None;
     }
     if facts.not_after <= now {
-        return Some(format!("{path} expired on {}", day(facts.not_after)));
+        return Some(format!("{path} expired on {}", format_date(facts.not_after)));
     }
     if facts.not_before > now {
         return Some(format!(
             "{path} is valid only from {} on",
-            day(facts.not_before)
+            format_date(facts.not_before)
         ));
     }
     // A certificate without alternative names was never checked against an address.
@@ -97,6 +99,6 @@ pub(crate) fn fault(own: &OwnCertificate, target: &Target, now: Timestamp) -> Op
     ))
 }
 
-fn day(at: Timestamp) -> String {
-    at.strftime("%Y-%m-%d").to_string()
+fn format_date(time: Timestamp) -> String {
+    time.strftime("%Y-%m-%d").to_string()
 }

@@ -15,7 +15,7 @@ use crate::member::state::ReplacementState;
 /// Refuses if the member's files hold writes that the cluster may lack.
 pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
     let sentence = match state.unreplicated_writes {
-        0 => writes_in_files(state)?,
+        0 => describe_diverged_data(state)?,
         count => format!(
             "`--force-new-cluster` removed {}, and its log has {} that the running cluster lacks",
             state.target.name,
@@ -27,7 +27,8 @@ pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
 }
 
-fn writes_in_files(state: &ReplacementState) -> Option<String> {
+/// Describes the data in the member's files that the cluster may lack, if there is any.
+fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     let (data, name) = (state.other_data.as_ref()?, &state.target.name);
     let WalIdentity { member, cluster } = state.node.data.identity?;
     let cluster_revision = state.view().revision()?;
@@ -54,12 +55,12 @@ fn writes_in_files(state: &ReplacementState) -> Option<String> {
         // A recovery has already decided against the data of the members that it left out.
         return None;
     }
-    let live = state
+    let live_revision = state
         .target_seen()
         .and_then(|seen| Some(seen.header()?.revision));
     // An empty log says nothing about what a restored database holds.
-    let is_empty = live.max(data.revision) <= Some(1) && !data.is_restored;
-    let is_covered = is_empty || (data.is_in_cluster && live <= data.revision);
+    let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;
+    let is_covered = is_empty || (data.is_in_cluster && live_revision <= data.revision);
     match data.writes {
         Some(0) if is_covered => None,
         // Its files could not be read, but it reported that it has never stored a key.
@@ -74,33 +75,34 @@ fn writes_in_files(state: &ReplacementState) -> Option<String> {
     }
 }
 
+/// Adds the commands that answer a refusal which asks for consent. `verb` is `node` or `remove`.
 pub(super) fn with_choices(
     refusal: Refusal,
     state: &ReplacementState,
     options: &Options,
     verb: &str,
 ) -> Refusal {
-    let asks = refusal.id.asks_for_consent() && !options.overrides(refusal.id);
-    let Some(flag) = refusal.id.override_flag().filter(|_| asks) else {
+    let needs_consent = refusal.id.asks_for_consent() && !options.overrides(refusal.id);
+    let Some(flag) = refusal.id.override_flag().filter(|_| needs_consent) else {
         return refusal;
     };
     let name = quote(&state.target.name);
-    let consent = options.command_with_flags(&format!("{verb} {name} {flag}"));
+    let consent_command = options.command_with_flags(&format!("{verb} {name} {flag}"));
     if refusal.id == RefusalId::VoterBesideOne {
         let remedy = format!(
             "{} Or add a learner now, although etcd may not store its promotion:",
             refusal.remedy
         );
-        return Refusal { remedy, ..refusal }.with([consent]);
+        return Refusal { remedy, ..refusal }.with([consent_command]);
     }
     if refusal.id == RefusalId::HeldByAService {
-        return refusal.with([consent]);
+        return refusal.with([consent_command]);
     }
     let recover = state.view().recover_with(&format!(" --source {name}"));
     refusal.with_choices([
         Choice::new(
             format!("Keep the data of the running cluster, and set that of {name} aside."),
-            [consent],
+            [consent_command],
         )
         .losing(format!("any writes that only {name} has")),
         Choice::new(

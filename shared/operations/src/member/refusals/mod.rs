@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Collects the reasons to refuse the replacement or removal of a member, called the target.
+//!
+//! Blockers come from the state of the cluster, and obstacles from the target's node.
 
 //! The cluster's blockers, and the refusals that need facts from the target's node.
 
@@ -35,12 +38,12 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     found.dedup_by_key(|refusal| refusal.id);
     for obstacle in obstacles {
         // Some obstacles concern only one step, and no longer matter once it is done.
-        let is_past = match obstacle.refusal {
+        let no_longer_applies = match obstacle.refusal {
             RefusalId::AsideDir | RefusalId::DataNotCopyable => state.has_successor_data(),
             RefusalId::HeldByAService => state.runs_successor(),
             _ => false,
         };
-        if !is_past {
+        if !no_longer_applies {
             found.push(Refusal::new(
                 obstacle.refusal,
                 &obstacle.sentence,
@@ -57,11 +60,12 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     }
     let found = found
         .into_iter()
-        .map(|it| consent::with_choices(it, state, options, "node"));
+        .map(|refusal| consent::with_choices(refusal, state, options, "node"));
     options.mark_overridden(found.collect())
 }
 
-/// Adds to `found` what forbids stopping the member and renaming its data, if its node was reached.
+/// Adds the refusals against stopping the member and renaming its data to `found`. `is_reached`
+/// tells whether its node was reached.
 pub(crate) fn before_stop(
     state: &ReplacementState,
     options: &Options,
@@ -87,7 +91,7 @@ pub(crate) fn before_stop(
         .obstacles
         .iter()
         .filter(|obstacle| !irrelevant.contains(&obstacle.refusal));
-    let refusals = obstacles.map(|it| Refusal::new(it.refusal, &it.sentence, &it.remedy));
-    found.extend(refusals.map(|it| consent::with_choices(it, state, options, "remove")));
+    let refusals = obstacles.map(|obstacle| Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy));
+    found.extend(refusals.map(|refusal| consent::with_choices(refusal, state, options, "remove")));
     options.mark_overridden(found)
 }

@@ -16,12 +16,12 @@ const MB: u64 = 1_000_000;
 const WAL_BYTES: u64 = 2 * 64 * MB;
 
 pub(super) fn another_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
-    let (node, ours) = (
+    let (node, own_run) = (
         &state.node,
         state.unfinished_run.as_ref().map(|run| &run.run),
     );
     let mut holders = state.foreign_lock.iter().chain(&node.lock);
-    let mut refusal = holders.find(|holder| Some(&holder.run) != ours)?.refusal();
+    let mut refusal = holders.find(|holder| Some(&holder.run) != own_run)?.refusal();
     // Taking over needs the record, which is written before anything is stopped.
     if state.foreign_lock.is_none()
         && node.record.is_none()
@@ -39,7 +39,7 @@ pub(super) fn another_run(state: &ReplacementState, options: &Options) -> Option
 
 pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<Refusal> {
     let place = &state.node.place;
-    let Some(own) = state.node.etcd_version else {
+    let Some(installed) = state.node.etcd_version else {
         // A resumed run checked it at its start, and the pod may be gone since.
         let is_needed =
             state.unfinished_run.is_none() && state.process_state() != ProcessState::Absent;
@@ -48,13 +48,13 @@ pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Op
         return is_needed.then(|| Refusal::new(RefusalId::ImageVersionUnknown, sentence, remedy));
     };
     let cluster = candidate.versions().min()?;
-    let mut sentence = format!("{place} has etcd {own}, but the cluster runs {cluster}");
-    let id = if own.minor_pair() < cluster.minor_pair() {
+    let mut sentence = format!("{place} has etcd {installed}, but the cluster runs {cluster}");
+    let id = if installed.minor_pair() < cluster.minor_pair() {
         RefusalId::ImageTooOld
-    } else if own.skips_a_minor_from(cluster) {
+    } else if installed.skips_a_minor_from(cluster) {
         RefusalId::ImageTooNew
     } else {
-        let minimum = minimum_before_upgrade_to(own).filter(|minimum| cluster < *minimum)?;
+        let minimum = minimum_before_upgrade_to(installed).filter(|minimum| cluster < *minimum)?;
         sentence += &format!(" and needs at least {minimum} for that upgrade");
         RefusalId::ImageTooNew
     };
@@ -84,7 +84,7 @@ pub(super) fn unsupported_flags(state: &ReplacementState) -> Option<Refusal> {
 }
 
 pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
-    let (data, has_left) = (&state.node.data, state.has_successor_data());
+    let (data, has_new_data) = (&state.node.data, state.has_successor_data());
     let refusal = |directory: &str, free: u64, needed: u64| {
         let (free, needed) = (free / MB, needed.div_ceil(MB));
         let sentence = format!(
@@ -100,11 +100,11 @@ pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
         };
         Some(Refusal::new(RefusalId::NoRoom, sentence, remedy))
     };
-    let old_wal_makes_room = data.wal_present && data.aside.is_some();
+    let old_wal_is_moved_away = data.wal_present && data.aside.is_some();
     if let Some(free) = data.wal_free_bytes
         && free < WAL_BYTES
-        && !has_left
-        && !old_wal_makes_room
+        && !has_new_data
+        && !old_wal_is_moved_away
     {
         return refusal(data.wal_dir.as_deref().unwrap_or_default(), free, WAL_BYTES);
     }
@@ -121,10 +121,10 @@ pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
     let needed = database.saturating_mul(2).saturating_add(WAL_BYTES);
     let gained = match &data.aside {
         // What the new member has already received needs no more space.
-        _ if has_left => data.disk_bytes,
+        _ if has_new_data => data.disk_bytes,
         Some(aside) => aside.freed_bytes,
         None => 0,
     };
-    let room = data.free_bytes.saturating_add(gained);
-    refusal(&data.data_dir, room, needed).filter(|_| room < needed)
+    let available = data.free_bytes.saturating_add(gained);
+    refusal(&data.data_dir, available, needed).filter(|_| available < needed)
 }

@@ -33,7 +33,7 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
         let remedy = "Set them in its flags, environment or configuration file.";
         return Some(Refusal::new(RefusalId::UnknownSettings, sentence, remedy));
     }
-    let (why, remedy) = match other_cluster(state, &candidate.view) {
+    let (why, remedy) = match evidence_of_other_cluster(state, &candidate.view) {
         Some(why) => (
             why,
             "If it belongs to another cluster on the same nodes, select that cluster with \
@@ -41,7 +41,7 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
              `--initial-cluster`.",
         ),
         None => (
-            other_member(state, candidate)?,
+            evidence_of_other_member(state, candidate)?,
             "Check that you named the right node, and that nobody changed its etcd configuration. If \
              nothing needs that data, stop etcd there, rename `member` in its data directory, and \
              run this command again.",
@@ -61,7 +61,7 @@ fn was_checked_by_this_run(state: &ReplacementState) -> bool {
 }
 
 /// The evidence against a process that neither the list nor its data ties to this cluster.
-fn other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
+fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);
     let listed: Vec<_> = view
         .listed()
@@ -95,12 +95,13 @@ fn other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<Str
         return Some("its `--initial-cluster-token` differs from the other members'".to_owned());
     }
     let port = |url: &String| Some(Endpoint::parse(url, true).ok()?.port);
-    let mut own = state.target.peer_urls.iter();
-    let stray = own.find(|url| listed.iter().all(|other| port(other) != port(url)))?;
-    Some(format!("no member uses the peer port of {stray}"))
+    let mut target_urls = state.target.peer_urls.iter();
+    let unmatched_url = target_urls.find(|url| listed.iter().all(|other| port(other) != port(url)))?;
+    Some(format!("no member uses the peer port of {unmatched_url}"))
 }
 
-fn other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<String> {
+/// Describes why the process or its data seems to belong to a member other than the target.
+fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<String> {
     let urls = state.node.settings.urls("initial-advertise-peer-urls");
     if !urls.is_empty() && !state.target.is_at(&urls) {
         return Some(format!("it now advertises {}", urls.join(",")));
@@ -125,9 +126,9 @@ fn other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<S
     {
         return None;
     }
-    let is_own = state.node.own_bootstrap_cluster() == Some(identity.cluster);
+    let is_self_bootstrapped = state.node.own_bootstrap_cluster() == Some(identity.cluster);
     let mut headers = state.observation.members.iter().filter_map(|m| m.header());
     let has_others =
         headers.any(|h| h.cluster_id == identity.cluster && h.member_id != identity.member);
-    (!is_own || has_others).then(|| format!("its data belongs to cluster {}", identity.cluster))
+    (!is_self_bootstrapped || has_others).then(|| format!("its data belongs to cluster {}", identity.cluster))
 }

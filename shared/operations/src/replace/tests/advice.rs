@@ -47,7 +47,7 @@ enum Role {
 
 type Member = (Role, Fault);
 
-/// Each with whether it needs all voters connected to add a member.
+/// etcd releases, each with whether it needs all voters to be connected before it adds a member.
 const VERSIONS: &[(&str, bool)] = &[
     ("3.4.23", true),
     ("3.5.0", true),
@@ -64,14 +64,14 @@ const PORT_TAKEN: &str = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.
 const READ_ONLY: &str = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: read-only file system";
 
 /// The running voters and all voters.
-fn votes(members: &[Member]) -> (usize, usize) {
+fn voter_counts(members: &[Member]) -> (usize, usize) {
     let voters = members.iter().filter(|m| m.0 == Voter);
     let running = voters.clone().filter(|m| matches!(m.1, Healthy | Diverged));
     (running.count(), voters.count())
 }
 
 fn has_quorum(members: &[Member]) -> bool {
-    let (running, all) = votes(members);
+    let (running, all) = voter_counts(members);
     running * 2 > all
 }
 
@@ -89,30 +89,30 @@ fn observe(members: &[Member], version: &str) -> Observation {
     let leader = members.iter().position(|m| *m == (Voter, Healthy));
     let mut observation = build::cluster(members.len());
     for (n, member @ &(role, fault)) in (1..).zip(members) {
-        let seen = build::at(&mut observation, n);
-        seen.listed = entry((n, member));
-        seen.member_list = answered(list.clone());
+        let observed = build::at(&mut observation, n);
+        observed.listed = entry((n, member));
+        observed.member_list = answered(list.clone());
         let mut status = build::status(n);
         status.version = version.to_owned();
         status.leader = build::id(leader.unwrap_or(0) + 1);
         match fault {
             Foreign => {
                 status.header.cluster_id = ClusterId(n as u64);
-                seen.linearizable_read = answered(diagnosis::model::ReadProbe {
+                observed.linearizable_read = answered(diagnosis::model::ReadProbe {
                     header: status.header,
                 });
-                seen.serializable_read = seen.linearizable_read.clone();
-                seen.member_list = answered(vec![build::listed(n)]);
+                observed.serializable_read = observed.linearizable_read.clone();
+                observed.member_list = answered(vec![build::listed(n)]);
             }
             Diverged => {
-                if let Probe::Answered { value, .. } = &mut seen.hash_kv {
+                if let Probe::Answered { value, .. } = &mut observed.hash_kv {
                     value.hash = n as u32;
                 }
             }
             _ => {}
         }
-        seen.status = answered(status);
-        let process = seen.process.as_mut().unwrap();
+        observed.status = answered(status);
+        let process = observed.process.as_mut().unwrap();
         let url = build::listed(n).peer_urls.concat();
         process.config.flags.extend([
             ("initial-advertise-peer-urls".to_owned(), url),
@@ -128,17 +128,17 @@ fn observe(members: &[Member], version: &str) -> Observation {
             _ => ProcessState::Running,
         };
         match fault {
-            Corrupt => build::crash_loop(seen, &[PANIC]),
-            PortTaken => build::crash_loop(seen, &[PORT_TAKEN]),
-            ReadOnly => build::crash_loop(seen, &[READ_ONLY]),
+            Corrupt => build::crash_loop(observed, &[PANIC]),
+            PortTaken => build::crash_loop(observed, &[PORT_TAKEN]),
+            ReadOnly => build::crash_loop(observed, &[READ_ONLY]),
             CorruptAndMoved => {
-                build::crash_loop(seen, &[PANIC]);
-                build::silence(seen, ProbeErrorKind::NoRoute);
+                build::crash_loop(observed, &[PANIC]);
+                build::silence(observed, ProbeErrorKind::NoRoute);
             }
-            Stopped | Unstarted => build::silence(seen, ProbeErrorKind::Refused),
-            Paused => build::silence(seen, ProbeErrorKind::NoAnswer),
-            Unreachable => build::silence(seen, ProbeErrorKind::DialTimeout),
-            Healthy | Diverged if role == Removed || !has_quorum(members) => build::isolate(seen),
+            Stopped | Unstarted => build::silence(observed, ProbeErrorKind::Refused),
+            Paused => build::silence(observed, ProbeErrorKind::NoAnswer),
+            Unreachable => build::silence(observed, ProbeErrorKind::DialTimeout),
+            Healthy | Diverged if role == Removed || !has_quorum(members) => build::isolate(observed),
             _ => {}
         }
     }
@@ -149,7 +149,7 @@ fn observe(members: &[Member], version: &str) -> Observation {
 }
 
 /// Runs one advised command.
-fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)) {
+fn apply_command(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)) {
     // Names, ids and addresses all end in the member's number.
     let index = |word: &str| word[word.len() - 1..].parse::<usize>().unwrap() - 1;
     let words: Vec<&str> = command.split(' ').collect();
@@ -159,7 +159,7 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
         [.., "member", "remove", id] => members[index(id)].0 = Removed,
 
         ["kubectl", "etcd-replace", "node", name, ..] => {
-            let (mut state, mut options, at) = (incident(), options(), index(name));
+            let (mut state, mut options, target_index) = (incident(), options(), index(name));
             let also = words.windows(2).filter(|pair| pair[0] == "--also-remove");
             options.choices.also_remove = also.map(|pair| pair[1].to_owned()).collect();
             state.observation = observe(members, version);
@@ -167,11 +167,11 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
             (state.target, state.node.settings) = (found.target, found.process.unwrap().config);
             if state.listing().awaits_promotion() {
                 assert_eq!(state.listing().promotion_blockers(), [], "{command}");
-                members[at].0 = Voter;
+                members[target_index].0 = Voter;
                 return assert!(has_quorum(members), "after the promotion");
             }
             (state.node.etcd_version, state.node.data.identity) = (version.parse().ok(), None);
-            if members[at].1 != Corrupt {
+            if members[target_index].1 != Corrupt {
                 state.node.runtime = RuntimeState::Running;
             }
             for refusal in refusals::check(&state, &options) {
@@ -181,12 +181,12 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
             }
 
             // Its entry is kept, so the member list does not change.
-            if members[at].1 == Unstarted && members[at].0 != Removed {
-                members[at] = (Voter, Healthy);
+            if members[target_index].1 == Unstarted && members[target_index].0 != Removed {
+                members[target_index] = (Voter, Healthy);
                 return assert!(has_quorum(members), "after the join");
             }
-            members[at].1 = Stopped;
-            for gone in [at]
+            members[target_index].1 = Stopped;
+            for gone in [target_index]
                 .into_iter()
                 .chain(options.choices.also_remove.iter().map(|name| index(name)))
             {
@@ -194,15 +194,15 @@ fn run(command: &str, members: &mut [Member], (version, needs_all): (&str, bool)
                 assert!(has_quorum(members), "before a removal");
                 members[gone].0 = Removed;
             }
-            let (running, all) = votes(members);
+            let (running, all) = voter_counts(members);
             let is_accepted = running == all || (!needs_all && running * 2 > all + 1);
             assert!(is_accepted, "etcd rejects the add");
             if !state.candidate(&options).adds_learner() {
-                members[at].0 = Voter;
+                members[target_index].0 = Voter;
             }
             assert!(has_quorum(members), "after the add");
             assert!(running == 1 || !members.contains(&(Voter, Diverged)));
-            members[at] = (Voter, Healthy);
+            members[target_index] = (Voter, Healthy);
         }
         _ => {}
     }
@@ -241,7 +241,7 @@ proptest! {
             for finding in assess(observe(&members, release.0)).findings {
                 let mut next = members.clone();
                 for command in &finding.remedy.commands {
-                    run(command, &mut next, release);
+                    apply_command(command, &mut next, release);
                 }
                 outcomes.push(next);
             }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests the refusal of a member whose certificate file is invalid.
 
 use super::fixtures::{incident, options};
 use crate::member::refusals;
@@ -20,8 +21,8 @@ fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
     }
 }
 
-/// What is said of a dead member whose files hold this.
-fn said(setting: &str, facts: CertificateFacts) -> Option<String> {
+/// Returns the text of the refusal, if any, for a crashed member that has this certificate.
+fn refusal_sentence(setting: &str, facts: CertificateFacts) -> Option<String> {
     let mut state = incident();
     state.observation.taken_at = "2026-11-22T08:00:00Z".parse().unwrap();
     state.node.terms.certificates = "make it anew".to_owned();
@@ -38,19 +39,19 @@ fn said(setting: &str, facts: CertificateFacts) -> Option<String> {
 }
 
 #[test]
-fn a_dead_members_certificate_is_judged_by_its_file() {
+fn the_certificate_file_of_a_crashed_member_is_checked() {
     let (from, to) = ("2026-01-01T00:00:00Z", "2027-01-01T00:00:00Z");
     for setting in ["cert-file", "peer-cert-file"] {
         let good = facts(&["127.0.0.1", "10.0.0.2"], from, to);
-        assert_eq!(said(setting, good), None);
-        let moved = said(setting, facts(&["10.0.0.9"], from, to)).unwrap();
+        assert_eq!(refusal_sentence(setting, good), None);
+        let moved = refusal_sentence(setting, facts(&["10.0.0.9"], from, to)).unwrap();
         assert!(
             moved.ends_with("/pki/it.crt does not name 10.0.0.2, but 10.0.0.9, localhost"),
             "{moved}"
         );
-        let old = said(setting, facts(&["10.0.0.2"], from, "2026-11-01T00:00:00Z")).unwrap();
-        assert!(old.ends_with("expired on 2026-11-01"), "{old}");
-        let new = said(setting, facts(&["10.0.0.2"], "2026-12-01T00:00:00Z", to)).unwrap();
-        assert!(new.ends_with("only from 2026-12-01 on"), "{new}");
+        let expired = refusal_sentence(setting, facts(&["10.0.0.2"], from, "2026-11-01T00:00:00Z")).unwrap();
+        assert!(expired.ends_with("expired on 2026-11-01"), "{expired}");
+        let not_yet_valid = refusal_sentence(setting, facts(&["10.0.0.2"], "2026-12-01T00:00:00Z", to)).unwrap();
+        assert!(not_yet_valid.ends_with("only from 2026-12-01 on"), "{not_yet_valid}");
     }
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Builders of members and replacement states. Member 2 is always the one to replace.
 
 //! A state with three members, the second of them broken.
 
@@ -45,7 +46,7 @@ pub fn listed(number: u64) -> ListedMember {
 }
 
 pub fn healthy(number: u64) -> MemberObservation {
-    let soon = Duration::from_millis(2);
+    let latency = Duration::from_millis(2);
     let read = ReadProbe {
         header: header(number),
     };
@@ -64,11 +65,11 @@ pub fn healthy(number: u64) -> MemberObservation {
                 raft_term: 3,
                 ..Status::default()
             },
-            soon,
+            latency,
         ),
-        linearizable_read: Probe::answered(read, soon),
-        serializable_read: Probe::answered(read, soon),
-        alarms: Probe::answered(Vec::new(), soon),
+        linearizable_read: Probe::answered(read, latency),
+        serializable_read: Probe::answered(read, latency),
+        alarms: Probe::answered(Vec::new(), latency),
         hash_kv: Probe::answered(
             HashKv {
                 header: header(number),
@@ -76,7 +77,7 @@ pub fn healthy(number: u64) -> MemberObservation {
                 hash: 7,
                 compact_revision: 1,
             },
-            soon,
+            latency,
         ),
         ..MemberObservation::default()
     }
@@ -124,7 +125,7 @@ pub fn incident() -> ReplacementState {
     state(vec![healthy(1), dead(2), healthy(3)])
 }
 
-/// These members; number 2 is the target.
+/// Builds a state with these members, in which the container of member 2 crash-loops.
 pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
     let list =
         "etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=https://10.0.0.3:2380";

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests the refusals that follow from comparing the members' hashes and files.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::member_files::forced::OtherData;
 use crate::steps::is_temporary;
 use node::view::{RuntimeState, WalIdentity};
 
-fn hashed(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
+fn member_with_hash(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
     let hash = HashKv {
         header: header(number),
         revision: 100,
@@ -30,13 +31,13 @@ fn hashes_are_compared_within_each_compaction() {
     let mut silent = healthy(3);
     silent.hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
     for (members, expected) in [
-        (vec![hashed(1, 5, 7), dead(2), hashed(3, 5, 7)], vec![]),
+        (vec![member_with_hash(1, 5, 7), dead(2), member_with_hash(3, 5, 7)], vec![]),
         (
-            vec![hashed(1, 5, 7), dead(2), hashed(3, 6, 8)],
+            vec![member_with_hash(1, 5, 7), dead(2), member_with_hash(3, 6, 8)],
             vec![HashUnknown],
         ),
         (
-            vec![hashed(1, 5, 7), hashed(3, 5, 8), hashed(4, 6, 9)],
+            vec![member_with_hash(1, 5, 7), member_with_hash(3, 5, 8), member_with_hash(4, 6, 9)],
             vec![HashUnequal, HashUnknown],
         ),
         (vec![healthy(1), dead(2), silent.clone()], vec![HashUnknown]),
@@ -47,28 +48,28 @@ fn hashes_are_compared_within_each_compaction() {
     }
 }
 
-/// A member whose data differs answers like a healthy one. While the survivors have compacted and it has
-/// not, nobody can tell, which is over in a moment.
+/// A diverged member responds like a healthy one. Its hash cannot be compared for the moment in
+/// which the others have compacted and it has not.
 #[test]
-fn a_target_that_cannot_be_compared_just_now_is_looked_at_again() {
-    let passes = |target| {
-        let mut state = state(vec![hashed(1, 6, 7), target, hashed(3, 6, 7)]);
+fn the_healthy_refusal_is_temporary_while_hashes_cannot_be_compared() {
+    let is_retried = |target| {
+        let mut state = state(vec![member_with_hash(1, 6, 7), target, member_with_hash(3, 6, 7)]);
         state.node.runtime = RuntimeState::Running;
         let all = refusals::check(&state, &options());
         let ids: Vec<_> = all.iter().map(|refusal| refusal.id).collect();
         assert_eq!(ids, [RefusalId::TargetHealthy]);
         is_temporary(&all[0], &state.listing())
     };
-    assert!(passes(hashed(2, 5, 9)));
-    assert!(!passes(hashed(2, 6, 7)), "it is healthy, and stays so");
+    assert!(is_retried(member_with_hash(2, 5, 9)));
+    assert!(!is_retried(member_with_hash(2, 6, 7)), "it is healthy, and stays so");
 }
 
 #[test]
 fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
-    for (lead, is_database_sound, asks) in [(1, true, true), (0, true, false), (1, false, false)] {
+    for (revisions_ahead, is_database_sound, needs_consent) in [(1, true, true), (0, true, false), (1, false, false)] {
         let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
         state.other_data = Some(OtherData {
-            revision: state.view().revision().map(|revision| revision + lead),
+            revision: state.view().revision().map(|revision| revision + revisions_ahead),
             is_database_sound,
             ..Default::default()
         });
@@ -76,7 +77,7 @@ fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
         let ids: Vec<_> = found.iter().map(|refusal| refusal.id).collect();
         assert_eq!(
             ids,
-            Vec::from_iter(asks.then_some(RefusalId::MoreDataThanHere))
+            Vec::from_iter(needs_consent.then_some(RefusalId::MoreDataThanHere))
         );
     }
 }
@@ -86,7 +87,7 @@ fn the_writes_of_a_wiped_member_that_ran_alone_need_consent() {
     let mut state = incident();
     // The first member of a cluster gets the cluster's id again.
     for cluster in [CLUSTER, state.node.own_bootstrap_cluster().unwrap()] {
-        for (writes, has_answered_empty, asks) in [
+        for (writes, has_answered_empty, needs_consent) in [
             (Some(0), false, false),
             (Some(1), false, true),
             (None, false, true),
@@ -107,7 +108,7 @@ fn the_writes_of_a_wiped_member_that_ran_alone_need_consent() {
             let ids: Vec<_> = found.iter().map(|refusal| refusal.id).collect();
             assert_eq!(
                 ids,
-                Vec::from_iter(asks.then_some(RefusalId::MoreDataThanHere))
+                Vec::from_iter(needs_consent.then_some(RefusalId::MoreDataThanHere))
             );
         }
     }

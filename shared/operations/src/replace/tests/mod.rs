@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests the decisions of a replacement on constructed states, without a cluster.
 
 //! The pure parts over worlds made by hand.
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests which steps of a replacement remain to be done in each state.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use node::MemberDefinition;
 use node::view::{AsideView, DataView, RuntimeState, WalIdentity};
 
 /// The steps between save and verify that are not done.
-fn todo(state: &ReplacementState) -> Vec<StepId> {
+fn remaining_steps(state: &ReplacementState) -> Vec<StepId> {
     let simulator = Simulator::new(World::new(1), Path::new("unused"));
     let environment = simulator.environment();
     let run = Run {
@@ -41,40 +42,40 @@ fn todo(state: &ReplacementState) -> Vec<StepId> {
 }
 
 #[test]
-fn the_incident_needs_every_step() {
+fn a_crash_looping_member_needs_every_step() {
     use StepId::{Add, Recreate, Remove, SetAside, Stop, Wait};
     assert_eq!(
-        todo(&incident()),
+        remaining_steps(&incident()),
         [Stop, Remove, SetAside, Add, Recreate, Wait]
     );
 }
 
-/// The state after each step: what is left to do is what comes after it.
+/// Applies the effect of each step in turn, and checks that only the later steps remain.
 #[test]
-fn each_step_sees_from_the_state_that_it_was_done() {
+fn each_step_detects_that_it_is_done() {
     use StepId::{Add, Recreate, Remove, SetAside, Wait};
     let mut state = incident();
     state.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(2)),
     });
-    // stopped, its data held
+    // The member is stopped, and its database is locked.
     state.node.runtime = RuntimeState::Stopped;
     state.node.restarts_by_itself = false;
     state.node.restart_policy = "no".to_owned();
     state.node.data.locked_by_us = true;
-    assert_eq!(todo(&state), [Remove, SetAside, Add, Recreate, Wait]);
-    // removed
+    assert_eq!(remaining_steps(&state), [Remove, SetAside, Add, Recreate, Wait]);
+    // The member is removed.
     state.observation.members.remove(1);
-    assert_eq!(todo(&state), [SetAside, Add, Recreate, Wait]);
-    // set aside
+    assert_eq!(remaining_steps(&state), [SetAside, Add, Recreate, Wait]);
+    // The old data is set aside.
     state.node.data = DataView {
         member_present: false,
         identity: None,
         ..state.node.data
     };
-    assert_eq!(todo(&state), [Add, Recreate, Wait]);
-    // added, under a new id, not started
+    assert_eq!(remaining_steps(&state), [Add, Recreate, Wait]);
+    // The new member is added with a new id, but has not started.
     let mut entry = dead(2);
     if let Some(listed) = &mut entry.listed {
         listed.id = id(9);
@@ -83,8 +84,8 @@ fn each_step_sees_from_the_state_that_it_was_done() {
         listed.is_learner = true;
     }
     state.observation.members.push(entry);
-    assert_eq!(todo(&state), [Recreate, Wait]);
-    // re-created and started
+    assert_eq!(remaining_steps(&state), [Recreate, Wait]);
+    // The container is re-created and started.
     state
         .node
         .settings
@@ -92,14 +93,14 @@ fn each_step_sees_from_the_state_that_it_was_done() {
         .insert("initial-cluster-state".to_owned(), "existing".to_owned());
     state.node.runtime = RuntimeState::Running;
     assert_eq!(
-        todo(&state),
+        remaining_steps(&state),
         [Recreate, Wait],
         "its restart policy is not back yet"
     );
     state.node.restart_policy = "always".to_owned();
     state.node.restarts_by_itself = true;
-    assert_eq!(todo(&state), [Wait]);
-    // joined and promoted
+    assert_eq!(remaining_steps(&state), [Wait]);
+    // The new member has joined and was promoted.
     let mut joined = healthy(2);
     if let Some(listed) = &mut joined.listed {
         listed.id = id(9);
@@ -114,7 +115,7 @@ fn each_step_sees_from_the_state_that_it_was_done() {
         member: id(9),
         cluster: CLUSTER,
     });
-    assert_eq!(todo(&state), []);
+    assert_eq!(remaining_steps(&state), []);
     assert_eq!(
         state.id_to_remove(),
         None,
@@ -122,8 +123,8 @@ fn each_step_sees_from_the_state_that_it_was_done() {
     );
 }
 
-/// Killed while it waited for the new member, which then lost its data: started under the same id with
-/// nothing it would forget what it acknowledged. It is replaced in turn.
+/// The run was killed while it waited for the new member, which then lost its data. Starting it
+/// empty under the same id would make it forget acknowledged writes, so it is replaced too.
 #[test]
 fn a_new_member_that_lost_its_data_is_not_started_empty() {
     use StepId::{Add, Recreate, Remove, SetAside, Stop, Wait};
@@ -146,10 +147,10 @@ fn a_new_member_that_lost_its_data_is_not_started_empty() {
         state.node.data.identity = Some(new_data);
         assert_eq!(state.id_to_remove(), None, "it can go on");
 
-        // Its write-ahead log is gone, and then all of it.
+        // First the write-ahead log is missing, and then the whole member directory.
         state.node.data.identity = None;
         assert_eq!(state.id_to_remove(), Some(id(9)));
-        assert_eq!(todo(&state), [Stop, Remove, SetAside, Add, Recreate, Wait]);
+        assert_eq!(remaining_steps(&state), [Stop, Remove, SetAside, Add, Recreate, Wait]);
         state.node.data.member_present = false;
         assert_eq!(state.id_to_remove(), Some(id(9)));
 
@@ -161,7 +162,7 @@ fn a_new_member_that_lost_its_data_is_not_started_empty() {
     }
 }
 
-/// The end of a run names such a member as one to replace, and the run is still its own.
+/// The user is advised to replace such a member while the run that added it is still unfinished.
 #[test]
 fn a_new_member_that_etcd_marks_corrupt_is_replaced_in_turn() {
     let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
@@ -179,23 +180,23 @@ fn a_new_member_that_etcd_marks_corrupt_is_replaced_in_turn() {
     assert_eq!(state.id_to_remove(), Some(id(2)));
 }
 
-/// Renamed is not enough where the disk is full: the step goes on until the original has left, and then
-/// never touches the new member's data.
+/// Renaming frees no space on a full disk, so the step is only done when the original is gone. It
+/// must never touch the new member's data.
 #[test]
-fn with_another_folder_the_data_is_set_aside_when_it_has_left() {
+fn with_an_aside_dir_the_step_is_done_once_the_data_is_moved() {
     let mut state = state(vec![healthy(1), healthy(3)]);
     state.node.runtime = RuntimeState::Stopped;
     state.node.data.member_present = false;
     state.node.data.identity = None;
     state.node.data.set_aside = vec!["/d/member.before-20251122T101530Z".to_owned()];
     state.node.data.aside = Some(AsideView::default());
-    let has_it = |state: &ReplacementState| todo(state).contains(&StepId::SetAside);
-    assert!(!has_it(&state), "an earlier replacement's stays");
+    let needs_set_aside = |state: &ReplacementState| remaining_steps(state).contains(&StepId::SetAside);
+    assert!(!needs_set_aside(&state), "an earlier replacement's stays");
     let renamed = "/d/member.before-20261122T101530Z".to_owned();
     state.node.data.set_aside.push(renamed);
-    assert!(has_it(&state));
+    assert!(needs_set_aside(&state));
     state.node.data.aside = None;
-    assert!(!has_it(&state));
+    assert!(!needs_set_aside(&state));
 
     state.node.data.aside = Some(AsideView::default());
     let mut joined = dead(2);
@@ -209,11 +210,11 @@ fn with_another_folder_the_data_is_set_aside_when_it_has_left() {
         member: id(9),
         cluster: CLUSTER,
     });
-    assert!(!has_it(&state));
+    assert!(!needs_set_aside(&state));
 }
 
 #[test]
-fn a_second_replacement_of_the_same_node_sees_the_old_existing_flags_for_what_they_are() {
+fn join_flags_from_an_earlier_replacement_do_not_skip_the_stop() {
     let mut state = incident();
     state
         .node
@@ -222,7 +223,7 @@ fn a_second_replacement_of_the_same_node_sees_the_old_existing_flags_for_what_th
         .insert("initial-cluster-state".to_owned(), "existing".to_owned());
     assert!(state.definition_is_new(), "the same list by name and URL");
     assert!(
-        todo(&state).contains(&StepId::Stop),
+        remaining_steps(&state).contains(&StepId::Stop),
         "it runs the old member all the same"
     );
 }
@@ -236,7 +237,8 @@ fn the_initial_cluster_names_the_target_before_during_and_after() {
     assert_eq!(removed.initial_cluster(&options()), list);
 }
 
-/// A restart of one that lives, and merely has no quorum or cannot be seen from here, could take the quorum away.
+/// Restarting a member that only lacks a quorum, or is unreachable from here, could cost the
+/// quorum.
 #[test]
 fn only_a_member_that_is_known_to_be_down_is_to_be_brought_back() {
     let labels = |state: &ReplacementState| -> Vec<String> {
@@ -252,7 +254,7 @@ fn only_a_member_that_is_known_to_be_down_is_to_be_brought_back() {
     assert_eq!(labels(&state(members)), ["etcd-n3"]);
     assert!(labels(&state(vec![without_quorum, dead(2)])).is_empty());
 
-    let unseen = |number| {
+    let unreachable_member = |number| {
         let mut member = dead(number);
         let error = || ProbeErrorKind::DialTimeout;
         member.status = Probe::failed(error(), "no packet comes back");
@@ -260,12 +262,12 @@ fn only_a_member_that_is_known_to_be_down_is_to_be_brought_back() {
         member.serializable_read = Probe::failed(error(), "no packet comes back");
         member
     };
-    let blind = state(vec![unseen(1), unseen(2), unseen(3)]);
-    assert!(labels(&blind).is_empty());
+    let all_unreachable = state(vec![unreachable_member(1), unreachable_member(2), unreachable_member(3)]);
+    assert!(labels(&all_unreachable).is_empty());
 }
 
 #[test]
 fn stamps_sort_by_time() {
-    let at: jiff::Timestamp = "2026-11-22T10:15:30Z".parse().unwrap();
-    assert_eq!(stamp(at), "20261122T101530Z");
+    let time: jiff::Timestamp = "2026-11-22T10:15:30Z".parse().unwrap();
+    assert_eq!(stamp(time), "20261122T101530Z");
 }

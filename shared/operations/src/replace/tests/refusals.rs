@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests the states in which a replacement is refused, and similar states in which it is allowed.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use engine::Options;
 use node::RunRecord;
 use node::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 
-fn ids(state: &ReplacementState) -> Vec<RefusalId> {
+fn refusal_ids(state: &ReplacementState) -> Vec<RefusalId> {
     check(state, &options())
         .into_iter()
         .map(|refusal| refusal.id)
@@ -38,21 +39,21 @@ fn with_hash(number: u64, hash: u32) -> MemberObservation {
 }
 
 #[test]
-fn the_incident_is_refused_by_nothing() {
-    assert_eq!(ids(&incident()), Vec::<RefusalId>::new());
+fn a_crash_looping_member_is_not_refused() {
+    assert_eq!(refusal_ids(&incident()), Vec::<RefusalId>::new());
 }
 
 #[test]
 fn each_state_is_refused_for_its_own_reason() {
-    let with = |change: &dyn Fn(&mut ReplacementState)| {
+    let ids_after = |change: &dyn Fn(&mut ReplacementState)| {
         let mut state = incident();
         change(&mut state);
-        ids(&state)
+        refusal_ids(&state)
     };
     let cases: Vec<(RefusalId, Vec<RefusalId>)> = vec![
         (
             RefusalId::SingleMember,
-            ids(&{
+            refusal_ids(&{
                 let mut alone = state(vec![dead(2)]);
                 alone.observation.list_source = ListSource::Linearizable {
                     member: "etcd-n2".to_owned(),
@@ -62,99 +63,99 @@ fn each_state_is_refused_for_its_own_reason() {
         ),
         (
             RefusalId::QuorumLost,
-            ids(&state(vec![dead(1), dead(2), dead(3)])),
+            refusal_ids(&state(vec![dead(1), dead(2), dead(3)])),
         ),
         (
             RefusalId::ListNotCurrent,
-            with(&|w| {
-                w.observation.list_source = ListSource::Serializable {
+            ids_after(&|state| {
+                state.observation.list_source = ListSource::Serializable {
                     member: "etcd-n1".to_owned(),
                 }
             }),
         ),
         (
             RefusalId::QuorumWouldBeLost,
-            ids(&state(vec![healthy(1), dead(2), dead(3)])),
+            refusal_ids(&state(vec![healthy(1), dead(2), dead(3)])),
         ),
         (
             RefusalId::UnstartedMember,
-            with(&|w| {
-                let mut stranger = dead(4);
-                stranger.listed = Some(ListedMember {
+            ids_after(&|state| {
+                let mut foreign = dead(4);
+                foreign.listed = Some(ListedMember {
                     name: String::new(),
                     client_urls: Vec::new(),
                     is_learner: true,
                     ..listed(4)
                 });
-                w.observation.members.push(stranger);
+                state.observation.members.push(foreign);
             }),
         ),
         (
             RefusalId::AnotherLearner,
-            with(&|w| {
+            ids_after(&|state| {
                 let mut learner = healthy(4);
                 if let Some(listed) = &mut learner.listed {
                     listed.is_learner = true;
                 }
-                w.observation.members.push(learner);
+                state.observation.members.push(learner);
             }),
         ),
         (
             RefusalId::DuplicateNames,
-            with(&|w| {
-                if let Some(listed) = &mut w.observation.members[2].listed {
+            ids_after(&|state| {
+                if let Some(listed) = &mut state.observation.members[2].listed {
                     listed.name = "etcd-n1".to_owned();
                 }
             }),
         ),
         (
             RefusalId::Nospace,
-            with(&|w| {
+            ids_after(&|state| {
                 let alarm = Alarm {
                     member_id: id(1),
                     kind: AlarmKind::NoSpace,
                 };
-                w.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+                state.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
             }),
         ),
         (
             RefusalId::CorruptSurvivor,
-            with(&|w| {
+            ids_after(&|state| {
                 let alarm = Alarm {
                     member_id: id(3),
                     kind: AlarmKind::Corrupt,
                 };
-                w.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
+                state.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
             }),
         ),
         (
             RefusalId::HashUnequal,
-            ids(&state(vec![with_hash(1, 7), dead(2), with_hash(3, 8)])),
+            refusal_ids(&state(vec![with_hash(1, 7), dead(2), with_hash(3, 8)])),
         ),
         (
             RefusalId::HashUnknown,
-            with(&|w| w.observation.members[2].hash_kv = Probe::NotTried),
+            ids_after(&|state| state.observation.members[2].hash_kv = Probe::NotTried),
         ),
         (
             RefusalId::ImageTooOld,
-            with(&|w| w.node.etcd_version = Some(Version::new(3, 3, 27))),
+            ids_after(&|state| state.node.etcd_version = Some(Version::new(3, 3, 27))),
         ),
         (
             RefusalId::ImageTooNew,
-            with(&|w| w.node.etcd_version = Some(Version::new(3, 6, 1))),
+            ids_after(&|state| state.node.etcd_version = Some(Version::new(3, 6, 1))),
         ),
         (
             RefusalId::ImageVersionUnknown,
-            with(&|w| w.node.etcd_version = None),
+            ids_after(&|state| state.node.etcd_version = None),
         ),
         (
             RefusalId::NoRoom,
-            with(&|w| w.node.data.free_bytes = 1_000_000),
+            ids_after(&|state| state.node.data.free_bytes = 1_000_000),
         ),
         (
             RefusalId::AnotherReplace,
-            with(&|w| {
-                w.foreign_lock = Some(LockHolder {
+            ids_after(&|state| {
+                state.foreign_lock = Some(LockHolder {
                     run: "theirs".to_owned(),
                     ..LockHolder::default()
                 })
@@ -162,12 +163,12 @@ fn each_state_is_refused_for_its_own_reason() {
         ),
         (
             RefusalId::NotTheMember,
-            with(&|w| w.target.name = "etcd-n7".to_owned()),
+            ids_after(&|state| state.target.name = "etcd-n7".to_owned()),
         ),
         (
             RefusalId::DataSymlink,
-            with(&|w| {
-                w.node.obstacles.push(Obstacle {
+            ids_after(&|state| {
+                state.node.obstacles.push(Obstacle {
                     refusal: RefusalId::DataSymlink,
                     sentence: "it is a link".to_owned(),
                     remedy: "mount the directory".to_owned(),
@@ -176,9 +177,9 @@ fn each_state_is_refused_for_its_own_reason() {
         ),
         (
             RefusalId::ProcessAbsent,
-            with(&|w| {
-                w.node.runtime = RuntimeState::Absent;
-                w.node.has_current_definition = false;
+            ids_after(&|state| {
+                state.node.runtime = RuntimeState::Absent;
+                state.node.has_current_definition = false;
             }),
         ),
     ];
@@ -189,47 +190,48 @@ fn each_state_is_refused_for_its_own_reason() {
 
 /// A firewall between this machine and a follower that works is no reason to replace it.
 #[test]
-fn a_running_member_that_is_merely_out_of_reach_is_left_alone() {
+fn a_running_but_unreachable_member_is_refused() {
     let mut state = incident();
     state.node.runtime = RuntimeState::Running;
     let silent = |kind| Probe::failed(kind, "silent");
     state.observation.members[1].linearizable_read = silent(ProbeErrorKind::DialTimeout);
-    assert_eq!(ids(&state), [RefusalId::TargetHealthy]);
-    // One that takes connections and answers none of them hangs.
+    assert_eq!(refusal_ids(&state), [RefusalId::TargetHealthy]);
+    // A member that accepts connections but never responds is hung, and may be replaced.
     for kind in [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout] {
         state.observation.members[1].linearizable_read = silent(kind);
-        assert_eq!(ids(&state), Vec::<RefusalId>::new(), "{kind:?}");
+        assert_eq!(refusal_ids(&state), Vec::<RefusalId>::new(), "{kind:?}");
     }
 }
 
-/// While one of two is stopped and still listed the other has no quorum, and the API server no etcd.
+/// While one of two listed members is stopped, there is no quorum and the API server cannot use
+/// etcd.
 #[test]
 fn one_of_two_cannot_be_stopped_while_the_cluster_works() {
     let mut two = state(vec![healthy(1), healthy(2)]);
     two.node.runtime = RuntimeState::Running;
-    let found = ids(&two);
+    let found = refusal_ids(&two);
     assert!(found.contains(&RefusalId::QuorumWouldBeLost), "{found:?}");
     let three = state(vec![healthy(1), healthy(2), healthy(3)]);
-    let found = ids(&three);
+    let found = refusal_ids(&three);
     assert!(!found.contains(&RefusalId::QuorumWouldBeLost), "{found:?}");
 }
 
-/// The alarm of the member that was removed: the verification disarms it.
+/// The verify step disarms this alarm.
 #[test]
-fn an_alarm_of_a_member_that_is_gone_keeps_nobody_waiting() {
+fn an_alarm_of_a_removed_member_is_no_refusal() {
     let mut removed = state(vec![healthy(1), healthy(3)]);
     let alarm = Alarm {
         member_id: id(2),
         kind: AlarmKind::NoSpace,
     };
     removed.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
-    let found = ids(&removed);
+    let found = refusal_ids(&removed);
     assert!(!found.contains(&RefusalId::Nospace), "{found:?}");
 }
 
-/// `on-failure:5` gives up: a new member that is broken, too, is then merely stopped.
+/// With a restart policy such as `on-failure:5`, a crashing member ends up stopped.
 #[test]
-fn a_new_member_that_ended_for_good_is_replaced_in_turn() {
+fn a_new_member_that_stopped_after_a_panic_is_replaced_too() {
     let mut state = incident();
     state.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
@@ -243,35 +245,35 @@ fn a_new_member_that_ended_for_good_is_replaced_in_turn() {
 }
 
 #[test]
-fn a_write_ahead_log_on_a_disk_of_its_own_needs_room_there() {
+fn a_separate_wal_disk_needs_free_space() {
     let mut state = incident();
     state.node.data.wal_free_bytes = Some(100_000_000);
-    assert_eq!(ids(&state), [RefusalId::NoRoom]);
+    assert_eq!(refusal_ids(&state), [RefusalId::NoRoom]);
     state.node.data.member_present = false;
-    assert_eq!(ids(&state), [RefusalId::NoRoom], "also without old data");
+    assert_eq!(refusal_ids(&state), [RefusalId::NoRoom], "also without old data");
     state.node.data.wal_free_bytes = Some(200_000_000);
-    assert_eq!(ids(&state), Vec::<RefusalId>::new());
+    assert_eq!(refusal_ids(&state), Vec::<RefusalId>::new());
 }
 
-/// The room that the old data leaves counts where it leaves; and a folder that it went to is no ground to
-/// keep the new member waiting.
+/// Once the new member has its data, no more space is freed, and a problem with `--aside-dir` no
+/// longer matters.
 #[test]
-fn another_folder_for_the_old_data_makes_room() {
+fn space_that_the_aside_dir_frees_counts_as_available() {
     let mut full = incident();
     full.node.data.free_bytes = 0;
-    assert_eq!(ids(&full), [RefusalId::NoRoom]);
+    assert_eq!(refusal_ids(&full), [RefusalId::NoRoom]);
     full.node.data.aside = Some(AsideView {
         folder: "/mnt/b".to_owned(),
         copy_bytes: 300_000_000,
         freed_bytes: 200_000_000,
     });
-    assert_eq!(ids(&full), Vec::<RefusalId>::new());
+    assert_eq!(refusal_ids(&full), Vec::<RefusalId>::new());
     full.node.obstacles.push(Obstacle {
         refusal: RefusalId::AsideDir,
         sentence: "it is not there".to_owned(),
         remedy: "make it".to_owned(),
     });
-    assert_eq!(ids(&full), [RefusalId::AsideDir]);
+    assert_eq!(refusal_ids(&full), [RefusalId::AsideDir]);
 
     let mut unstarted = dead(2);
     if let Some(listed) = &mut unstarted.listed {
@@ -279,75 +281,75 @@ fn another_folder_for_the_old_data_makes_room() {
     }
     full.observation.members[1] = unstarted;
     assert!(full.data_matches_entry());
-    assert_eq!(ids(&full), [RefusalId::NoRoom], "nothing leaves any more");
-    // What the new member has received has its room already.
+    assert_eq!(refusal_ids(&full), [RefusalId::NoRoom], "nothing leaves any more");
+    // The data that the new member has already received needs no more space.
     full.node.data.free_bytes = 60_000_000;
-    assert_eq!(ids(&full), Vec::<RefusalId>::new());
+    assert_eq!(refusal_ids(&full), Vec::<RefusalId>::new());
 }
 
-fn flags(state: &mut ReplacementState, words: &[&str]) {
+fn set_flags(state: &mut ReplacementState, words: &[&str]) {
     let name = ["etcd", "--name=etcd-n2"];
     state.node.settings = EtcdConfig::from_command(name.iter().chain(words).copied(), []);
 }
 
-/// kubespray's etcd-events on the same nodes: healthy, while the target is etcd's. Its data was made by its own
-/// flags, as that of a member which was started wrongly.
+/// kubespray runs a second cluster, etcd-events, on the same nodes. The cluster id in its data
+/// follows from its own flags, like that of a member which was bootstrapped by mistake.
 #[test]
 fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
-    let mut stranger = incident();
-    stranger.target.peer_urls = vec!["https://10.0.0.2:2382".to_owned()];
+    let mut foreign = incident();
+    foreign.target.peer_urls = vec!["https://10.0.0.2:2382".to_owned()];
     let events = "--initial-cluster=etcd-n2=https://10.0.0.2:2382,etcd-n1=https://10.0.0.1:2382";
-    flags(
-        &mut stranger,
+    set_flags(
+        &mut foreign,
         &[
             "--initial-advertise-peer-urls=https://10.0.0.2:2382",
             events,
         ],
     );
-    stranger.node.data.identity = Some(WalIdentity {
+    foreign.node.data.identity = Some(WalIdentity {
         member: id(2),
-        cluster: stranger.node.own_bootstrap_cluster().unwrap(),
+        cluster: foreign.node.own_bootstrap_cluster().unwrap(),
     });
-    // This cluster has one of its name, and then none.
-    let refusal = check(&stranger, &options()).remove(0);
+    // The refusal applies whether or not this cluster has a member of the same name.
+    let refusal = check(&foreign, &options()).remove(0);
     assert!(
         refusal.sentence.contains("`--initial-cluster` names"),
         "{refusal:?}"
     );
     assert_eq!(refusal.id, RefusalId::NotTheMember);
-    stranger.observation.members.remove(1);
-    assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
-    stranger.node.data.identity = None;
-    stranger.unfinished_run = Some(UnfinishedRun {
+    foreign.observation.members.remove(1);
+    assert_eq!(refusal_ids(&foreign), [RefusalId::NotTheMember]);
+    foreign.node.data.identity = None;
+    foreign.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(2)),
     });
-    assert_eq!(ids(&stranger), [RefusalId::NotTheMember]);
-    // A run that set its data aside had seen whose it was.
-    stranger.node.lock = Some(LockHolder {
+    assert_eq!(refusal_ids(&foreign), [RefusalId::NotTheMember]);
+    // A run that holds the node's lock has checked the data before it set that aside.
+    foreign.node.lock = Some(LockHolder {
         run: "r".to_owned(),
         ..LockHolder::default()
     });
-    assert_eq!(ids(&stranger), Vec::<RefusalId>::new());
-    (stranger.node.lock, stranger.unfinished_run) = (None, None);
-    // Its data is this cluster's: then its list is merely old.
-    stranger.node.data.identity = Some(WalIdentity {
+    assert_eq!(refusal_ids(&foreign), Vec::<RefusalId>::new());
+    (foreign.node.lock, foreign.unfinished_run) = (None, None);
+    // If the data belongs to this cluster, the `--initial-cluster` is only outdated.
+    foreign.node.data.identity = Some(WalIdentity {
         member: id(2),
         cluster: CLUSTER,
     });
-    assert_eq!(ids(&stranger), Vec::<RefusalId>::new());
+    assert_eq!(refusal_ids(&foreign), Vec::<RefusalId>::new());
 }
 
-/// Removed by hand, wiped, and started as a cluster of its own: that is to be cured where all else speaks for it.
+/// The member was removed by hand, wiped, and started as a cluster of its own.
 #[test]
-fn a_lost_member_that_names_itself_alone_has_to_be_like_the_others() {
+fn a_self_bootstrapped_member_needs_the_same_token_and_peer_port() {
     let lost = |url: &str, token: &str| {
         let mut lost = state(vec![healthy(1), healthy(3)]);
         let list = format!("--initial-cluster=etcd-n2={url}");
         lost.target.peer_urls = vec![url.to_owned()];
         let own = format!("--initial-advertise-peer-urls={url}");
         let token = format!("--initial-cluster-token={token}");
-        flags(&mut lost, &[&own, &list, &token]);
+        set_flags(&mut lost, &[&own, &list, &token]);
         lost.node.data.identity = None;
         for member in &mut lost.observation.members {
             let words = [
@@ -360,7 +362,7 @@ fn a_lost_member_that_names_itself_alone_has_to_be_like_the_others() {
                 ..process_from_inspect(&serde_json::Value::Null, "here")
             });
         }
-        ids(&lost)
+        refusal_ids(&lost)
     };
     assert_eq!(
         lost("https://10.0.0.2:2380", "k8s"),
@@ -376,7 +378,7 @@ fn a_lost_member_that_names_itself_alone_has_to_be_like_the_others() {
     );
 }
 
-fn of_version(mut state: ReplacementState, version: &str) -> ReplacementState {
+fn with_version(mut state: ReplacementState, version: &str) -> ReplacementState {
     for member in &mut state.observation.members {
         if let Some(mut status) = member.status.value().cloned() {
             status.version = version.to_owned();
@@ -387,15 +389,15 @@ fn of_version(mut state: ReplacementState, version: &str) -> ReplacementState {
     state
 }
 
-/// Two voters of which one never started are a cluster that stands still for good.
+/// If the second of two voters never starts, the cluster has lost its quorum permanently.
 #[test]
 fn a_second_voter_is_not_added_beside_a_single_one() {
-    // The dead one of two was removed by hand.
-    let alone = |version| of_version(state(vec![healthy(1)]), version);
+    // The failed member of a cluster of two was removed by hand.
+    let alone = |version| with_version(state(vec![healthy(1)]), version);
     for learners_are_safe in ["3.4.23", "3.5.30"] {
-        assert_eq!(ids(&alone(learners_are_safe)), Vec::<RefusalId>::new());
+        assert_eq!(refusal_ids(&alone(learners_are_safe)), Vec::<RefusalId>::new());
     }
-    assert_eq!(ids(&alone("3.5.16")), [RefusalId::VoterBesideOne]);
+    assert_eq!(refusal_ids(&alone("3.5.16")), [RefusalId::VoterBesideOne]);
     let by_choice = Options {
         choices: engine::Choices {
             no_learner: true,
@@ -405,7 +407,7 @@ fn a_second_voter_is_not_added_beside_a_single_one() {
     };
     let refusals = check(&alone("3.5.30"), &by_choice);
     assert!(refusals[0].remedy.contains("--no-learner"), "{refusals:?}");
-    // Overridden it still is no voter that is added.
+    // With the override, a learner is added and not a voter.
     let overridden = Options {
         choices: engine::Choices {
             overridden: vec![RefusalId::VoterBesideOne],
@@ -415,14 +417,14 @@ fn a_second_voter_is_not_added_beside_a_single_one() {
     };
     assert!(check(&alone("3.5.16"), &overridden)[0].overridden);
     assert!(alone("3.5.16").candidate(&overridden).adds_learner());
-    let three = of_version(incident(), "3.5.16");
-    assert_eq!(ids(&three), Vec::<RefusalId>::new());
+    let three = with_version(incident(), "3.5.16");
+    assert_eq!(refusal_ids(&three), Vec::<RefusalId>::new());
     assert!(!three.candidate(&overridden).adds_learner());
 }
 
-/// Three that follow one leader and answer too late are a slow cluster, and nothing to start over from.
+/// Members that follow one leader but respond too late do not need a recovery.
 #[test]
-fn a_slow_cluster_is_not_called_one_without_quorum() {
+fn a_slow_cluster_gets_no_recovery_advice() {
     let mut slow = state(vec![healthy(1), healthy(2), healthy(3)]);
     for member in &mut slow.observation.members {
         member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "too late");
@@ -450,14 +452,14 @@ fn versions_and_flags_are_checked_against_the_release_table() {
         ("3.6.4", "3.6.4", "--enable-v2", Some(UnsupportedFlags)),
         ("3.7.1", "3.7.1", "--experimental-x", Some(UnsupportedFlags)),
     ] {
-        let mut state = of_version(incident(), cluster);
+        let mut state = with_version(incident(), cluster);
         state.node.etcd_version = image.parse().ok();
         // As a variable, a removed setting causes only a warning.
         state.node.settings = EtcdConfig::from_command([flag], ["ETCD_PROXY=off"]);
-        assert_eq!(ids(&state), Vec::from_iter(expected), "{cluster} {image}");
+        assert_eq!(refusal_ids(&state), Vec::from_iter(expected), "{cluster} {image}");
     }
     assert!(
-        !of_version(incident(), "3.6.3")
+        !with_version(incident(), "3.6.3")
             .candidate(&options())
             .adds_learner()
     );
@@ -485,11 +487,11 @@ fn also_remove_takes_only_a_member_that_is_known_to_be_down() {
 fn a_healthy_target_is_refused_unless_its_data_differs_or_it_is_overridden() {
     let mut healthy_state = state(vec![healthy(1), healthy(2), healthy(3)]);
     healthy_state.node.runtime = RuntimeState::Running;
-    assert_eq!(ids(&healthy_state), [RefusalId::TargetHealthy]);
+    assert_eq!(refusal_ids(&healthy_state), [RefusalId::TargetHealthy]);
 
     let mut diverged = state(vec![with_hash(1, 7), with_hash(2, 8), with_hash(3, 7)]);
     diverged.node.runtime = RuntimeState::Running;
-    assert_eq!(ids(&diverged), Vec::<RefusalId>::new());
+    assert_eq!(refusal_ids(&diverged), Vec::<RefusalId>::new());
 
     let mut options = options();
     options.choices.overridden = vec![RefusalId::TargetHealthy];
@@ -501,7 +503,7 @@ fn a_healthy_target_is_refused_unless_its_data_differs_or_it_is_overridden() {
 fn a_second_dead_member_of_five_blocks_the_add_on_old_versions_only() {
     let five = |version: &str| {
         let state = state(vec![healthy(1), dead(2), healthy(3), healthy(4), dead(5)]);
-        check(&of_version(state, version), &options())
+        check(&with_version(state, version), &options())
     };
     let old = five("3.4.23");
     assert_eq!(old.len(), 1, "{old:?}");
@@ -510,10 +512,10 @@ fn a_second_dead_member_of_five_blocks_the_add_on_old_versions_only() {
     assert_eq!(five("3.5.30"), []);
 }
 
-/// The target led and was stopped: for a moment a survivor may not confirm a read. All that is refused
-/// then passes with it, and the target must not be put back at once.
+/// After the leader is stopped, another voter may fail reads for a moment. The resulting refusals
+/// must not cause an immediate rollback.
 #[test]
-fn all_that_a_survivors_silence_causes_may_pass() {
+fn refusals_caused_by_a_silent_voter_are_temporary() {
     let state = state(vec![healthy(1), dead(2), dead(3)]);
     let refusals = check(&state, &options());
     assert!(refusals.len() > 1, "{refusals:?}");
@@ -522,9 +524,10 @@ fn all_that_a_survivors_silence_causes_may_pass() {
     }
 }
 
-/// Killed before anything was recorded, on a machine that is gone: nobody can resume it.
+/// A run that was killed before it wrote its record on the node cannot be resumed if its machine is
+/// gone.
 #[test]
-fn the_lock_file_of_a_run_without_a_record_is_named_and_another_is_not() {
+fn deleting_the_lock_file_is_advised_only_without_a_run_record() {
     let mut state = incident();
     state.node.lock = Some(LockHolder::default());
     let remedy = |state: &ReplacementState| check(state, &options()).remove(0).remedy;
@@ -542,16 +545,16 @@ fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
     target.process = Some(diagnosis::testing::process(2));
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";
     diagnosis::testing::crash_loop(target, &[line]);
-    assert_eq!(ids(&state), [RefusalId::WouldFail]);
+    assert_eq!(refusal_ids(&state), [RefusalId::WouldFail]);
     state.observation.members[1].listed = None;
-    assert_eq!(ids(&state), [RefusalId::WouldFail], "removed by hand");
+    assert_eq!(refusal_ids(&state), [RefusalId::WouldFail], "removed by hand");
     for old_id in [Some(id(2)), None] {
         let run = "r".to_owned();
         state.unfinished_run = Some(UnfinishedRun { run, old_id });
-        assert_eq!(ids(&state), Vec::<RefusalId>::new());
+        assert_eq!(refusal_ids(&state), Vec::<RefusalId>::new());
     }
 
-    // What the node shows is current, and it takes the place of what the log says.
+    // An obstacle on the node is current, so it replaces the cause from the log.
     state.unfinished_run = None;
     state.node.obstacles.push(Obstacle {
         refusal: RefusalId::WouldFail,

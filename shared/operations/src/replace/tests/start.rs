@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests how a member's list entry and process are classified at the start of a replacement.
 
 use super::fixtures::{CLUSTER, dead, healthy, id, incident, listed, options, state};
 
@@ -8,7 +9,7 @@ use engine::StepId;
 use node::view::{RuntimeState, WalIdentity};
 
 #[test]
-fn the_incident_starts_with_a_stop() {
+fn a_crash_looping_member_is_stopped_first() {
     let state = incident();
     assert_eq!(state.entry_state(), EntryState::ListedStarted);
     assert_eq!(state.process_state(), ProcessState::CrashLooping);
@@ -22,7 +23,7 @@ fn the_incident_starts_with_a_stop() {
 }
 
 #[test]
-fn what_answers_decides_between_member_and_foreign() {
+fn a_running_process_is_classified_by_its_response() {
     let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
     state.node.runtime = RuntimeState::Running;
     assert_eq!(state.process_state(), ProcessState::RunningAsMember);
@@ -48,7 +49,7 @@ fn a_container_that_was_set_aside_counts_as_stopped() {
 }
 
 #[test]
-fn an_entry_without_a_name_at_its_peer_url_is_the_targets() {
+fn an_unstarted_entry_at_the_targets_peer_url_is_reused() {
     let mut unstarted = dead(2);
     unstarted.listed = Some(diagnosis::model::ListedMember {
         id: id(9),

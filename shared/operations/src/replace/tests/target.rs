@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests how a name, id or address is resolved to a member and its container.
 
 use cluster::access::process_from_inspect;
 use diagnosis::model::{EtcdConfig, MemberId, MemberObservation, Observation, ProcessObservation};
@@ -6,7 +7,7 @@ use diagnosis::model::{EtcdConfig, MemberId, MemberObservation, Observation, Pro
 use super::fixtures::{dead, healthy, id, state};
 use engine::target::{Located, find};
 
-/// A container of `name` at this peer URL, whose list has a member at another port of node 1.
+/// A container of the member `name`, whose `--initial-cluster` also lists node 1 at `port`.
 fn process(container: &str, name: &str, peer_url: &str, port: u16) -> ProcessObservation {
     let words = [
         "etcd".to_owned(),
@@ -22,13 +23,13 @@ fn process(container: &str, name: &str, peer_url: &str, port: u16) -> ProcessObs
     }
 }
 
-fn found(observation: &Observation, name: &str) -> Located {
+fn resolve(observation: &Observation, name: &str) -> Located {
     find(observation, name, false).unwrap()
 }
 
-/// The first one's container is gone, so that the second one's was taken for it by its name.
+/// The container of member 2 is gone, so discovery has matched that of member 3 to it by name.
 #[test]
-fn of_two_members_with_one_name_each_has_only_its_own_container() {
+fn members_with_the_same_name_are_matched_to_containers_by_peer_url() {
     let mut members = vec![healthy(1), dead(2), dead(3)];
     for member in &mut members[1..] {
         if let Some(listed) = &mut member.listed {
@@ -38,10 +39,10 @@ fn of_two_members_with_one_name_each_has_only_its_own_container() {
     members[1].process = Some(process("third", "etcd", "https://10.0.0.3:2380", 2380));
     let observation = state(members).observation;
 
-    let second = found(&observation, &id(2).to_string());
+    let second = resolve(&observation, &id(2).to_string());
     assert!(second.process.is_none(), "{second:?}");
     assert_eq!(second.target.peer_urls, ["https://10.0.0.2:2380"]);
-    let third = found(&observation, &id(3).to_string());
+    let third = resolve(&observation, &id(3).to_string());
     assert_eq!(third.process.unwrap().name, "third");
     assert_eq!(third.target.peer_urls, ["https://10.0.0.3:2380"]);
     let both = find(&observation, "etcd", true).unwrap_err().to_string();
@@ -50,7 +51,8 @@ fn of_two_members_with_one_name_each_has_only_its_own_container() {
     }
 }
 
-/// As kubespray's etcd-events: the name means both, and an address one of them.
+/// With kubespray's etcd-events, the name matches a member of each cluster, but an address only
+/// one.
 #[test]
 fn two_clusters_on_one_node_are_told_apart_by_their_addresses() {
     let own = process("etcd", "etcd-n2", "https://10.0.0.2:2380", 2380);
@@ -67,17 +69,17 @@ fn two_clusters_on_one_node_are_told_apart_by_their_addresses() {
         assert!(text.contains("events at https://10.0.0.2:2382"), "{text}");
     }
     for (address, container) in [("10.0.0.2:2380", "etcd"), ("10.0.0.2:2382", "events")] {
-        let one = found(&both, address).process.unwrap();
+        let one = resolve(&both, address).process.unwrap();
         assert_eq!(one.name, container);
     }
 }
 
-/// It moved to another address and its settings followed: whose it is, its list tells.
+/// The member has moved and its settings have the new address, but the member list has the old one.
 #[test]
 fn a_member_that_advertises_another_url_still_has_its_container() {
     let mut moved = state(vec![healthy(1), dead(2), healthy(3)]).observation;
     moved.members[1].process = Some(process("etcd", "etcd-n2", "https://10.0.0.9:2380", 2380));
-    let member = found(&moved, "etcd-n2");
+    let member = resolve(&moved, "etcd-n2");
     assert_eq!(member.process.unwrap().name, "etcd");
     assert_eq!(member.target.peer_urls, ["https://10.0.0.9:2380"]);
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests the choice of cluster if the same nodes run a second one, such as kubespray's etcd-events.
 
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ use engine::endpoints::{of_cluster, of_other_clusters};
 
 const EVENTS: ClusterId = ClusterId(0xe7);
 
-/// What a member of etcd-events answers, where etcd is looked at.
-fn of_events(number: u64, list: &[u64]) -> MemberObservation {
+/// A member of etcd-events, as it appears in an observation of the main cluster.
+fn events_member(number: u64, list: &[u64]) -> MemberObservation {
     let header = ResponseHeader {
         cluster_id: EVENTS,
         member_id: MemberId(number),
@@ -42,10 +43,10 @@ fn target(port: u16) -> Target {
 }
 
 #[test]
-fn the_cluster_that_lists_the_target_is_the_one_that_is_meant() {
+fn the_cluster_that_lists_the_target_is_selected() {
     let mut both = state(vec![healthy(1), healthy(2), healthy(3)]).observation;
-    both.members.push(of_events(1, &[1, 2, 3]));
-    both.members.push(of_events(3, &[1, 2, 3]));
+    both.members.push(events_member(1, &[1, 2, 3]));
+    both.members.push(events_member(3, &[1, 2, 3]));
     assert_eq!(
         ClusterView::new(&both).other_cluster_of(&target(2382)),
         Some(EVENTS)
@@ -63,11 +64,11 @@ fn the_cluster_that_lists_the_target_is_the_one_that_is_meant() {
     assert!(!of_other_clusters(&both).is_empty());
 }
 
-/// Removed, wiped, and started with a list of itself alone.
+/// The target was removed, wiped, and started with only itself in `--initial-cluster`.
 #[test]
-fn a_cluster_of_the_target_alone_is_not_where_it_belongs() {
+fn a_cluster_with_only_the_target_is_not_selected() {
     let mut lost = state(vec![healthy(1), healthy(3)]).observation;
-    lost.members.push(of_events(2, &[2]));
+    lost.members.push(events_member(2, &[2]));
     assert_eq!(
         ClusterView::new(&lost).other_cluster_of(&target(2382)),
         None
@@ -76,16 +77,16 @@ fn a_cluster_of_the_target_alone_is_not_where_it_belongs() {
 }
 
 #[test]
-fn a_process_tells_by_its_own_list_whether_it_was_made_for_this_cluster() {
+fn initial_cluster_is_compared_with_the_member_list() {
     let observation = state(vec![healthy(1), dead(2), healthy(3)]).observation;
-    let says = |list: &str| {
+    let classify = |list: &str| {
         let list = format!("--initial-cluster={list}");
         let config = EtcdConfig::from_command(["etcd", "--name=etcd-n2", &list], []);
         ClusterView::new(&observation).initial_peers(&config)
     };
     let (own, other) = ("etcd-n2=https://10.0.0.2:2382", "etcd-n1=https://10.0.0.1");
-    assert_eq!(says(own), InitialPeers::None);
-    assert_eq!(says(&format!("{own},{other}:2380")), InitialPeers::Listed);
-    let strangers = InitialPeers::Unlisted("https://10.0.0.1:2382".to_owned());
-    assert_eq!(says(&format!("{own},{other}:2382")), strangers);
+    assert_eq!(classify(own), InitialPeers::None);
+    assert_eq!(classify(&format!("{own},{other}:2380")), InitialPeers::Listed);
+    let unlisted = InitialPeers::Unlisted("https://10.0.0.1:2382".to_owned());
+    assert_eq!(classify(&format!("{own},{other}:2382")), unlisted);
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+//! Tests the final checks of a replacement, and the messages while it waits for the new member.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::member::state::ReplacementState;
 use crate::replace::{join::awaited, verify::fault};
 use crate::steps::stale_alarms;
 
-fn alarmed(alarms: &[(MemberId, AlarmKind)]) -> ReplacementState {
+fn state_with_alarms(alarms: &[(MemberId, AlarmKind)]) -> ReplacementState {
     let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
     let alarms: Vec<Alarm> = alarms
         .iter()
@@ -24,18 +25,18 @@ fn alarmed(alarms: &[(MemberId, AlarmKind)]) -> ReplacementState {
     state
 }
 
-/// Each of them keeps the cluster read-only, whoever raised it.
+/// An alarm blocks writes even after the member that raised it was removed.
 #[test]
-fn every_alarm_of_a_member_that_is_gone_is_disarmed_and_no_other() {
-    let (gone, nobody) = (id(8), MemberId(0));
+fn only_alarms_of_removed_members_are_stale() {
+    let (removed, no_member) = (id(8), MemberId(0));
     let all = [
-        (gone, AlarmKind::NoSpace),
-        (gone, AlarmKind::Corrupt),
+        (removed, AlarmKind::NoSpace),
+        (removed, AlarmKind::Corrupt),
         (id(9), AlarmKind::Corrupt),
         (id(3), AlarmKind::Corrupt),
-        (nobody, AlarmKind::Corrupt),
+        (no_member, AlarmKind::Corrupt),
     ];
-    let stale: Vec<_> = stale_alarms(&alarmed(&all).view())
+    let stale: Vec<_> = stale_alarms(&state_with_alarms(&all).view())
         .iter()
         .map(|alarm| (alarm.member_id, alarm.kind))
         .collect();
@@ -49,16 +50,16 @@ fn an_alarm_fails_the_verification_but_another_broken_member_does_not() {
         (MemberId(0), AlarmKind::Corrupt),
         (id(1), AlarmKind::NoSpace),
     ] {
-        let fault = fault(&alarmed(&[alarm]), &options()).unwrap();
+        let fault = fault(&state_with_alarms(&[alarm]), &options()).unwrap();
         assert!(fault.message().contains("rejects writes"), "{fault}");
     }
     assert!(fault(&state(vec![healthy(1), healthy(2), dead(3)]), &options()).is_none());
     assert!(fault(&state(vec![healthy(1), dead(2), healthy(3)]), &options()).is_some());
 }
 
-/// Promoted, and not yet serving: that is no lack of data, and passes by itself.
+/// A promoted member that does not serve clients yet only needs time, and does not lack data.
 #[test]
-fn what_is_waited_for_is_said() {
+fn the_waiting_message_follows_the_state_of_the_new_member() {
     let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
     assert!(
         awaited(&state).contains("to serve clients"),
