@@ -32,7 +32,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut embedded = String::from("&[\n");
     for (architecture, triples) in helper::TARGETS {
         // The musl target is listed last. Its binary is smaller and needs no C toolchain.
-        let mut installed = triples.iter().rev().filter(|triple| helper::is_installed(triple));
+        let mut installed = triples
+            .iter()
+            .rev()
+            .filter(|triple| helper::is_installed(triple));
         let built = installed.find_map(|triple| {
             let warn = |error: &String| {
                 println!("{error}");

@@ -21,7 +21,9 @@ pub fn acquire(engine: &str, container: &str) -> Result<ContainerLock, ShownErro
         use std::os::unix::net::{SocketAddr, UnixListener};
         // An abstract socket name is shared by all users and leaves no file behind.
         let name = format!("docker-inspect-run/{:016x}", hash(&(engine, container)));
-        match SocketAddr::from_abstract_name(name).and_then(|address| UnixListener::bind_addr(&address)) {
+        match SocketAddr::from_abstract_name(name)
+            .and_then(|address| UnixListener::bind_addr(&address))
+        {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(
                 ShownError::refused(format!("another run is in progress for \"{container}\""))
                     .hinted("wait for it to finish, then run this command again"),

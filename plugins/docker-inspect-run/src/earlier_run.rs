@@ -34,7 +34,9 @@ pub async fn recover_interrupted_run(
         require_take_over(name, started_at, cli)?;
     }
     let machine_suffix = if is_remote { " on another machine" } else { "" };
-    let run_description = format!("an earlier run for \"{name}\", started at {started_at}{machine_suffix}, did not finish");
+    let run_description = format!(
+        "an earlier run for \"{name}\", started at {started_at}{machine_suffix}, did not finish"
+    );
     let mut question = is_remote.then_some("Has the run on the other machine stopped?");
     match first {
         Leftover::Unused(_) => {
@@ -45,7 +47,9 @@ pub async fn recover_interrupted_run(
         }
         Leftover::InFlight(old) => match resolution(engine, old).await? {
             Resolution::RollBack => {
-                printer.note(&format!("{run_description}: the old container will be restored first"));
+                printer.note(&format!(
+                    "{run_description}: the old container will be restored first"
+                ));
                 question = Some("Restore it?");
             }
             Resolution::Complete => {

@@ -60,7 +60,8 @@ mod tests {
     fn each_engine_has_a_separate_cache() -> std::io::Result<()> {
         let dir = tempfile::tempdir()?;
         let folder = dir.path().join("new");
-        let [one, other] = ["unix:///a", "unix:///b"].map(|host| NameCache::in_directory(&folder, host));
+        let [one, other] =
+            ["unix:///a", "unix:///b"].map(|host| NameCache::in_directory(&folder, host));
         assert_eq!(one.load(), []);
         let names = [("web".to_owned(), "nginx".to_owned())];
         one.save(&names)?;

@@ -113,7 +113,8 @@ pub fn metadata() -> String {
 
 /// Whether the metadata belongs to any version of this plugin.
 pub fn is_own_metadata(response: &[u8]) -> bool {
-    serde_json::from_slice(response).is_ok_and(|response: serde_json::Value| response["Vendor"] == VENDOR)
+    serde_json::from_slice(response)
+        .is_ok_and(|response: serde_json::Value| response["Vendor"] == VENDOR)
 }
 
 #[cfg(test)]

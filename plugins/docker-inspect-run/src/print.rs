@@ -59,7 +59,11 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
                 .unwrap_or_default();
             let requests: Vec<Request> = requests.into_iter().map(|(request, _)| request).collect();
             let (text, compose_losses) = compose(&requests, &engine, cli.output.redact);
-            losses.extend(compose_losses.into_iter().map(|loss| ("compose".to_owned(), loss)));
+            losses.extend(
+                compose_losses
+                    .into_iter()
+                    .map(|loss| ("compose".to_owned(), loss)),
+            );
             text
         }
         Format::Shell => texts.join(if cli.output.oneline { "\n" } else { "\n\n" }),

@@ -141,7 +141,10 @@ async fn recover(setup: &RehearsalSetup, rehearsal: &Rehearsal) -> Result<u8, Sh
 }
 
 /// Runs an operation without a confirmation and without advice on resuming it. The error is the exit code.
-async fn run_operation(setup: &RehearsalSetup, operation: &mut impl Operation) -> Result<engine::Report, u8> {
+async fn run_operation(
+    setup: &RehearsalSetup,
+    operation: &mut impl Operation,
+) -> Result<engine::Report, u8> {
     let plan = Plan::of(operation);
     if setup.output == Format::Text {
         output::plan(setup.printer, &plan);

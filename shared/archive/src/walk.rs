@@ -147,7 +147,12 @@ impl Walker<'_> {
         self.walk_decompressed(Stream::new(&mut decoder)?, path, nesting)
     }
 
-    fn walk_decompressed(&mut self, mut stream: Stream<'_>, path: &str, nesting: usize) -> io::Result<()> {
+    fn walk_decompressed(
+        &mut self,
+        mut stream: Stream<'_>,
+        path: &str,
+        nesting: usize,
+    ) -> io::Result<()> {
         // A tar header has its magic string at byte 257.
         if !matches!(stream.start().get(257..263), Some(b"ustar\0" | b"ustar ")) {
             self.visitor.file(path, &mut stream);

@@ -23,7 +23,10 @@ impl Room {
     /// Wraps text at spaces to fit beside the indentation. Long words stay whole, because a split path
     /// or address cannot be copied.
     pub fn lines(self, text: &str, indentation: usize) -> Vec<String> {
-        let Some(max_width) = self.0.map(|max_width| max_width.saturating_sub(indentation)) else {
+        let Some(max_width) = self
+            .0
+            .map(|max_width| max_width.saturating_sub(indentation))
+        else {
             return text.lines().map(str::to_owned).collect();
         };
         text.lines()

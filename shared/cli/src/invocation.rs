@@ -54,7 +54,8 @@ impl Names {
 /// Returns whether `argv0` is the absolute path found on PATH, which is what kubectl passes.
 fn is_plugin_call(argv0: &OsStr, on_path: Option<PathBuf>) -> bool {
     let invoked_path = Path::new(argv0);
-    invoked_path.is_absolute() && on_path.is_some_and(|on_path| is_same_path(&on_path, invoked_path))
+    invoked_path.is_absolute()
+        && on_path.is_some_and(|on_path| is_same_path(&on_path, invoked_path))
 }
 
 /// Compares paths. Ignores case on Windows, where `which` appends `.EXE` and kubectl `.exe`.

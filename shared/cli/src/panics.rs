@@ -30,7 +30,13 @@ pub fn report_panics() {
 fn internal_error(location: Option<&Location<'_>>) -> ShownError {
     let position = location.map_or_else(
         || "unknown location".to_owned(),
-        |source| format!("{}:{}", strip_registry_directory(source.file()), source.line()),
+        |source| {
+            format!(
+                "{}:{}",
+                strip_registry_directory(source.file()),
+                source.line()
+            )
+        },
     );
     ShownError::failed(format!(
         "internal error (version {}, {position})",

@@ -292,7 +292,12 @@ impl Commands<'_> {
     }
 
     /// Like `etcdctl_command`, with extra options for `docker exec`.
-    fn etcdctl_with_exec_options(&self, member: &MemberObservation, options: &str, arguments: &str) -> String {
+    fn etcdctl_with_exec_options(
+        &self,
+        member: &MemberObservation,
+        options: &str,
+        arguments: &str,
+    ) -> String {
         // etcdctl prompts for the password.
         let user = self.flags_for(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.clone());
@@ -301,8 +306,8 @@ impl Commands<'_> {
             Some(process) if process.kind == ProcessKind::DockerContainer => {
                 let settings = certificates(process).into_iter();
                 let settings = settings.map(|(name, _, path)| format!("--env {name}={path} "));
-                let endpoint =
-                    non_default_endpoint(member).map(|url| format!("--env ETCDCTL_ENDPOINTS={url} "));
+                let endpoint = non_default_endpoint(member)
+                    .map(|url| format!("--env ETCDCTL_ENDPOINTS={url} "));
                 let user = user.map(|user| format!("--env ETCDCTL_USER={user} "));
                 let settings: Vec<String> = settings.chain(endpoint).chain(user).collect();
                 let api = if takes_api_variable(member) {
@@ -347,7 +352,8 @@ impl Commands<'_> {
                     "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints=https://localhost:2379 "
                         .to_owned()
                 } else {
-                    let endpoint = non_default_endpoint(member).map(|url| format!("--endpoints={url} "));
+                    let endpoint =
+                        non_default_endpoint(member).map(|url| format!("--endpoints={url} "));
                     format!(
                         "etcdctl {}{}",
                         endpoint.unwrap_or_default(),
@@ -406,7 +412,8 @@ impl Commands<'_> {
     /// local certificate, the file is stored on the member's disk until it is fetched.
     pub fn snapshot(&self, member_id: Option<MemberId>, local_path: &Path) -> Vec<String> {
         let mut members = self.0.members.iter();
-        let Some(member) = members.find(|member| member_id.is_some() && member.id() == member_id) else {
+        let Some(member) = members.find(|member| member_id.is_some() && member.id() == member_id)
+        else {
             return Vec::new();
         };
         let file = local_path.file_name().unwrap_or_default().to_string_lossy();

@@ -197,7 +197,10 @@ impl ClusterView<'_> {
                     .to_owned(),
                 self.quota_command(bytes),
             ),
-            Some(_) => (self.manual_quota_instructions(bytes), self.commands().defrag_command()),
+            Some(_) => (
+                self.manual_quota_instructions(bytes),
+                self.commands().defrag_command(),
+            ),
         };
         let cause = contents.map_or_else(String::new, |it| format!(" {}", it.text));
         let Remedy { text, commands, .. } = self.after_raising_quota(contents);
@@ -329,7 +332,10 @@ impl ClusterView<'_> {
         let too_small = pending.clone().find_map(|member| {
             let (name, used) = (member.label(), member.database_bytes());
             match member.reported_quota().filter(|quota| *quota > bytes) {
-                Some(quota) => Some(format!("{name} already has a quota of {}", format_size(quota))),
+                Some(quota) => Some(format!(
+                    "{name} already has a quota of {}",
+                    format_size(quota)
+                )),
                 None => (used >= bytes / 10 * 9)
                     .then(|| format!("the database of {name} already takes {}", format_size(used))),
             }
@@ -337,7 +343,10 @@ impl ClusterView<'_> {
         if let Some(why) = too_small {
             let refusal = Refusal::new(
                 RefusalId::QuotaTooSmall,
-                format!("a quota of {} is too small, because {why}", format_size(bytes)),
+                format!(
+                    "a quota of {} is too small, because {why}",
+                    format_size(bytes)
+                ),
                 "Choose a larger one.",
             );
             return Some(refusal.with([self.quota_command(self.suggested_quota())]));

@@ -36,13 +36,14 @@ impl Engine {
             what: format!("{} {url}", Method::HEAD),
             why: why.to_owned(),
         };
-        let header = headers
-            .get("x-docker-container-path-stat")
-            .ok_or_else(|| invalid_response("the header X-Docker-Container-Path-Stat is missing"))?;
+        let header = headers.get("x-docker-container-path-stat").ok_or_else(|| {
+            invalid_response("the header X-Docker-Container-Path-Stat is missing")
+        })?;
         let json = BASE64_STANDARD
             .decode(header.as_bytes())
             .map_err(|error| invalid_response(&error.to_string()))?;
-        let json: Value = serde_json::from_slice(&json).map_err(|error| invalid_response(&error.to_string()))?;
+        let json: Value =
+            serde_json::from_slice(&json).map_err(|error| invalid_response(&error.to_string()))?;
         Ok(json["size"].as_u64().unwrap_or_default())
     }
 

@@ -126,7 +126,11 @@ impl Engine {
         timeout: Duration,
     ) -> Result<ExitState, EngineError> {
         let docker = self.bollard(timeout).await?;
-        let condition = if until_removed { "removed" } else { "not-running" };
+        let condition = if until_removed {
+            "removed"
+        } else {
+            "not-running"
+        };
         let options = WaitContainerOptionsBuilder::default()
             .condition(condition)
             .build();

@@ -165,7 +165,8 @@ fn tls_from_options(
     https: bool,
 ) -> Result<Option<TlsMaterial>, EngineError> {
     let verify = options.tls_verify || environment.docker_tls_verify;
-    let has_tls_files = options.tls_ca.is_some() || options.tls_cert.is_some() || options.tls_key.is_some();
+    let has_tls_files =
+        options.tls_ca.is_some() || options.tls_cert.is_some() || options.tls_key.is_some();
     if !(verify || options.tls || environment.docker_tls || https || has_tls_files) {
         return Ok(None);
     }

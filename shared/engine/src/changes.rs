@@ -52,7 +52,11 @@ mod tests {
     use super::StepId::*;
     use super::*;
 
-    fn describe_refusal_in_last_step(steps: &[StepId], outcome: Option<Outcome>, has_changed: bool) -> String {
+    fn describe_refusal_in_last_step(
+        steps: &[StepId],
+        outcome: Option<Outcome>,
+        has_changed: bool,
+    ) -> String {
         let begun: Vec<_> = steps.iter().map(|id| (*id, None)).collect();
         let run = Run {
             done: begun[..begun.len() - 1].to_vec(),
@@ -72,13 +76,17 @@ mod tests {
             "Before the refusal:\n  lock: done, and undone\n  move leader: done, and not undone\n  \
              snapshot: done, and kept as a.db\n  stop: done, and undone"
         );
-        assert!(describe_refusal_in_last_step(&steps, None, false).ends_with("stop: done, and not undone"));
+        assert!(
+            describe_refusal_in_last_step(&steps, None, false)
+                .ends_with("stop: done, and not undone")
+        );
     }
 
     #[test]
     fn the_refused_step_counts_only_if_it_reached_a_change() {
-        let text =
-            |has_changed| describe_refusal_in_last_step(&[Observe, Stop], Some(Outcome::Refused), has_changed);
+        let text = |has_changed| {
+            describe_refusal_in_last_step(&[Observe, Stop], Some(Outcome::Refused), has_changed)
+        };
         assert_eq!(text(false), "nothing was changed");
         assert!(text(true).ends_with("stop: begun, and undone"));
     }

@@ -218,7 +218,9 @@ impl Cluster {
         };
         let mut retry = Retry::for_seconds(SILENCE_SECONDS);
         loop {
-            let observation = observe_known_members(self.settings.clone(), discovery.clone(), with_hashes).await?;
+            let observation =
+                observe_known_members(self.settings.clone(), discovery.clone(), with_hashes)
+                    .await?;
             let (Some(expected_id), Some(other)) = (
                 discovery.cluster,
                 ClusterView::new(&observation).answering_cluster(),

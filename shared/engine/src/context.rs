@@ -109,7 +109,9 @@ impl Run {
     /// A run that has no journal yet. `named` is the user's name for its subject.
     pub fn new(operation: Kind, named: &str) -> Self {
         let is_safe_in_path = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-        let safe_name = named.chars().map(|c| if is_safe_in_path(c) { c } else { '_' });
+        let safe_name = named
+            .chars()
+            .map(|c| if is_safe_in_path(c) { c } else { '_' });
         let safe_name: String = safe_name.take(64).collect();
         let stamp = stamp(Timestamp::now());
         Self {

@@ -163,7 +163,8 @@ mod tests {
             ..LockHolder::default()
         };
         let (ours, exited_tokens) = (holder("r", "now"), ["before".to_owned()]);
-        let blocking_holder = |stored_value: Option<&[u8]>| other_holder(stored_value, &ours, &exited_tokens);
+        let blocking_holder =
+            |stored_value: Option<&[u8]>| other_holder(stored_value, &ours, &exited_tokens);
         assert_eq!(blocking_holder(None), None);
         for (run, token, is_free) in [
             ("r", "before", true),

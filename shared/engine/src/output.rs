@@ -28,11 +28,14 @@ pub enum Format {
 
 /// Prints a value as YAML, or else as JSON.
 pub fn data(printer: Printer, format: Format, value: &impl Serialize) -> Result<(), ShownError> {
-    let serialize_error = |error: String| ShownError::failed("cannot write the result").caused_by(error);
+    let serialize_error =
+        |error: String| ShownError::failed("cannot write the result").caused_by(error);
     // A writer for each type would make the binary larger.
     let value = serde_json::to_value(value).map_err(|e| serialize_error(e.to_string()))?;
     printer.data(&match format {
-        Format::Yaml => serde_saphyr::to_string(&value).map_err(|e| serialize_error(e.to_string()))?,
+        Format::Yaml => {
+            serde_saphyr::to_string(&value).map_err(|e| serialize_error(e.to_string()))?
+        }
         _ => format!("{value:#}"),
     });
     Ok(())

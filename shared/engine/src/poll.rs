@@ -38,9 +38,8 @@ impl Context {
             match attempt().await {
                 Ok(value) => return Ok(value),
                 Err(error) if began.elapsed() > self.options.wait() => {
-                    return Err(
-                        ShownError::failed(format!("timed out {activity}")).caused_by(error.message())
-                    );
+                    return Err(ShownError::failed(format!("timed out {activity}"))
+                        .caused_by(error.message()));
                 }
                 // Failures are expected at first, while etcd is starting.
                 Err(error) if began.elapsed() > Duration::from_secs(10) => {

@@ -327,7 +327,9 @@ impl EtcdClient {
         let mut grpc = self.grpc();
         let path = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseKeepAlive");
         let work = async {
-            grpc.ready().await.map_err(|_| self.connection_error(call))?;
+            grpc.ready()
+                .await
+                .map_err(|_| self.connection_error(call))?;
             let mut stream = grpc
                 .streaming(request, path, codec)
                 .await
@@ -370,7 +372,9 @@ impl EtcdClient {
         let (mut grpc, client) = (self.grpc(), self.clone());
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
         let work = async {
-            grpc.ready().await.map_err(|_| self.connection_error(call))?;
+            grpc.ready()
+                .await
+                .map_err(|_| self.connection_error(call))?;
             grpc.streaming(request, path, codec)
                 .await
                 .map_err(|status| self.status_error(call, &status))
@@ -392,7 +396,9 @@ impl EtcdClient {
         let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Snapshot");
         let request = self.request(wire::Empty {});
         let work = async {
-            grpc.ready().await.map_err(|_| self.connection_error(call))?;
+            grpc.ready()
+                .await
+                .map_err(|_| self.connection_error(call))?;
             let response = grpc
                 .server_streaming(request, path, codec)
                 .await
@@ -454,7 +460,9 @@ impl EtcdClient {
         let mut grpc = self.grpc();
         let request = self.request(message);
         let work = async {
-            grpc.ready().await.map_err(|_| self.connection_error(call))?;
+            grpc.ready()
+                .await
+                .map_err(|_| self.connection_error(call))?;
             grpc.unary(request, PathAndQuery::from_static(path), codec)
                 .await
                 .map(tonic::Response::into_inner)

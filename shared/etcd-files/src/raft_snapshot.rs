@@ -180,7 +180,9 @@ pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> 
             .ok()??
             .into_iter()
             .find_map(|field| match field {
-                (number, Field::Bytes { offset, bytes }) if number == field_number => Some((offset, bytes)),
+                (number, Field::Bytes { offset, bytes }) if number == field_number => {
+                    Some((offset, bytes))
+                }
                 _ => None,
             })?;
     }

@@ -115,7 +115,9 @@ fn walk_once<'a>(
     let key = buckets.iter().position(|bucket| bucket.name == "key");
     let mut content = None;
     let mut hash_kv = HashOutcome::NotComputed;
-    if let Some((bucket, tally)) = key.and_then(|index| buckets.get(index).zip(tallies.get_mut(index))) {
+    if let Some((bucket, tally)) =
+        key.and_then(|index| buckets.get(index).zip(tallies.get_mut(index)))
+    {
         let scan = scan_keys(&context, bucket, compaction, hash, threads);
         *tally = scan.tally;
         content = Some(scan.content);

@@ -70,7 +70,8 @@ impl<'s> Window<'s> {
                 self.fill(offset, requested_bytes)?;
             }
         }
-        let buffer_offset = usize::try_from(offset - self.start).map_err(|_| io::ErrorKind::UnexpectedEof)?;
+        let buffer_offset =
+            usize::try_from(offset - self.start).map_err(|_| io::ErrorKind::UnexpectedEof)?;
         self.buffer
             .get(buffer_offset..)
             .and_then(|rest| rest.get(..bytes))

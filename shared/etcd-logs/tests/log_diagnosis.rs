@@ -126,7 +126,9 @@ fn captured_directory() -> PathBuf {
 }
 
 fn read_captured(release: &str, case: &str) -> String {
-    let path = captured_directory().join(release).join(format!("{case}.log"));
+    let path = captured_directory()
+        .join(release)
+        .join(format!("{case}.log"));
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 

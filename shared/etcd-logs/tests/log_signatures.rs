@@ -166,7 +166,9 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
         let line = parse_line(sample.line.as_bytes());
         for (signature, text) in load_catalogue().texts_in(&line) {
             if signature.id == sample.id {
-                let formats = formats_by_text.entry((signature.id.clone(), text)).or_default();
+                let formats = formats_by_text
+                    .entry((signature.id.clone(), text))
+                    .or_default();
                 formats.insert(sample.format.to_owned());
             }
         }

@@ -58,7 +58,10 @@ fn default_cells(observed: &MemberObservation, assessed: &MemberAssessment) -> V
         status.map_or_else(|| UNKNOWN.to_owned(), |s| s.version.clone()),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| human_bytes(s.db_size_bytes)),
         status.map_or_else(|| UNKNOWN.to_owned(), |s| s.raft_index.to_string()),
-        observed.endpoint.clone().unwrap_or_else(|| UNKNOWN.to_owned()),
+        observed
+            .endpoint
+            .clone()
+            .unwrap_or_else(|| UNKNOWN.to_owned()),
     ]
 }
 
@@ -85,7 +88,10 @@ fn role(observed: &MemberObservation) -> String {
         }
         .to_owned();
     };
-    let is_leader = observed.status.value().is_some_and(|s| s.leader == listed.id);
+    let is_leader = observed
+        .status
+        .value()
+        .is_some_and(|s| s.leader == listed.id);
     match (is_leader, listed.is_learner, listed.is_started()) {
         (_, true, true) => "learner",
         (_, true, false) => "learner, unstarted",
@@ -106,14 +112,17 @@ fn wide_cells(observed: &MemberObservation) -> Vec<String> {
         status.map_or_else(unknown, |s| s.raft_applied_index.to_string()),
         status.map_or_else(unknown, |s| s.header.revision.to_string()),
         status.map_or_else(unknown, |s| human_bytes(s.db_size_in_use_bytes)),
-        observed.hash_kv
+        observed
+            .hash_kv
             .value()
             .map_or_else(unknown, |h| format!("{:08x}", h.hash)),
-        observed.linearizable_read
+        observed
+            .linearizable_read
             .took_ms()
             .or_else(|| observed.serializable_read.took_ms())
             .map_or_else(unknown, |ms| format!("{ms:.1} ms")),
-        observed.node
+        observed
+            .node
             .as_ref()
             .map_or_else(|| "<none>".to_owned(), |node| node.name.clone()),
         process.map_or_else(unknown, |p| p.state_text.clone()),

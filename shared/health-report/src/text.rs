@@ -165,7 +165,8 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
         ),
         ListSource::None => Some("no member list is available".to_owned()),
     };
-    list.into_iter().chain(observation.access.notes.iter().cloned())
+    list.into_iter()
+        .chain(observation.access.notes.iter().cloned())
 }
 
 /// One sentence for each group of checks that could not run.

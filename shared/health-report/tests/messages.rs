@@ -45,9 +45,15 @@ fn findings() {
         ("disk-full", crashed("disk-full")),
         ("kubeadm-not-ready", serde_json::from_str(kubeadm).unwrap()),
         ("stopped", with_member_changed(cluster(3), 2, stop)),
-        ("unreachable", with_member_changed(cluster(3), 2, disconnect)),
+        (
+            "unreachable",
+            with_member_changed(cluster(3), 2, disconnect),
+        ),
         ("diverged", with_member_changed(cluster(3), 2, diverge)),
-        ("certificate-expiring", with_member_changed(cluster(3), 2, age_certificate)),
+        (
+            "certificate-expiring",
+            with_member_changed(cluster(3), 2, age_certificate),
+        ),
         ("nospace", with_alarm(cluster(3), AlarmKind::NoSpace)),
         ("quorum-lost", quorum_lost()),
     ] {
@@ -122,14 +128,20 @@ fn refusals() {
         ("target-healthy", cluster(3)),
         ("single-member", with_member_changed(cluster(1), 1, stop)),
         ("quorum-lost", quorum_lost()),
-        ("quorum-would-be-lost", with_member_changed(cluster(3), 3, stop)),
+        (
+            "quorum-would-be-lost",
+            with_member_changed(cluster(3), 3, stop),
+        ),
         ("nospace", with_alarm(incident(), AlarmKind::NoSpace)),
         (
             "corrupt-survivor",
             with_alarm(incident(), AlarmKind::Corrupt),
         ),
         ("hash-unequal", with_member_changed(incident(), 3, diverge)),
-        ("hash-unknown", with_member_changed(incident(), 3, time_out_hash)),
+        (
+            "hash-unknown",
+            with_member_changed(incident(), 3, time_out_hash),
+        ),
         ("unstarted-member", with_unstarted_learner(incident())),
         (
             "survivor-force-new-cluster",
@@ -255,7 +267,11 @@ fn with_unstarted_learner(mut observation: Observation) -> Observation {
 }
 
 fn quorum_lost() -> Observation {
-    let mut observation = with_member_changed(with_member_changed(crashed("multiref"), 3, stop), 1, isolate);
+    let mut observation = with_member_changed(
+        with_member_changed(crashed("multiref"), 3, stop),
+        1,
+        isolate,
+    );
     observation.list_source = ListSource::Serializable {
         member: "etcd-n1".to_owned(),
     };

@@ -254,7 +254,10 @@ pub fn read_content(outcomes: &[Outcome], path: &str) -> Option<Vec<u8>> {
     let mut content = Vec::new();
     for outcome in outcomes {
         match outcome {
-            Outcome::Part { path: chunk_path, hex } if chunk_path == path => {
+            Outcome::Part {
+                path: chunk_path,
+                hex,
+            } if chunk_path == path => {
                 let digits = hex.as_bytes();
                 for pair in digits.chunks(2) {
                     let text = std::str::from_utf8(pair).ok()?;

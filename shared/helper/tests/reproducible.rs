@@ -24,8 +24,14 @@ fn another_folder_gives_the_same_program() {
         &source,
     );
     let name = std::env::consts::ARCH;
-    let (_, triples) = build::TARGETS.iter().find(|(candidate, _)| *candidate == name).unwrap();
-    let triple = triples.iter().find(|candidate| build::is_installed(candidate)).unwrap();
+    let (_, triples) = build::TARGETS
+        .iter()
+        .find(|(candidate, _)| *candidate == name)
+        .unwrap();
+    let triple = triples
+        .iter()
+        .find(|candidate| build::is_installed(candidate))
+        .unwrap();
     let out = elsewhere.path().join("out");
     let rebuilt = build::build(build::cargo, &source.join("Cargo.toml"), triple, &out).unwrap();
 

@@ -226,7 +226,10 @@ impl Visitor for Collector<'_> {
         let full_path = self.full_path(path);
         let kind = kind_of(path, &full_path);
         if kind == Kind::Unknown && path.ends_with(".zip") {
-            return self.record_unreadable_file(path, "a zip file inside an archive must be extracted first");
+            return self.record_unreadable_file(
+                path,
+                "a zip file inside an archive must be extracted first",
+            );
         }
         if !self.wants(path) || kind == Kind::Unknown && !is_about_etcd(contents.start()) {
             return;

@@ -69,7 +69,8 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
     let Some((name, directories)) = parts.split_last() else {
         return Kind::Unrelated;
     };
-    let name_starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    let name_starts_with =
+        |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let is_etcdctl = || {
         let letters = name.replace(['_', '-'], "");
         ETCDCTL_COMMANDS
@@ -78,7 +79,11 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
     };
     match directories {
         // macOS stores file attributes in entries that start with "._".
-        _ if name_starts_with(&["._"]) || UNRELATED_EXTENSIONS.iter().any(|suffix| name.ends_with(suffix)) => {
+        _ if name_starts_with(&["._"])
+            || UNRELATED_EXTENSIONS
+                .iter()
+                .any(|suffix| name.ends_with(suffix)) =>
+        {
             Kind::Unrelated
         }
         [.., "etcd" | "etcd_info"] if is_etcdctl() => Kind::Etcdctl,
@@ -99,7 +104,9 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
             "logs",
             "rotated",
         ] => Kind::Log(Some(pod)),
-        [node @ .., "service-logs"] if name_starts_with(&["etcd.log"]) => Kind::Log(node.last().copied()),
+        [node @ .., "service-logs"] if name_starts_with(&["etcd.log"]) => {
+            Kind::Log(node.last().copied())
+        }
         // The kubelet names the directory NAMESPACE_POD_UID.
         [.., pod, "etcd"]
             if pod.starts_with("kube-system_") || pod.starts_with("openshift-etcd_") =>
@@ -128,7 +135,9 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
         {
             Kind::Unrelated
         }
-        _ if name_starts_with(&["etcd", "k3s", "rke2-server"]) && name.contains(".log") => Kind::Log(None),
+        _ if name_starts_with(&["etcd", "k3s", "rke2-server"]) && name.contains(".log") => {
+            Kind::Log(None)
+        }
         _ => Kind::Unknown,
     }
 }

@@ -48,7 +48,10 @@ impl RemoteMachine {
 
     async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
         let encoded = node_helper::arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
-        self.agent.start(&encoded).await.ok_or_else(|| self.connection_lost_error())
+        self.agent
+            .start(&encoded)
+            .await
+            .ok_or_else(|| self.connection_lost_error())
     }
 
     async fn output(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
@@ -60,7 +63,10 @@ impl RemoteMachine {
         while let Some(bytes) = process.stderr.recv().await {
             output.stderr.extend(bytes);
         }
-        let code = process.exit.await?.ok_or_else(|| self.connection_lost_error())?;
+        let code = process
+            .exit
+            .await?
+            .ok_or_else(|| self.connection_lost_error())?;
         output.code = i32::try_from(code).ok().filter(|_| code != frames::KILLED);
         Ok(output)
     }
@@ -145,7 +151,9 @@ impl Machine for RemoteMachine {
     }
 
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
-        let names = self.query_names(&[&["processes"], programs].concat()).await?;
+        let names = self
+            .query_names(&[&["processes"], programs].concat())
+            .await?;
         let mut ids: Vec<u32> = names.iter().filter_map(|id| id.parse().ok()).collect();
         ids.sort_unstable();
         Ok(ids)

@@ -165,7 +165,10 @@ pub fn ca_certificates(ca: &Pem) -> Result<Vec<CertificateDer<'static>>, TlsErro
     parse_certificates("CA certificate", ca)
 }
 
-fn parse_certificates(role: &'static str, pem: &Pem) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn parse_certificates(
+    role: &'static str,
+    pem: &Pem,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let list = CertificateDer::pem_slice_iter(&pem.text)
         .collect::<Result<Vec<_>, _>>()
         // The parser's own text could quote a line, and the same file may contain a key.

@@ -123,7 +123,8 @@ fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
 /// Whether `settings` already make etcd join the existing cluster, with the members in `join`.
 pub fn is_new(settings: &BTreeMap<String, String>, join: &NewStart) -> bool {
     let sorted_members = |text: &str| {
-        let mut sorted_members: Vec<String> = text.split(',').map(|part| part.trim().to_owned()).collect();
+        let mut sorted_members: Vec<String> =
+            text.split(',').map(|part| part.trim().to_owned()).collect();
         sorted_members.sort();
         sorted_members
     };
@@ -131,7 +132,9 @@ pub fn is_new(settings: &BTreeMap<String, String>, join: &NewStart) -> bool {
         && settings
             .get("initial-cluster")
             .is_some_and(|list| sorted_members(list) == sorted_members(&join.initial_cluster))
-        && !FORBIDDEN_FLAGS.iter().any(|flag| is_in_effect(settings, flag))
+        && !FORBIDDEN_FLAGS
+            .iter()
+            .any(|flag| is_in_effect(settings, flag))
 }
 
 /// The current settings that must be removed before a member joins.
@@ -237,8 +240,21 @@ mod tests {
         assert!(is_editable(&["etcd", "--name=a"]));
         assert!(!is_editable(&["/bin/sh", "-c", "exec etcd --name=a"]));
         assert!(!is_editable(&["/bin/sh", "-ec", "/start-etcd"]));
-        assert!(!is_editable(&["tini", "sh", "-e", "-c", "/start-etcd", "--name=a"]));
-        assert!(is_editable(&["sh", "-c", "exec etcd \"$@\"", "etcd", "--name=a"]));
+        assert!(!is_editable(&[
+            "tini",
+            "sh",
+            "-e",
+            "-c",
+            "/start-etcd",
+            "--name=a"
+        ]));
+        assert!(is_editable(&[
+            "sh",
+            "-c",
+            "exec etcd \"$@\"",
+            "etcd",
+            "--name=a"
+        ]));
         assert!(is_editable(&["sh", "/start-etcd", "--name=a"]));
     }
 
@@ -253,7 +269,10 @@ mod tests {
         let list = "b=https://2:2380,a=https://1:2380";
         assert!(is_new(&settings(list, "existing"), &join_settings()));
         assert!(!is_new(&settings(list, "new"), &join_settings()));
-        assert!(!is_new(&settings("a=https://1:2380", "existing"), &join_settings()));
+        assert!(!is_new(
+            &settings("a=https://1:2380", "existing"),
+            &join_settings()
+        ));
         let mut forced = settings(list, "existing");
         forced.insert("force-new-cluster".to_owned(), "true".to_owned());
         assert!(!is_new(&forced, &join_settings()));

@@ -33,9 +33,9 @@ pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Ope
     }
     let missing = KINDS.iter().find_map(|kind| kind.missing(request));
     let refusal = missing.or_else(|| unsupported::refusal(request));
-    Ok(Opened::Refused(
-        refusal.unwrap_or_else(|| unreachable_refusal(request, health_command)),
-    ))
+    Ok(Opened::Refused(refusal.unwrap_or_else(|| {
+        unreachable_refusal(request, health_command)
+    })))
 }
 
 fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refusal {

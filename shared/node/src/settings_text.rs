@@ -121,7 +121,14 @@ mod tests {
         );
         let text = "discovery-config:\n  token: t\n  client:\n    endpoints: [d]\nname: a\n";
         let removed = forbidden(&etcd_api::config::parse_config_file("/c", text).unwrap());
-        let edited = edit(text, &NewStart { removed, ..join_settings() }).unwrap();
+        let edited = edit(
+            text,
+            &NewStart {
+                removed,
+                ..join_settings()
+            },
+        )
+        .unwrap();
         assert!(edited.starts_with("name: a\n"), "{edited}");
     }
 
@@ -137,14 +144,22 @@ mod tests {
              initial-cluster-state: \"existing\"\n\n\
              client-transport-security:\n  # TLS\n  cert-file: /c\n"
         );
-        assert_eq!(edit(&edited, &join_settings()).unwrap(), edited, "once is enough");
+        assert_eq!(
+            edit(&edited, &join_settings()).unwrap(),
+            edited,
+            "once is enough"
+        );
     }
 
     #[test]
     fn missing_settings_are_added_and_json_stays_json() {
         let edited = edit("name: a", &join_settings()).unwrap();
         assert!(edited.starts_with("name: a\ninitial-cluster: "), "{edited}");
-        let edited = edit("{\"name\": \"a\", \"discovery\": \"http://d\"}", &join_settings()).unwrap();
+        let edited = edit(
+            "{\"name\": \"a\", \"discovery\": \"http://d\"}",
+            &join_settings(),
+        )
+        .unwrap();
         let value: Value = serde_json::from_str(&edited).unwrap();
         assert_eq!(value["initial-cluster-state"], "existing");
         assert_eq!(value.get("discovery"), None);

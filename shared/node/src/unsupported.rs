@@ -20,7 +20,11 @@ pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     refusal_for_candidate(&candidate, request.named, has_node_access)
 }
 
-fn refusal_for_candidate(candidate: &Candidate<'_>, name: &str, has_node_access: bool) -> Option<Refusal> {
+fn refusal_for_candidate(
+    candidate: &Candidate<'_>,
+    name: &str,
+    has_node_access: bool,
+) -> Option<Refusal> {
     let refusal = |what: &str, remedy: &str| {
         Refusal::new(
             RefusalId::NotOursToChange,

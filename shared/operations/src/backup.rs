@@ -94,7 +94,10 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     // The advice of these refusals concerns the operations, which keep a damaged file.
     let saved = saved.await.map_err(|failure| match failure {
         Failure::Refused(refusals) => {
-            if let Some(denied) = refusals.iter().find(|refusal| refusal.id == RefusalId::NotPermitted) {
+            if let Some(denied) = refusals
+                .iter()
+                .find(|refusal| refusal.id == RefusalId::NotPermitted)
+            {
                 return ShownError::failed(&denied.sentence).hinted(&denied.remedy);
             }
             let sentences: Vec<_> = refusals

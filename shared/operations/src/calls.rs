@@ -95,7 +95,9 @@ pub async fn test_write(context: &mut Context) -> Result<(), Failure> {
     let endpoint = Endpoint::parse(context.survivor_endpoint()?, true)?;
     let key = format!("{KEY}-write-test");
     for etcdctl_args in [&["put", &key, "1"][..], &["del", &key]] {
-        let sent = pods.call(&endpoint, etcdctl_args, context.options.wait()).await;
+        let sent = pods
+            .call(&endpoint, etcdctl_args, context.options.wait())
+            .await;
         sent.map_err(|error| ShownError::failed("the test write failed").caused_by(error.message))?;
     }
     Ok(())

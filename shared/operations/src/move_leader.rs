@@ -118,7 +118,11 @@ impl LeaderMove {
 /// Observes twice, because a disk may have become slow only recently.
 async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
     let first = cluster.observe_without_hashes().await?;
-    if first.members.iter().all(|member| member.metrics.value().is_none()) {
+    if first
+        .members
+        .iter()
+        .all(|member| member.metrics.value().is_none())
+    {
         return Ok(first);
     }
     tokio::time::sleep(SAMPLE_INTERVAL).await;
@@ -145,7 +149,8 @@ impl Operation for LeaderMove {
     fn summary(&self) -> Summary {
         let (view, name, refusals) = (self.view(), self.successor_name(), self.refusals());
         let leader = view.current_leader().map(MemberView::id);
-        let fsync_seconds = |member: &MemberView<'_>| view.fsync_time(member).map(|time| time.as_secs_f64());
+        let fsync_seconds =
+            |member: &MemberView<'_>| view.fsync_time(member).map(|time| time.as_secs_f64());
         let row = |member: &MemberView<'_>| {
             let role = match member.health.is_healthy() {
                 _ if Some(member.id()) == leader => "leader",
@@ -219,7 +224,10 @@ impl Operation for LeaderMove {
 
     fn report(&self) -> Result<Report, ShownError> {
         let name = self.successor_name();
-        let previous_leader = self.previous_leader.as_deref().filter(|leader| *leader != name);
+        let previous_leader = self
+            .previous_leader
+            .as_deref()
+            .filter(|leader| *leader != name);
         let from = previous_leader.map_or_else(String::new, |leader| format!(" from \"{leader}\""));
         let next =
             "A later election can move it again, so also correct the cause if a member is slow.";
@@ -272,7 +280,9 @@ impl Step<LeaderMove> for HandOver {
     fn is_done(&self, operation: &LeaderMove) -> bool {
         let candidate = operation.candidate();
         candidate.survivors().any(|voter| voter.id() == self.to)
-            && candidate.survivors().all(|voter| voter.leader() == Some(self.to))
+            && candidate
+                .survivors()
+                .all(|voter| voter.leader() == Some(self.to))
     }
 
     fn describe(&self, operation: &LeaderMove) -> StepText {

@@ -121,7 +121,9 @@ impl ClusterSpec {
         Ok(Self {
             members,
             target: target_index.unwrap_or(defaults.target.min(members - 1)),
-            stands_for: selected.as_ref().map(|selected| selected.target.name.clone()),
+            stands_for: selected
+                .as_ref()
+                .map(|selected| selected.target.name.clone()),
             version: voters
                 .iter()
                 .filter_map(|member| member.status.value()?.version.parse().ok())

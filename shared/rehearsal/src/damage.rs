@@ -71,7 +71,8 @@ impl Database {
         for page in 0..2 {
             let meta = database.page_offset(page) + PAGE_HEADER_BYTES;
             let txid = database.u64_at(meta + META_TXID_OFFSET)?;
-            if database.u32_at(meta)? == META_MAGIC && newest.is_none_or(|(newest_txid, _)| txid > newest_txid)
+            if database.u32_at(meta)? == META_MAGIC
+                && newest.is_none_or(|(newest_txid, _)| txid > newest_txid)
             {
                 newest = Some((txid, database.u64_at(meta + META_ROOT_OFFSET)?));
             }

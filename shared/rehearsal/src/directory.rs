@@ -92,7 +92,8 @@ pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     entries
         .filter(|entry| {
-            fs::read_to_string(entry.path().join(ENGINE_FILE)).is_ok_and(|recorded| recorded == engine)
+            fs::read_to_string(entry.path().join(ENGINE_FILE))
+                .is_ok_and(|recorded| recorded == engine)
         })
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect()

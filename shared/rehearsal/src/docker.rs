@@ -8,7 +8,9 @@ use super::error::RehearsalError;
 
 /// Returns the given engine or docker's default, with its address as `--docker-host` takes it. The
 /// engine must be local, because the members publish their ports on its 127.0.0.1.
-pub fn local_engine(requested_host: Option<&str>) -> Result<(Engine, DockerHostArg), RehearsalError> {
+pub fn local_engine(
+    requested_host: Option<&str>,
+) -> Result<(Engine, DockerHostArg), RehearsalError> {
     if cfg!(windows) {
         return Err(RehearsalError::UnsupportedSystem);
     }

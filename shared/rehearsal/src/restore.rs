@@ -23,15 +23,18 @@ pub async fn restore(
         path: snapshot.display().to_string(),
         why,
     };
-    let unpacked =
-        archive::Temporary::unpack(snapshot).map_err(|error| snapshot_error(error.causes().join(": ")))?;
+    let unpacked = archive::Temporary::unpack(snapshot)
+        .map_err(|error| snapshot_error(error.causes().join(": ")))?;
     let snapshot = unpacked.as_ref().map_or(snapshot, |file| file.path());
     let volume = names::snapshot_volume(id);
     engine.create_volume(&volume, (names::LABEL, id)).await?;
     let snapshot_mount = request::mount(&volume, request::SNAPSHOT_VOLUME);
     for number in 1..=members {
         let name = names::member(id, number);
-        let mounts = [snapshot_mount.clone(), request::mount(&name, request::VOLUME)];
+        let mounts = [
+            snapshot_mount.clone(),
+            request::mount(&name, request::VOLUME),
+        ];
         let mut output = ContainerOutput {
             code: -1,
             text: String::new(),
@@ -66,7 +69,8 @@ pub async fn restore(
                 let tar = tar_file::stream_file(snapshot, SNAPSHOT_FILE)
                     .map_err(|e| snapshot_error(e.to_string()))?;
                 let directory = request::SNAPSHOT_VOLUME;
-                let upload = engine.put_archive_stream(container, directory, tar, tar_file::DEADLINE);
+                let upload =
+                    engine.put_archive_stream(container, directory, tar, tar_file::DEADLINE);
                 Ok(upload.await?)
             })
             .await;

@@ -12,7 +12,9 @@ pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
         match &entry.event {
             Event::Step { step, .. } => current_step = Some((*step, entry.at)),
             Event::Done { step, .. } => {
-                if let Some((_, started)) = current_step.take().filter(|(current, _)| current == step) {
+                if let Some((_, started)) =
+                    current_step.take().filter(|(current, _)| current == step)
+                {
                     durations.push(StepTime {
                         step: *step,
                         seconds: entry.at.duration_since(started).as_secs_f64(),

@@ -128,9 +128,12 @@ impl<'a> Timeline<'a> {
         };
         match (before.last(), after.first()) {
             (None, None) => 0..0,
-            (Some(exact), _) if exact.revision == revision => position_from(exact, 0)..position_from(exact, 1),
+            (Some(exact), _) if exact.revision == revision => {
+                position_from(exact, 0)..position_from(exact, 1)
+            }
             (last, next) => {
-                last.map_or(0, |last| position_from(last, 0))..next.map_or(usize::MAX, |next| position_from(next, 1))
+                last.map_or(0, |last| position_from(last, 0))
+                    ..next.map_or(usize::MAX, |next| position_from(next, 1))
             }
         }
     }
@@ -209,7 +212,9 @@ pub(crate) fn bounds(anchors: &[Anchor], end: Anchor, position: usize) -> (i64, 
     let index = anchors.partition_point(|anchor| anchor.entry < position);
     let next = anchors.get(index).filter(|next| next.entry < end.entry);
     let next = next.copied().unwrap_or(end);
-    let previous = index.checked_sub(1).map_or(0, |index| anchors[index].revision);
+    let previous = index
+        .checked_sub(1)
+        .map_or(0, |index| anchors[index].revision);
     let distance = next.entry.saturating_sub(position) as i64;
     let lowest = previous.max(next.revision - distance - 1);
     (lowest, next.revision + i64::from(distance == 0))

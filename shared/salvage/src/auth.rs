@@ -83,8 +83,8 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
             .count()
     };
     let winner = trusted.rev().max_by_key(count_agreeing);
-    let winner =
-        winner.filter(|winner| trust == Trust::Previous && 2 * count_agreeing(winner) > copies.len());
+    let winner = winner
+        .filter(|winner| trust == Trust::Previous && 2 * count_agreeing(winner) > copies.len());
     winner.map(|winner| winner.buckets.clone())
 }
 
@@ -121,10 +121,13 @@ pub(crate) fn buckets_at(
         let unchanged = unchanged_around(&log.entries, stored_count);
         let applied = stored_count.clamp(*applied.start(), *applied.end());
         // An anchor is a write that took effect, so its header shows what etcd required then.
-        let write = anchors.iter().rfind(|anchor| unchanged.contains(&anchor.entry));
+        let write = anchors
+            .iter()
+            .rfind(|anchor| unchanged.contains(&anchor.entry));
         // etcd 3.4 can commit a change of this data without its index.
         let is_exact = consistent_index <= log.end()
-            && (unchanged.end == log.entries.len() || write.is_some_and(|write| write.entry >= stored_count));
+            && (unchanged.end == log.entries.len()
+                || write.is_some_and(|write| write.entry >= stored_count));
         let (is_enabled, revision) = (
             candidate.buckets.is_auth_enabled(),
             candidate.buckets.auth_revision(),
@@ -272,10 +275,15 @@ impl AuthRequirements {
             .map(|log| (log.offset, log.end()))
             .collect();
         log_ranges.sort_unstable();
-        let readable_until = log_ranges.into_iter().fold(
-            known_index,
-            |reached, (offset, end)| if offset <= reached { reached.max(end) } else { reached },
-        );
+        let readable_until = log_ranges
+            .into_iter()
+            .fold(known_index, |reached, (offset, end)| {
+                if offset <= reached {
+                    reached.max(end)
+                } else {
+                    reached
+                }
+            });
         // A later leader has discarded the entries of an earlier term that its own log lacks.
         let end = inputs.logs.first().map_or(0, Log::end);
         let mut unapplied = inputs
@@ -314,7 +322,8 @@ impl AuthRequirements {
             let trust = db.lists.first()?.trust.max(Trust::NamesTree);
             let last = auth_copies(db).filter(|candidate| candidate.list.trust == trust);
             Some((
-                last.map(|candidate| auth_version(&candidate.buckets)).max()?,
+                last.map(|candidate| auth_version(&candidate.buckets))
+                    .max()?,
                 db.path.clone(),
             ))
         });

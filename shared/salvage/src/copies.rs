@@ -156,7 +156,8 @@ impl<'a> Version<'a> {
     /// not both. All deletions have the same value, so their keys must have the same length.
     fn resembles(&self, other: &Self) -> bool {
         let without_key = |r: &Record| (r.revision, r.content, r.counters, r.bytes);
-        self.revision_and_key() == other.revision_and_key() || without_key(self.record) == without_key(other.record)
+        self.revision_and_key() == other.revision_and_key()
+            || without_key(self.record) == without_key(other.record)
     }
 }
 
@@ -186,7 +187,8 @@ pub(crate) fn best_copies<'a>(
     for same_revision in copies.chunk_by(|a, b| !is_before(a.0.revision, b.0.revision)) {
         versions.clear();
         versions.extend(
-            same_revision.chunk_by(|a, b| version(a.0) == version(b.0))
+            same_revision
+                .chunk_by(|a, b| version(a.0) == version(b.0))
                 .map(|copies| {
                     let record = copies[0].0;
                     let lease = record
@@ -233,7 +235,8 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
             || version.source == best_sourced.source
             || (version.is_logged
                 && (best_sourced.source < Source::Linked || version.resembles(best_sourced)))
-            || (version.source > Source::Fragment && version.revision_and_key() == best_sourced.revision_and_key())
+            || (version.source > Source::Fragment
+                && version.revision_and_key() == best_sourced.revision_and_key())
     });
     let best = eligible.max_by_key(|v| {
         let evidence = (
@@ -260,27 +263,32 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
             .map(|rival| rival.votes)
             .sum::<usize>()
             .max(1);
-    let disputes = rivals.map(|rival| match rival.revision_and_key() == best.revision_and_key() {
-        _ if has_majority && !rival.is_linked() => Dispute::None,
-        // The key is still listed, because members with the same layout can lose the same page.
-        true if has_majority && !best.is_repeated => Dispute::UnlinkedValue,
-        _ if has_majority => Dispute::None,
-        true if rival.is_linked() || rival.record.flaw < best.record.flaw => Dispute::Value,
-        true if best.is_repeated && !rival.is_repeated => Dispute::None,
-        true => Dispute::UnlinkedValue,
-        false
-            if rival.is_linked()
-                || !best.is_linked()
-                || (rival.resembles(best) && !best.is_logged) =>
-        {
-            Dispute::Key
-        }
-        false => Dispute::None,
-    });
+    let disputes = rivals.map(
+        |rival| match rival.revision_and_key() == best.revision_and_key() {
+            _ if has_majority && !rival.is_linked() => Dispute::None,
+            // The key is still listed, because members with the same layout can lose the same page.
+            true if has_majority && !best.is_repeated => Dispute::UnlinkedValue,
+            _ if has_majority => Dispute::None,
+            true if rival.is_linked() || rival.record.flaw < best.record.flaw => Dispute::Value,
+            true if best.is_repeated && !rival.is_repeated => Dispute::None,
+            true => Dispute::UnlinkedValue,
+            false
+                if rival.is_linked()
+                    || !best.is_linked()
+                    || (rival.resembles(best) && !best.is_logged) =>
+            {
+                Dispute::Key
+            }
+            false => Dispute::None,
+        },
+    );
     let dispute = disputes.fold(Dispute::None, Dispute::max);
     let is_in_doubt = !best.is_intact || dispute != Dispute::None;
     let alternatives = versions.iter().filter(|v| {
-        is_in_doubt && v.is_intact && v.revision_and_key() == best.revision_and_key() && !std::ptr::eq(*v, best)
+        is_in_doubt
+            && v.is_intact
+            && v.revision_and_key() == best.revision_and_key()
+            && !std::ptr::eq(*v, best)
     });
     let alternative =
         alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.is_repeated, v.source));

@@ -99,7 +99,11 @@ impl Database {
             .iter()
             .map(|r| evidence.first_put_index(r))
             .collect();
-        self.forget_pages(&self.pages_inside_values((0..logged_at.len()).filter(|position| logged_at[*position] > 0)));
+        self.forget_pages(
+            &self.pages_inside_values(
+                (0..logged_at.len()).filter(|position| logged_at[*position] > 0),
+            ),
+        );
         self.read_lists(evidence.owners);
         let roots = RootVerifier {
             pages: &self.pages,
@@ -170,7 +174,8 @@ impl Database {
         // The log names its member, so a list without that member is older than it, or imitated.
         if self.lists_any(owners) == Some(true) {
             self.lists.retain(|list| {
-                list_has_any_member(list, &self.bolt, owners).unwrap_or(list.trust > Trust::Unlinked)
+                list_has_any_member(list, &self.bolt, owners)
+                    .unwrap_or(list.trust > Trust::Unlinked)
             });
         }
         self.is_sound &= self

@@ -114,7 +114,9 @@ impl Salvage {
         });
         let mut written = ReplayedRecords::new();
         bolt.visit(&bucket_of(bolt, "key")?, &mut |key, value| {
-            if let Some(revision) = Revision::parse(key).filter(|record_revision| record_revision.main > self.plan.revision) {
+            if let Some(revision) = Revision::parse(key)
+                .filter(|record_revision| record_revision.main > self.plan.revision)
+            {
                 let record = KeyValue::parse(value, value.len() as u64);
                 written.insert(
                     revision,
@@ -205,10 +207,17 @@ impl Salvage {
         self.plan.keys.doubts.extend(doubts);
 
         let mut tally = self.tally();
-        let in_base: HashSet<_> = self.plan.keys.records.iter().map(|record| record.key).collect();
+        let in_base: HashSet<_> = self
+            .plan
+            .keys
+            .records
+            .iter()
+            .map(|record| record.key)
+            .collect();
         let changes = written.iter();
-        let exists: HashMap<_, _> =
-            (changes.filter_map(|(record_revision, key)| Some(((*key)?, !record_revision.is_tombstone)))).collect();
+        let exists: HashMap<_, _> = (changes
+            .filter_map(|(record_revision, key)| Some(((*key)?, !record_revision.is_tombstone))))
+        .collect();
         for (key, exists) in exists {
             let change = i64::from(exists) - i64::from(in_base.contains(&key));
             tally.add(self.inputs.keys.name(key), change);

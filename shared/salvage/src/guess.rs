@@ -136,12 +136,21 @@ impl Guesser<'_> {
     }
 
     fn apply(&mut self, key: KeyId, key_write: &KeyWrite<'_>) {
-        let guess = self.guess_after(self.current_guess(key), self.newest[key.position()], key_write);
+        let guess = self.guess_after(
+            self.current_guess(key),
+            self.newest[key.position()],
+            key_write,
+        );
         self.guesses.insert(key, guess);
     }
 
     /// Returns the guess for a key after one more write. `newest` is its newest record on any page.
-    fn guess_after(&self, guess: Guess, newest: Option<FoundRecord<'_>>, key_write: &KeyWrite<'_>) -> Guess {
+    fn guess_after(
+        &self,
+        guess: Guess,
+        newest: Option<FoundRecord<'_>>,
+        key_write: &KeyWrite<'_>,
+    ) -> Guess {
         let (lowest, highest) = key_write.bounds;
         let revision = newest.map_or(0, |found| found.record.revision.main);
         let put = newest.filter(|found| !found.record.revision.is_tombstone);

@@ -109,7 +109,12 @@ impl<'a> History<'a> {
         let has_other_entries = |other: &&Log| {
             log.is_some_and(|log| other.offset < log.offset || other.end() > log.end())
         };
-        for other in inputs.logs.iter().filter(has_other_entries).take(MAX_OTHER_LOGS) {
+        for other in inputs
+            .logs
+            .iter()
+            .filter(has_other_entries)
+            .take(MAX_OTHER_LOGS)
+        {
             let timeline = Timeline::new(
                 &other.entries,
                 &inputs.keys,
@@ -300,8 +305,9 @@ impl<'a> History<'a> {
         let mut records = self.found[self.position(Revision::first_of(revision))..].iter();
         let last = (0..).zip(&mut records).find_map(|(sub, found)| {
             let found_revision = found.record.revision;
-            let is_next =
-                (found_revision.main, found_revision.sub) == (revision, sub) && !found.is_torn && found.is_confirmed();
+            let is_next = (found_revision.main, found_revision.sub) == (revision, sub)
+                && !found.is_torn
+                && found.is_confirmed();
             (!is_next || found.ends_revision).then_some(is_next)
         });
         last == Some(true)

@@ -40,11 +40,13 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
         DatabaseKind::Member => last_logged > 0 || !(is_ahead && has_applied_puts),
         _ if index > best_log.end() => {
             let recent = puts.get(puts.len().saturating_sub(LAST_PUTS));
-            recent.is_some_and(|recent| last_logged >= *recent) && !(best_log.is_restored && is_ahead)
+            recent.is_some_and(|recent| last_logged >= *recent)
+                && !(best_log.is_restored && is_ahead)
         }
         _ => {
             let mut records = database.verified.tree.records();
-            let newest = records.rfind(|position| !database.pages.records[*position].revision.is_tombstone);
+            let newest =
+                records.rfind(|position| !database.pages.records[*position].revision.is_tombstone);
             newest.is_some_and(|position| (1..=index).contains(&logged_at[position]))
                 || (!database.is_backup() && !database.is_sound && last_logged > 0)
                 || (index >= best_log.offset && !has_applied_puts && !best_log.is_restored)

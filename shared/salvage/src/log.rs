@@ -227,7 +227,8 @@ impl Reader<'_> {
                 .is_some_and(|old| old.term == entry.term && old.checksum != checksum)
             && let Some(kept_count) = part.count_until(entry.index - 1)
         {
-            let removed = (entry.index..).zip(part.entries.drain(kept_count..).map(|old| old.request));
+            let removed =
+                (entry.index..).zip(part.entries.drain(kept_count..).map(|old| old.request));
             self.overwritten = removed
                 .filter(|(_, request)| request.changes_keys())
                 .collect();
@@ -281,7 +282,9 @@ impl Reader<'_> {
             .parts
             .last()
             .and_then(|part| part.entry(snapshot.index));
-        if snapshot.index > self.commit && local_entry.is_none_or(|entry| entry.term != snapshot.term) {
+        if snapshot.index > self.commit
+            && local_entry.is_none_or(|entry| entry.term != snapshot.term)
+        {
             self.truncate(self.commit);
         }
         self.commit = self.commit.max(snapshot.index);

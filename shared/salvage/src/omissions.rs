@@ -150,8 +150,12 @@ impl Salvage {
                     .first()
                     .is_some_and(|list| list.consistent_index >= planned_log.offset)
             });
-            let mut records =
-                newer.flat_map(|db| db.verified.tree.records().map(|position| &db.pages.records[position]));
+            let mut records = newer.flat_map(|db| {
+                db.verified
+                    .tree
+                    .records()
+                    .map(|position| &db.pages.records[position])
+            });
             log.end() <= planned_log.offset
                 && records.any(|record| puts.contains(&(record.key, record.content)))
         }

@@ -93,7 +93,8 @@ impl Pages {
 }
 
 pub(crate) fn revision(key: &[u8]) -> Option<Revision> {
-    Revision::parse(key).filter(|parsed| (1..MAX_REVISION).contains(&parsed.main) && parsed.sub < SUB_LIMIT)
+    Revision::parse(key)
+        .filter(|parsed| (1..MAX_REVISION).contains(&parsed.main) && parsed.sub < SUB_LIMIT)
 }
 
 /// Whether `a` precedes `b`, ignoring whether either is a deletion.

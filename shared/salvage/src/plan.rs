@@ -267,7 +267,8 @@ impl Planner<'_> {
                 .then(|| self.flag_overwritten_writes(base)));
         }
         let backups = self.inputs.databases.iter().enumerate();
-        let backups = backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !pages_match_log);
+        let backups =
+            backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !pages_match_log);
         let Some((backup, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
             return Ok(None);
         };
@@ -280,7 +281,8 @@ impl Planner<'_> {
             assumed_backup: Some(backup),
             ..base
         };
-        let plan = self.add_keys_and_leases(&History::of(self.inputs, Some(database), Some(log))?, base);
+        let plan =
+            self.add_keys_and_leases(&History::of(self.inputs, Some(database), Some(log))?, base);
         Ok(Some(Plan {
             is_complete: false,
             ..plan
@@ -319,7 +321,10 @@ impl Planner<'_> {
                 ));
             }
         }
-        let newest = self.databases_newest_first().next().ok_or(SalvageError::NoRecords)?;
+        let newest = self
+            .databases_newest_first()
+            .next()
+            .ok_or(SalvageError::NoRecords)?;
         self.plan_from_last_commit(newest)?
             .map_or_else(|| self.plan_without_log(), Ok)
     }

@@ -107,7 +107,9 @@ impl Request {
                 let v2_request = V2Request::decode(data)
                     .ok()
                     .filter(|v2_request| v2_request.path == "/0/version");
-                let version = envelope.cluster_version.or(v2_request.map(|v2_request| v2_request.value));
+                let version = envelope
+                    .cluster_version
+                    .or(v2_request.map(|v2_request| v2_request.value));
                 let version = version.and_then(|text| MinorVersion::parse(text.as_bytes()));
                 version.map_or(Self::Other, Self::ClusterVersion)
             }

@@ -107,10 +107,13 @@ impl RootVerifier<'_> {
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
                 records.clone().all(|position| {
-                    self.logged_at[position] > 0 || self.pages.records[position].revision.is_tombstone
+                    self.logged_at[position] > 0
+                        || self.pages.records[position].revision.is_tombstone
                 }) && records.clone().any(|position| self.logged_at[position] > 0)
             }
-            _ => evidence_by_page.get(&page).is_some_and(|evidence| evidence.logged > 0),
+            _ => evidence_by_page
+                .get(&page)
+                .is_some_and(|evidence| evidence.logged > 0),
         };
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
@@ -175,7 +178,8 @@ impl RootVerifier<'_> {
             let revision = records[position].revision;
             // No record above the compact revision was ever removed, so every version of the tree is
             // right about it.
-            verified.is_linked[position] |= is_best || (revision.main > compaction && revision >= intact);
+            verified.is_linked[position] |=
+                is_best || (revision.main > compaction && revision >= intact);
             if revision.main == verified.highest_revision + 1 {
                 verified.highest_revision += 1;
             }
@@ -209,7 +213,10 @@ impl RootVerifier<'_> {
     }
 
     /// The pages that have enough evidence to be the root of a real version, the largest first.
-    fn candidate_roots(&self, evidence_by_page: &mut HashMap<u64, SubtreeEvidence>) -> Vec<(u64, SubtreeEvidence)> {
+    fn candidate_roots(
+        &self,
+        evidence_by_page: &mut HashMap<u64, SubtreeEvidence>,
+    ) -> Vec<(u64, SubtreeEvidence)> {
         let branches = self
             .pages
             .nodes
@@ -221,8 +228,13 @@ impl RootVerifier<'_> {
             .into_iter()
             .map(|page| (page, self.subtree_evidence(page, evidence_by_page, 0)))
             .collect();
-        let max_over_roots = |metric: fn(&SubtreeEvidence) -> u64| roots.iter().map(|root| metric(&root.1)).fold(0, u64::max);
-        let (leaves, logged) = (max_over_roots(|w| w.leaves as u64), max_over_roots(|w| w.logged as u64));
+        let max_over_roots = |metric: fn(&SubtreeEvidence) -> u64| {
+            roots.iter().map(|root| metric(&root.1)).fold(0, u64::max)
+        };
+        let (leaves, logged) = (
+            max_over_roots(|w| w.leaves as u64),
+            max_over_roots(|w| w.logged as u64),
+        );
         let last_index = max_over_roots(|evidence| evidence.last_index);
         let current = self
             .lists
@@ -245,7 +257,12 @@ impl RootVerifier<'_> {
         roots
     }
 
-    fn subtree_evidence(&self, page: u64, cache: &mut HashMap<u64, SubtreeEvidence>, depth: usize) -> SubtreeEvidence {
+    fn subtree_evidence(
+        &self,
+        page: u64,
+        cache: &mut HashMap<u64, SubtreeEvidence>,
+        depth: usize,
+    ) -> SubtreeEvidence {
         let mut evidence = SubtreeEvidence::default();
         match self.pages.nodes.get(&page).filter(|_| depth < MAX_DEPTH) {
             None => {}
@@ -275,10 +292,11 @@ impl RootVerifier<'_> {
             Some(Node::Branch(_)) if cache.contains_key(&page) => return cache[&page],
             Some(Node::Branch(children)) => {
                 for (child_index, &(entry, child)) in children.iter().enumerate() {
-                    if self
-                        .pages
-                        .fits(child, entry, children.get(child_index + 1).map(|next| next.0))
-                    {
+                    if self.pages.fits(
+                        child,
+                        entry,
+                        children.get(child_index + 1).map(|next| next.0),
+                    ) {
                         evidence = evidence.add(self.subtree_evidence(child, cache, depth + 1));
                     }
                 }

@@ -109,7 +109,8 @@ impl Salvage {
                 ..plan
             },
         );
-        let is_safe = self.check_expected_auth().is_ok() && self.oldest_etcd() <= previous_oldest_etcd;
+        let is_safe =
+            self.check_expected_auth().is_ok() && self.oldest_etcd() <= previous_oldest_etcd;
         if !is_safe {
             self.plan = previous;
         }

@@ -179,7 +179,8 @@ impl Scan<'_> {
     /// record, so the records after a lost overflow page still belong to the leaf.
     fn read_leaf(&mut self, page: u64, offset_in_page: u64, bytes: &[u8]) -> Option<()> {
         let header_count = PageHeader::parse(bytes)?.count;
-        let count = verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(header_count);
+        let count =
+            verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(header_count);
         let file_offset = page * self.page_bytes as u64 + offset_in_page;
         let first = self.pages.records.len();
         let (mut end, mut has_gap) = (0, false);
@@ -220,7 +221,12 @@ impl Scan<'_> {
     }
 
     /// Whether a record's last page is its own. Garbage after the record shows another leaf's page.
-    fn has_intact_end(&self, bytes: &[u8], element: LeafElement, next: Option<LeafElement>) -> bool {
+    fn has_intact_end(
+        &self,
+        bytes: &[u8],
+        element: LeafElement,
+        next: Option<LeafElement>,
+    ) -> bool {
         let Some(next) = next else {
             return ends_leaf(bytes, element.end() as usize, self.page_bytes);
         };

@@ -88,7 +88,12 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
         torn,
         doubts,
         withheld,
-    } = NewestRecords::at(inputs.revision, inputs.history, inputs.keys, inputs.is_complete);
+    } = NewestRecords::at(
+        inputs.revision,
+        inputs.history,
+        inputs.keys,
+        inputs.is_complete,
+    );
     let corrector = Corrector::new(inputs);
     let positions = (inputs.history.timeline.anchors.as_slice(), corrector.end);
     let guesses = guess(
@@ -103,12 +108,19 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
         ..BaseKeys::default()
     };
     // The record of a revision bump has no key.
-    for key in inputs.keys.ids().filter(|k| !inputs.keys.name(*k).is_empty()) {
+    for key in inputs
+        .keys
+        .ids()
+        .filter(|k| !inputs.keys.name(*k).is_empty())
+    {
         let newest = newest[key.position()];
         let put = newest.filter(|found| !found.record.revision.is_tombstone);
         let guess = guesses.get(&key).copied().unwrap_or_default();
         let (mut base_record, mut doubt) = match put.filter(|found| !found.is_compacted()) {
-            Some(found) => (Some(BaseRecord::from_found(found)), doubt_about(found, inputs)),
+            Some(found) => (
+                Some(BaseRecord::from_found(found)),
+                doubt_about(found, inputs),
+            ),
             None => (None, None),
         };
         doubt = doubts.get(&key).copied().or(doubt);
@@ -148,7 +160,8 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
         // the replay expects. The write that expects it then replaces the value.
         if let Some(&(main, entry, write)) = expected.get(&key) {
             let known = newest.map_or(0, |found| found.record.revision.main);
-            let is_from_log = base_record.is_some_and(|base_record| matches!(base_record.origin, Origin::Log { .. }));
+            let is_from_log = base_record
+                .is_some_and(|base_record| matches!(base_record.origin, Origin::Log { .. }));
             let is_newer = main > known && main >= guess.floor && !inputs.is_complete;
             if is_newer || (is_from_log && main >= guess.floor) {
                 base_record = Some(record_from_log(main, entry, write, LeaseId::NONE));
@@ -160,7 +173,9 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
     base_keys
         .doubts
         .extend(keys_with_flipped_bit(inputs, &newest).map(|key| (key, Doubt::BrokenHistory)));
-    base_keys.records.sort_unstable_by_key(|base_record| base_record.revision);
+    base_keys
+        .records
+        .sort_unstable_by_key(|base_record| base_record.revision);
     base_keys
 }
 

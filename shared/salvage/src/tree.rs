@@ -143,14 +143,21 @@ impl Tree {
         if self.oldest.is_none() || intact.main > compact_revision {
             return self;
         }
-        for &first in self.path.iter().rev().filter(|revision| !is_before(intact, **revision)) {
+        for &first in self
+            .path
+            .iter()
+            .rev()
+            .filter(|revision| !is_before(intact, **revision))
+        {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {
                 pages.bounds(node).is_some_and(|b| b.0 == first) && is_confirmed(**page)
             });
             let mut versions = (versions.take(MAX_VERSIONS))
                 .map(|(page, _)| Self::walk(pages, *page, compact_revision));
-            if let Some(other) = versions.find(|t| t.contiguous_until(first).main > compact_revision) {
+            if let Some(other) =
+                versions.find(|t| t.contiguous_until(first).main > compact_revision)
+            {
                 self.pieces.retain(|piece| piece.first < first);
                 self.pieces.extend(other.pieces);
                 (self.has_end, self.has_gap) = (false, true);

@@ -71,8 +71,9 @@ impl Scrape {
 /// Compares two pages that were read `seconds` apart. Returns `None` if they count no objects.
 pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> Option<Report> {
     let (before, now) = (Scrape::parse(before), Scrape::parse(now));
-    let has_rates =
-        now.process_start_time.is_some() && now.process_start_time == before.process_start_time && !now.writes.is_empty();
+    let has_rates = now.process_start_time.is_some()
+        && now.process_start_time == before.process_start_time
+        && !now.writes.is_empty();
     let mut report = Report {
         source: Source::ApiServer,
         source_name: server.to_owned(),
@@ -104,7 +105,8 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
             name,
         )
     });
-    let writes = std::collections::BTreeSet::from_iter(writes.filter(|(count, _)| has_rates && *count > 0));
+    let writes =
+        std::collections::BTreeSet::from_iter(writes.filter(|(count, _)| has_rates && *count > 0));
     for (count, name) in writes.into_iter().rev().take(LISTED_OBJECTS) {
         report.most_written.push(Object {
             resource: Some(name.clone()),

@@ -46,7 +46,9 @@ impl Report {
         conclusions.sort_by_key(|(bytes, _)| Reverse(*bytes));
         let mut conclusions = conclusions.into_iter().map(|(_, mut conclusion)| {
             if !with_kubectl {
-                conclusion.commands.retain(|command| command == DEFRAG_COMMAND);
+                conclusion
+                    .commands
+                    .retain(|command| command == DEFRAG_COMMAND);
                 conclusion.delete.clear();
             }
             conclusion
@@ -103,7 +105,8 @@ impl Report {
     fn accumulation(&self) -> Option<WeightedConclusion> {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
         let weight = |group: &Space| {
-            group.current_bytes
+            group
+                .current_bytes
                 .unwrap_or(0)
                 .saturating_add((self.growth_per_second(group) * HISTORY_SECONDS) as u64)
         };
@@ -111,15 +114,20 @@ impl Report {
             let Some(bytes) = group.current_bytes else {
                 return group.objects >= 10 * MANY_OBJECTS;
             };
-            let is_large =
-                bytes >= quota / 10 || group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
+            let is_large = bytes >= quota / 10
+                || group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
             is_large && bytes >= current / 2
                 || bytes >= quota / 4
                 || self.growth_per_second(group) * FORECAST_SECONDS
                     > quota.saturating_sub(self.used_bytes()) as f64
         };
-        let culprits = self.resources.iter().filter(|resource| is_culprit(&resource.total));
-        let Some(resource) = culprits.max_by_key(|culprit| (weight(&culprit.total), culprit.total.objects)) else {
+        let culprits = self
+            .resources
+            .iter()
+            .filter(|resource| is_culprit(&resource.total));
+        let Some(resource) =
+            culprits.max_by_key(|culprit| (weight(&culprit.total), culprit.total.objects))
+        else {
             let text = format!(
                 "Current values take {}, but no single resource stands out. The cluster may need a larger quota.",
                 size(current)
@@ -151,7 +159,11 @@ impl Report {
                 .as_ref()
                 .map(|owner| format!(" Most belong to {owner}.")),
         );
-        let mut result = conclusion(Cause::Accumulation, &text, list_command(resource, namespace));
+        let mut result = conclusion(
+            Cause::Accumulation,
+            &text,
+            list_command(resource, namespace),
+        );
         let name = &resource.total.name;
         // The metrics do not show whether a resource has namespaces.
         if resource.is_kubernetes && self.source != Source::ApiServer {
@@ -174,10 +186,9 @@ impl Report {
     /// Finds one object whose updates produce a large history.
     fn rewritten_object(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let limit = (self.quota() / 10).clamp(1, 100 << 20);
-        let rewritten_in_sample = self
-            .most_written
-            .iter()
-            .find(|candidate| !candidate.name.ends_with('*') && self.expected_history_bytes(candidate.rates) >= limit);
+        let rewritten_in_sample = self.most_written.iter().find(|candidate| {
+            !candidate.name.ends_with('*') && self.expected_history_bytes(candidate.rates) >= limit
+        });
         let limit = self.notable_bytes().max(self.used_bytes() / 4);
         let rewritten_earlier = most_history
             .first()
@@ -206,11 +217,15 @@ impl Report {
     /// Finds a resource whose updates together produce a large history.
     fn rewritten_resource(&self) -> Option<WeightedConclusion> {
         let weight = |group: &Space| {
-            group.history_bytes
+            group
+                .history_bytes
                 .unwrap_or(0)
                 .max(self.expected_history_bytes(group.rates))
         };
-        let resource = self.resources.iter().max_by_key(|resource| weight(&resource.total))?;
+        let resource = self
+            .resources
+            .iter()
+            .max_by_key(|resource| weight(&resource.total))?;
         let bytes = weight(&resource.total);
         let dominates_database =
             bytes >= self.notable_bytes() && resource.total.history_bytes? >= self.used_bytes() / 2;

@@ -14,7 +14,9 @@ impl Report {
                 .into_iter()
                 .chain(&self.other_conclusions)
                 // The text is also shown after a defragmentation has removed those pages.
-                .filter(|conclusion| conclusion.kind != Cause::FreePages || self.other_conclusions.is_empty())
+                .filter(|conclusion| {
+                    conclusion.kind != Cause::FreePages || self.other_conclusions.is_empty()
+                })
         };
         // A running member does not show the history of deleted keys, which a compaction also discards.
         let may_hide_history = self.source != Source::File
@@ -22,7 +24,8 @@ impl Report {
         Contents {
             current_bytes: self.current_bytes,
             history_bytes: self.history_bytes.filter(|_| !may_hide_history),
-            text: Vec::from_iter(conclusions().map(|conclusion| conclusion.text.as_str())).join(" "),
+            text: Vec::from_iter(conclusions().map(|conclusion| conclusion.text.as_str()))
+                .join(" "),
             delete: conclusions()
                 .flat_map(|conclusion| conclusion.delete_commands(flags))
                 .collect(),

@@ -77,7 +77,11 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
                     // `etcdutl snapshot restore --bump-revision` writes a record without a key.
                     if !pair.key.is_empty() {
                         tally.roots.learn(pair.key, pair.value);
-                        keys.add(&pair, newest.is_tombstone, offset..offset + value.len() as u64);
+                        keys.add(
+                            &pair,
+                            newest.is_tombstone,
+                            offset..offset + value.len() as u64,
+                        );
                     }
                 } else if name == b"meta" && key == b"finishedCompactRev" {
                     compacted = Revision::parse_main(value)?;

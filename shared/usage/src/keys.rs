@@ -78,7 +78,9 @@ impl Roots {
 
     pub fn place<'a>(&self, key: &'a [u8]) -> Place<'a> {
         let key = shortened(key);
-        let root_bytes = self.root_bytes(key).filter(|offset| key[*offset..].contains(&b'/'));
+        let root_bytes = self
+            .root_bytes(key)
+            .filter(|offset| key[*offset..].contains(&b'/'));
         let end = root_bytes.map_or_else(
             || first_segment(key).len(),
             |offset| {
@@ -86,7 +88,8 @@ impl Roots {
                 let second = segment(&key[offset + first.len()..]);
                 let is_service =
                     first == b"services/" && matches!(second, b"specs/" | b"endpoints/");
-                offset + first.len()
+                offset
+                    + first.len()
                     + if is_service || first.contains(&b'.') {
                         second.len()
                     } else {

@@ -40,7 +40,8 @@ pub(crate) fn list(resource: &str, namespace: Option<&str>) -> Option<String> {
 /// Shows which fields each manager writes, without their values.
 pub(crate) fn managers(object: &Object) -> Option<String> {
     let (resource, name) = (object.resource.as_deref()?, &object.name);
-    let flag = namespace_flag(resource, object.namespace.as_deref()).filter(|_| is_valid_name(name))?;
+    let flag =
+        namespace_flag(resource, object.namespace.as_deref()).filter(|_| is_valid_name(name))?;
     Some(format!(
         "kubectl get {resource} {name}{flag} -o jsonpath='{{.metadata.managedFields}}'"
     ))

@@ -77,7 +77,13 @@ impl<'de> Deserialize<'de> for Time {
 
 /// Whether a value begins like one that an API server wrote.
 pub(crate) fn is_object(value: &[u8]) -> bool {
-    let starts: [&[u8]; 5] = [PROTOBUF_PREFIX, ENCRYPTED_PREFIX, CBOR_PREFIX, b"{\"apiVersion\"", b"{\"kind\""];
+    let starts: [&[u8]; 5] = [
+        PROTOBUF_PREFIX,
+        ENCRYPTED_PREFIX,
+        CBOR_PREFIX,
+        b"{\"apiVersion\"",
+        b"{\"kind\"",
+    ];
     starts.iter().any(|start| value.starts_with(start))
 }
 

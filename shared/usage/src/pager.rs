@@ -43,7 +43,11 @@ pub struct Pager {
 impl Pager {
     pub fn new(limits: PageLimits, database_bytes: u64) -> Self {
         let is_small_database = database_bytes <= SMALL_DATABASE_BYTES;
-        let limit = if is_small_database { limits.keys } else { INITIAL_LIMIT };
+        let limit = if is_small_database {
+            limits.keys
+        } else {
+            INITIAL_LIMIT
+        };
         let next = Some(Page {
             start: vec![0],
             end: None,

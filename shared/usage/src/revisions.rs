@@ -101,7 +101,8 @@ fn group(batches: impl Iterator<Item = Keys>) -> Keys {
                 .entry(value_digest(name))
                 .or_insert_with(|| keys.push(shortened(name), 0..0, Stored::default()));
             let Key { stored, record, .. } = &mut keys.list[index];
-            stored.old_revisions += u64::from(stored.current_bytes > 0) + revision.stored.old_revisions;
+            stored.old_revisions +=
+                u64::from(stored.current_bytes > 0) + revision.stored.old_revisions;
             stored.history_bytes += stored.current_bytes + revision.stored.history_bytes;
             stored.current_bytes = revision.stored.current_bytes;
             if stored.current_bytes > 0 {

@@ -172,7 +172,11 @@ impl Tally {
         });
         let resource = &mut self.resources[index];
         change(&mut resource.total);
-        let Some(namespace) = parts.namespace.strip_suffix(b"/").filter(|_| !is_over_limit) else {
+        let Some(namespace) = parts
+            .namespace
+            .strip_suffix(b"/")
+            .filter(|_| !is_over_limit)
+        else {
             return;
         };
         if let Some(sums) = resource.namespaces.get_mut(namespace) {
@@ -224,9 +228,12 @@ impl Tally {
                 "Several clusters share this etcd, so no kubectl command is given. `-o json` shows their key prefixes.",
             ),
         ];
-        report
-            .notes
-            .extend(notes.iter().filter(|(applies, _)| *applies).map(|&(_, note)| note.to_owned()));
+        report.notes.extend(
+            notes
+                .iter()
+                .filter(|(applies, _)| *applies)
+                .map(|&(_, note)| note.to_owned()),
+        );
         report.conclude(&most_history, !has_several_clusters);
         report
     }

@@ -20,12 +20,19 @@ fn protobuf_field(number: u32, content: &[u8]) -> Vec<u8> {
 /// Encodes an object as protobuf and as JSON, with the field numbers in `metadata.rs`. Each manager has
 /// a name and a time below one minute.
 fn encode_object(managers: &[(&str, u8)]) -> [Vec<u8>; 2] {
-    let mut meta = protobuf_field(13, &[protobuf_field(1, b"Job"), protobuf_field(3, b"scan")].concat());
+    let mut meta = protobuf_field(
+        13,
+        &[protobuf_field(1, b"Job"), protobuf_field(3, b"scan")].concat(),
+    );
     let mut entries = Vec::new();
     for (name, second) in managers {
         meta.extend(protobuf_field(
             17,
-            &[protobuf_field(1, name.as_bytes()), protobuf_field(4, &[8, *second])].concat(),
+            &[
+                protobuf_field(1, name.as_bytes()),
+                protobuf_field(4, &[8, *second]),
+            ]
+            .concat(),
         ));
         entries.push(json!({"manager": name, "time": format!("2026-01-01T00:00:{second:02}Z")}));
     }

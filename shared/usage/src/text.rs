@@ -233,7 +233,8 @@ impl Screen<'_> {
             .join("\n  ");
         let mut lines = vec![text.replacen(title, &style.paint(title), 1)];
         let prompt = if self.plain { "Run:" } else { "  $" };
-        let command = |shell_line: &String| format!("{prompt} {}", Style::Heading.paint(shell_line));
+        let command =
+            |shell_line: &String| format!("{prompt} {}", Style::Heading.paint(shell_line));
         lines.extend(conclusion.commands.iter().map(command));
         if !conclusion.delete.is_empty() {
             let advice = "If this writer's objects are not needed, save a snapshot, stop it and delete them:";

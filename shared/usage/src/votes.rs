@@ -16,7 +16,11 @@ impl Votes {
     pub fn add(&mut self, name: Option<&str>, weight: u64) {
         self.total += weight;
         let Some(name) = name else { return };
-        if let Some((_, sum)) = self.candidates.iter_mut().find(|(candidate, _)| candidate == name) {
+        if let Some((_, sum)) = self
+            .candidates
+            .iter_mut()
+            .find(|(candidate, _)| candidate == name)
+        {
             *sum += weight;
         } else if self.candidates.len() < MAX_CANDIDATES {
             self.candidates.push((name.to_owned(), weight));

@@ -117,7 +117,10 @@ fn validate(args: &CheckArgs) -> Result<(), ShownError> {
     Ok(())
 }
 
-fn select_contexts(all_contexts: &BTreeSet<String>, globs: &[String]) -> Result<Vec<String>, ShownError> {
+fn select_contexts(
+    all_contexts: &BTreeSet<String>,
+    globs: &[String],
+) -> Result<Vec<String>, ShownError> {
     let selection_error = |message: String| {
         ShownError::usage(message).hinted("list the contexts:\n  kubectl config get-contexts")
     };
@@ -138,7 +141,9 @@ fn select_contexts(all_contexts: &BTreeSet<String>, globs: &[String]) -> Result<
         |patterns: &[WildMatch], name: &str| patterns.iter().any(|pattern| pattern.matches(name));
     let selected: Vec<_> = all_contexts
         .iter()
-        .filter(|name| (include.is_empty() || matches_any(&include, name)) && !matches_any(&exclude, name))
+        .filter(|name| {
+            (include.is_empty() || matches_any(&include, name)) && !matches_any(&exclude, name)
+        })
         .cloned()
         .collect();
     if selected.is_empty() {

@@ -141,7 +141,8 @@ async fn run_rounds(
                 .inspect_err(|error| printer.error(error))
                 .unwrap_or(exit::UNKNOWN),
         ));
-        tokio::time::sleep(Duration::from_secs(seconds).max(read_duration.get() * PAUSE_FACTOR)).await;
+        tokio::time::sleep(Duration::from_secs(seconds).max(read_duration.get() * PAUSE_FACTOR))
+            .await;
     }
 }
 
@@ -157,7 +158,10 @@ fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer)
             Some(_) => "\n",
             None => "",
         };
-        printer.data(&format!("{clear_or_separator}{}", with_invoked_names(&text)));
+        printer.data(&format!(
+            "{clear_or_separator}{}",
+            with_invoked_names(&text)
+        ));
     }
     match report.conclusion.kind {
         Cause::NothingUnusual => exit::HEALTHY,

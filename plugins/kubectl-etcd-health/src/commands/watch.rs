@@ -33,7 +33,9 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
                     code = exit_code(assessment.verdict, args.fail_on);
                     let current_facts = facts(assessment);
                     let text = render(assessment, report_options(args, printer));
-                    let changes = previous_facts.as_ref().map(|previous_facts| changes(previous_facts, &current_facts));
+                    let changes = previous_facts
+                        .as_ref()
+                        .map(|previous_facts| changes(previous_facts, &current_facts));
                     previous_facts = Some(current_facts);
                     match changes
                         .filter(|_| !matches!(args.output, OutputFormat::Json | OutputFormat::Yaml))
@@ -83,8 +85,12 @@ fn facts(assessment: &Assessment) -> BTreeSet<String> {
 
 /// Lists the facts that appeared or disappeared, one on each line.
 fn changes(previous_facts: &BTreeSet<String>, current_facts: &BTreeSet<String>) -> String {
-    let disappeared = previous_facts.difference(current_facts).map(|fact| format!("- {fact}"));
-    let appeared = current_facts.difference(previous_facts).map(|fact| format!("+ {fact}"));
+    let disappeared = previous_facts
+        .difference(current_facts)
+        .map(|fact| format!("- {fact}"));
+    let appeared = current_facts
+        .difference(previous_facts)
+        .map(|fact| format!("+ {fact}"));
     let lines: Vec<String> = disappeared
         .chain(appeared)
         .map(|line| Style::Heading.paint(line))

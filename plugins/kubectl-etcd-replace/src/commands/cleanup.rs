@@ -55,7 +55,9 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         Replacement::open(env, &args.name).await
     })
     .await?;
-    if let Some(refusal) = unfinished_run_refusal(&replacement)?.or_else(|| unhealthy_refusal(&replacement)) {
+    if let Some(refusal) =
+        unfinished_run_refusal(&replacement)?.or_else(|| unhealthy_refusal(&replacement))
+    {
         show::refusals(printer, &[refusal]);
         return Ok(exit::REFUSED);
     }
@@ -66,7 +68,10 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     }
     let leftovers = unless_stopped(async { Ok(replacement.node.leftovers().await?) }).await?;
     if leftovers.is_empty() {
-        printer.data(&format!("nothing is set aside in {}", replacement.node.place()));
+        printer.data(&format!(
+            "nothing is set aside in {}",
+            replacement.node.place()
+        ));
         return Ok(exit::DONE);
     }
     let unknown: Vec<_> = args
@@ -148,7 +153,10 @@ fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, 
 
 fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     let name = &replacement.state.target.name;
-    let healthy = replacement.state.target_health().is_some_and(|h| h.is_healthy());
+    let healthy = replacement
+        .state
+        .target_health()
+        .is_some_and(|h| h.is_healthy());
     // A member that was removed on purpose is not expected to run.
     let view = ClusterView::new(&replacement.state.observation);
     let runs = load_all(&replacement.context.options.runs).unwrap_or_default();

@@ -6,13 +6,19 @@ use clap_complete::{ArgValueCandidates, ArgValueCompleter};
 
 /// Adds the candidates that `candidates_for` returns to each argument of a command and its subcommands. Paths
 /// are left to the shell, which handles `~`, hidden files and quoting.
-pub fn attach(command: Command, candidates_for: &dyn Fn(&str) -> Option<ArgValueCandidates>) -> Command {
-    command.mut_args(|arg| match candidates_for(arg.get_id().as_str()) {
-        Some(candidates) => arg.add(candidates),
-        None if takes_a_path(&arg) => arg.add(ArgValueCompleter::new(super::complete::shell_files)),
-        None => arg,
-    })
-    .mut_subcommands(|subcommand| attach(subcommand, candidates_for))
+pub fn attach(
+    command: Command,
+    candidates_for: &dyn Fn(&str) -> Option<ArgValueCandidates>,
+) -> Command {
+    command
+        .mut_args(|arg| match candidates_for(arg.get_id().as_str()) {
+            Some(candidates) => arg.add(candidates),
+            None if takes_a_path(&arg) => {
+                arg.add(ArgValueCompleter::new(super::complete::shell_files))
+            }
+            None => arg,
+        })
+        .mut_subcommands(|subcommand| attach(subcommand, candidates_for))
 }
 
 fn takes_a_path(arg: &Arg) -> bool {

@@ -34,7 +34,8 @@ pub fn complete(mut command: Command, words: &[OsString]) -> String {
         .map(|word| word.to_string_lossy().into_owned())
         .unwrap_or_default();
     let directory = std::env::current_dir().ok();
-    let candidates = clap_complete::engine::complete(&mut command, args, cursor_index, directory.as_deref());
+    let candidates =
+        clap_complete::engine::complete(&mut command, args, cursor_index, directory.as_deref());
     render(&candidates.unwrap_or_default(), &word)
 }
 

@@ -117,7 +117,11 @@ mod tests {
             let linked = link_helper(&plugin);
             assert_eq!(linked.is_ok(), is_replaced, "{case}: {linked:?}");
             let link_target = fs::read_link(&helper).unwrap_or_default();
-            assert_eq!(link_target == Path::new("kubectl-x_y"), is_replaced, "{case}");
+            assert_eq!(
+                link_target == Path::new("kubectl-x_y"),
+                is_replaced,
+                "{case}"
+            );
         }
     }
 }

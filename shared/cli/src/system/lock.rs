@@ -16,7 +16,9 @@ impl Lock {
     pub fn take(path: &Path, file: &File) -> io::Result<Option<Self>> {
         let lock_file = open_lock_file(path, file)?;
         match lock_file.try_lock() {
-            Ok(()) => Ok(Some(Self { _lock_file: lock_file })),
+            Ok(()) => Ok(Some(Self {
+                _lock_file: lock_file,
+            })),
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(error)) => Err(error),
         }

@@ -47,8 +47,12 @@ pub(crate) fn assign(
         .collect();
     let member_processes = owners(&candidates, &mut processes);
     let mut members = Vec::new();
-    for (((member, answer), process), node) in
-        list.members.iter().zip(answers).zip(member_processes).zip(nodes)
+    for (((member, answer), process), node) in list
+        .members
+        .iter()
+        .zip(answers)
+        .zip(member_processes)
+        .zip(nodes)
     {
         let peer = peer_tls
             .iter()
@@ -69,7 +73,9 @@ pub(crate) fn assign(
             .unwrap_or(&process.name)
             .to_owned();
         let client_urls = client_endpoints(&process);
-        let answer = remove_first(&mut probes, |result| has_address(&client_urls, &result.endpoint));
+        let answer = remove_first(&mut probes, |result| {
+            has_address(&client_urls, &result.endpoint)
+        });
         members.push(MemberObservation {
             label,
             process: Some(process),
@@ -120,18 +126,21 @@ fn take_member_answers(
     }
     for ((member, slot), member_urls) in list.members.iter().zip(&mut answers).zip(endpoints) {
         if slot.is_none() {
-            *slot = remove_first(probes, |result| has_address(member_urls, &result.endpoint)).or_else(|| {
-                // A server that responds on another port of the host is not this member.
-                remove_first(probes, |result| {
-                    result.header().is_none() && same_host(member, member_urls, &result.endpoint)
-                })
-            });
+            *slot = remove_first(probes, |result| has_address(member_urls, &result.endpoint))
+                .or_else(|| {
+                    // A server that responds on another port of the host is not this member.
+                    remove_first(probes, |result| {
+                        result.header().is_none()
+                            && same_host(member, member_urls, &result.endpoint)
+                    })
+                });
         }
     }
     // Members that were restored with etcd's default URL all have the same ids.
     let is_separate_restore = |probes: &EndpointProbes| {
         let reported = probes.member_list.value().map(|(_, members)| members);
-        list.members.len() == 1 && reported.is_some_and(|members| members.len() == 1 && *members != list.members)
+        list.members.len() == 1
+            && reported.is_some_and(|members| members.len() == 1 && *members != list.members)
     };
     // Any other answer that is left came from a member's second address, such as a load balancer.
     probes.retain(|result| {
@@ -257,13 +266,15 @@ fn common_client_port(list: &[ListedMember]) -> u16 {
 /// every member advertise the Service, which leads to any of them.
 pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     let port = common_client_port(list);
-    let mut by_member: Vec<Vec<Endpoint>> = list.iter().map(|m| member_endpoints(m, port)).collect();
+    let mut by_member: Vec<Vec<Endpoint>> =
+        list.iter().map(|m| member_endpoints(m, port)).collect();
     let mut advertiser_counts: BTreeMap<String, usize> = BTreeMap::new();
     for endpoint in by_member.iter().flatten() {
         *advertiser_counts.entry(endpoint.authority()).or_default() += 1;
     }
     for endpoints in &mut by_member {
-        let is_unshared = |endpoint: &Endpoint| advertiser_counts.get(&endpoint.authority()) == Some(&1);
+        let is_unshared =
+            |endpoint: &Endpoint| advertiser_counts.get(&endpoint.authority()) == Some(&1);
         if endpoints.iter().any(is_unshared) {
             endpoints.retain(is_unshared);
         }
@@ -272,7 +283,8 @@ pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
 }
 
 fn has_address(client_urls: &[Endpoint], endpoint: &Endpoint) -> bool {
-    client_urls.iter()
+    client_urls
+        .iter()
         .any(|e| e.host == endpoint.host && e.port == endpoint.port)
 }
 
@@ -394,7 +406,8 @@ mod tests {
         let mut probes = vec![answer(balancer, 2)];
         probes.extend([1, 2, 3].map(|id| answer(&format!("http://etcd-{id}.headless:2379"), id)));
         probes.extend(
-            [SERVICE, other, "http://guessed:2379"].map(|url| EndpointProbes::not_probed(parse_endpoint(url))),
+            [SERVICE, other, "http://guessed:2379"]
+                .map(|url| EndpointProbes::not_probed(parse_endpoint(url))),
         );
         let named = [balancer, SERVICE, other].map(parse_endpoint);
         let members = assign(&list(), probes, Vec::new(), &[], None, &named);

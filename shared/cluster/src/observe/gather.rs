@@ -230,8 +230,13 @@ impl Collector {
                     hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
                 }
             }
-            let needs_hash_revision = self.wants_hashes && self.hash_revisions.is_none() && hash_deadline.is_some();
-            if self.tasks.is_empty() && !processes_open && kubernetes.is_none() && !needs_hash_revision {
+            let needs_hash_revision =
+                self.wants_hashes && self.hash_revisions.is_none() && hash_deadline.is_some();
+            if self.tasks.is_empty()
+                && !processes_open
+                && kubernetes.is_none()
+                && !needs_hash_revision
+            {
                 break;
             }
             if self.tasks.is_empty() && processes_open && !needs_hash_revision {
@@ -243,7 +248,9 @@ impl Collector {
             }
             let hash_wait = async {
                 match hash_deadline {
-                    Some(deadline) if needs_hash_revision => tokio::time::sleep_until(deadline).await,
+                    Some(deadline) if needs_hash_revision => {
+                        tokio::time::sleep_until(deadline).await
+                    }
                     _ => std::future::pending().await,
                 }
             };
@@ -374,7 +381,9 @@ impl Collector {
             })
         };
         let unresponsive = self.probes.iter().filter(is_silent);
-        unresponsive.map(|probes| probes.endpoint.host.clone()).collect()
+        unresponsive
+            .map(|probes| probes.endpoint.host.clone())
+            .collect()
     }
 
     /// Probes the members again and replaces their results.

@@ -82,7 +82,9 @@ impl HttpListeners<'_> {
         }
         match self.route(member, &listener) {
             Some((prober, endpoint)) => prober.sample(&endpoint).await.ok(),
-            None if listener.host == client_endpoint.host => self.prober.sample(&listener).await.ok(),
+            None if listener.host == client_endpoint.host => {
+                self.prober.sample(&listener).await.ok()
+            }
             None => None,
         }
     }

@@ -68,7 +68,9 @@ fn runs_on(
         .iter()
         .filter(|name| !is_loopback_or_wildcard(name));
     names.any(|name| {
-        member_names.contains(name) || distribution.is_some_and(|distribution| distribution.is_same_node(&listed.name, name))
+        member_names.contains(name)
+            || distribution
+                .is_some_and(|distribution| distribution.is_same_node(&listed.name, name))
     })
 }
 

@@ -38,7 +38,10 @@ pub(crate) fn exclude_other_clusters(
     let process_addresses = processes.iter().map(ClusterAddresses::from_process);
     let probe_addresses = probes.iter().map(ClusterAddresses::from_probes);
     let known_addresses = std::iter::once(ClusterAddresses::from_member_list(known));
-    for addresses in process_addresses.chain(probe_addresses).chain(known_addresses) {
+    for addresses in process_addresses
+        .chain(probe_addresses)
+        .chain(known_addresses)
+    {
         merge_cluster(&mut clusters, addresses);
     }
     // A loopback endpoint is in no cluster's addresses, but the list that it answers with is.
@@ -61,7 +64,11 @@ pub(crate) fn exclude_other_clusters(
     });
     let neighbours: Vec<ClusterAddresses> = others
         .into_iter()
-        .filter(|other| target.iter().any(|target| other.shares_host_but_no_port(target)))
+        .filter(|other| {
+            target
+                .iter()
+                .any(|target| other.shares_host_but_no_port(target))
+        })
         .collect();
     if neighbours.is_empty() {
         return None;

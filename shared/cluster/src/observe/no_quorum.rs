@@ -22,7 +22,8 @@ pub(super) async fn reason(
 ) -> Option<String> {
     let members = list.iter().zip(own_endpoints(list));
     let mut dials = Vec::new();
-    for (member, endpoints) in members.filter(|(member, _)| !member.is_learner && member.id != member_id)
+    for (member, endpoints) in
+        members.filter(|(member, _)| !member.is_learner && member.id != member_id)
     {
         dials.push(async move {
             is_unreachable(prober, endpoints.first()?)
@@ -72,7 +73,8 @@ fn missing_voters(
     };
     let missing = unreachable.iter().filter(is_missing).count();
     let is_leaderless = sample.values.get("etcd_server_has_leader") == Some(&0.0);
-    (is_leaderless && voter_count.saturating_sub(missing) < quorum_size(voter_count)).then_some(missing)
+    (is_leaderless && voter_count.saturating_sub(missing) < quorum_size(voter_count))
+        .then_some(missing)
 }
 
 #[cfg(test)]
@@ -80,7 +82,12 @@ mod tests {
     use super::*;
 
     /// `connections` are those of member 1 to the members 2, 3 and so on.
-    fn missing(has_leader: u8, connections: &[u8], unreachable: &[u64], voter_count: usize) -> Option<usize> {
+    fn missing(
+        has_leader: u8,
+        connections: &[u8],
+        unreachable: &[u64],
+        voter_count: usize,
+    ) -> Option<usize> {
         let mut page = format!("etcd_server_has_leader {has_leader}\n");
         for (peer, count) in (2..).zip(connections) {
             page +=

@@ -26,7 +26,12 @@ struct UnmatchedProcess {
 /// so two members can have the same name.
 const MATCHERS: &[fn(&UnmatchedProcess, &Listed<'_>) -> bool] = &[
     |candidate, listed| candidate.advertises_peer_url(listed),
-    |candidate, listed| candidate.clients().iter().any(|configured| listed.endpoints.contains(configured)),
+    |candidate, listed| {
+        candidate
+            .clients()
+            .iter()
+            .any(|configured| listed.endpoints.contains(configured))
+    },
     |candidate, listed| candidate.logged_member_id() == Some(listed.member.id),
     |candidate, listed| {
         let name = candidate.process.config.get("name");
@@ -35,13 +40,15 @@ const MATCHERS: &[fn(&UnmatchedProcess, &Listed<'_>) -> bool] = &[
     // A new member that was started with a wrong URL or name still matches by host.
     |candidate, listed| {
         let peers = peer_endpoints(listed.member);
-        let is_same_host = |configured: &Endpoint| peers.iter().any(|peer| peer.host == configured.host);
+        let is_same_host =
+            |configured: &Endpoint| peers.iter().any(|peer| peer.host == configured.host);
         !listed.member.is_started() && candidate.clients().iter().any(is_same_host)
     },
     // A pod whose settings are in a file on the node (RKE2) can only match by node.
     |candidate, listed| {
         let node = listed.node.map(|node| &node.name);
-        let is_same_host = candidate.process.node.is_some() && candidate.process.node.as_ref() == node;
+        let is_same_host =
+            candidate.process.node.is_some() && candidate.process.node.as_ref() == node;
         is_same_host && candidate.process.config.get("name").is_none()
     },
 ];
@@ -204,7 +211,11 @@ mod tests {
             .into_iter()
             .map(|candidate| candidate.map_or("-".to_owned(), |candidate| candidate.seen_on));
         matched
-            .chain(processes.into_iter().map(|candidate| format!("left {}", candidate.seen_on)))
+            .chain(
+                processes
+                    .into_iter()
+                    .map(|candidate| format!("left {}", candidate.seen_on)),
+            )
             .collect()
     }
 
@@ -214,10 +225,16 @@ mod tests {
         let second = "--initial-advertise-peer-urls=https://10.0.0.2:2380";
         // The first member's engine does not respond.
         let by_url = vec![process("b", &[named, second])];
-        assert_eq!(match_results(&list_with_duplicate_name(), by_url), ["-", "b", "-"]);
+        assert_eq!(
+            match_results(&list_with_duplicate_name(), by_url),
+            ["-", "b", "-"]
+        );
         let client = "--advertise-client-urls=https://10.0.0.2:2379";
         let by_client = vec![process("b", &[named, client])];
-        assert_eq!(match_results(&list_with_duplicate_name(), by_client), ["-", "b", "-"]);
+        assert_eq!(
+            match_results(&list_with_duplicate_name(), by_client),
+            ["-", "b", "-"]
+        );
 
         let mut by_log = process("b", &[named]);
         let line = format!(
@@ -230,12 +247,21 @@ mod tests {
             lines: vec![line],
         };
         by_log.log = Probe::answered(tail, Duration::ZERO);
-        assert_eq!(match_results(&list_with_duplicate_name(), vec![by_log]), ["-", "b", "-"]);
+        assert_eq!(
+            match_results(&list_with_duplicate_name(), vec![by_log]),
+            ["-", "b", "-"]
+        );
 
         let ambiguous = vec![process("b", &[named])];
-        assert_eq!(match_results(&list_with_duplicate_name(), ambiguous), ["-", "-", "-", "left b"]);
+        assert_eq!(
+            match_results(&list_with_duplicate_name(), ambiguous),
+            ["-", "-", "-", "left b"]
+        );
         let unique = vec![process("c", &["--name=etcd-n3"])];
-        assert_eq!(match_results(&list_with_duplicate_name(), unique), ["-", "-", "c"]);
+        assert_eq!(
+            match_results(&list_with_duplicate_name(), unique),
+            ["-", "-", "c"]
+        );
     }
 
     #[test]
@@ -248,7 +274,10 @@ mod tests {
             state: ProcessState::Exited,
             ..process("old", &configured)
         };
-        let found = match_results(&list_with_duplicate_name(), vec![old, process("new", &configured)]);
+        let found = match_results(
+            &list_with_duplicate_name(),
+            vec![old, process("new", &configured)],
+        );
         assert_eq!(found, ["-", "-", "new", "left old"]);
     }
 }

@@ -33,7 +33,9 @@ async fn test_link(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLin
         return None;
     };
     let endpoint = Endpoint::parse(url, true).ok()?;
-    let address = resolve_single_address(machine, &endpoint.host).await?.to_string();
+    let address = resolve_single_address(machine, &endpoint.host)
+        .await?
+        .to_string();
     let output = machine
         .run_helper(&["link", &address, &endpoint.port.to_string()], &[])
         .await

@@ -252,7 +252,10 @@ impl Prober {
                 Err(error) => failed(&error),
             }
         };
-        let (pages, readyz) = tokio::join!(self.probe_tls_metrics_and_health(endpoint, idle_sender), readyz);
+        let (pages, readyz) = tokio::join!(
+            self.probe_tls_metrics_and_health(endpoint, idle_sender),
+            readyz
+        );
         let (health, clock_offset_seconds) = match pages.health {
             Ok((page, took)) => {
                 let offset = health_page::clock_offset(&page);
@@ -316,7 +319,11 @@ impl Prober {
 
     /// Probes TLS, `/metrics` and `/health` on one connection, because a handshake costs more than the
     /// requests. If they succeed, the connection is sent to `idle_sender` for reuse.
-    async fn probe_tls_metrics_and_health(&self, endpoint: &Endpoint, idle_sender: oneshot::Sender<HttpConnection>) -> ConnectionProbes {
+    async fn probe_tls_metrics_and_health(
+        &self,
+        endpoint: &Endpoint,
+        idle_sender: oneshot::Sender<HttpConnection>,
+    ) -> ConnectionProbes {
         let began = Instant::now();
         let (client_tls, stream) = if endpoint.tls {
             let trust = if self.skips_verification {
@@ -350,7 +357,9 @@ impl Prober {
             (_, Err(error @ EtcdError::NoAnswer { .. })) => Err(error.clone()),
             (_, Err(_)) => self.get_on_new_connection(endpoint, "/health").await,
         };
-        let idle = connection.ok().filter(|_| metrics_sample.is_ok() && health.is_ok());
+        let idle = connection
+            .ok()
+            .filter(|_| metrics_sample.is_ok() && health.is_ok());
         drop(idle.map(|connection| idle_sender.send(connection)));
         ConnectionProbes {
             client_tls,

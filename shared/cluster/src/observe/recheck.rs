@@ -66,12 +66,16 @@ pub fn reason_for(list: &ReferenceList, probes: &[EndpointProbes]) -> Option<Rec
 
 /// Whether the diagnosis would report different leaders, terms or lists.
 fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
-    let statuses = voter_probes.iter().filter_map(|result| Some((result, result.status.value()?)));
+    let statuses = voter_probes
+        .iter()
+        .filter_map(|result| Some((result, result.status.value()?)));
     let leaders: BTreeSet<_> = statuses.clone().map(|(_, status)| status.leader).collect();
     // A member without a quorum may be in a term of its own for as long as it is cut off.
     let confirmed = statuses.filter(|(result, _)| result.linearizable_read.value().is_some());
     let terms: BTreeSet<u64> = confirmed.map(|(_, status)| status.raft_term).collect();
-    let lists = voter_probes.iter().filter_map(|result| result.member_list.value());
+    let lists = voter_probes
+        .iter()
+        .filter_map(|result| result.member_list.value());
     let lists: BTreeSet<String> = lists.map(|(_, list)| list_text(list)).collect();
     let leaders = leaders.iter().filter(|leader| leader.0 != 0).count();
     leaders > 1 || terms.len() > 1 || lists.len() > 1
@@ -80,7 +84,10 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
 /// Probes the responding members again. Without a leader, it first waits up to one call timeout for a
 /// linearizable read, and refreshes only their status if none succeeds.
 pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
-    let answering: Vec<&EndpointProbes> = probes.iter().filter(|result| result.header().is_some()).collect();
+    let answering: Vec<&EndpointProbes> = probes
+        .iter()
+        .filter(|result| result.header().is_some())
+        .collect();
     let waited = prober.call_timeout;
     if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
         return Recheck {
@@ -120,7 +127,10 @@ async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
 /// Whether any member serves a linearizable read. With etcdctl there is no connection to wait on, so it
 /// returns true and all probes are repeated.
 async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
-    let clients: Vec<_> = answering.iter().filter_map(|result| result.client.as_ref()).collect();
+    let clients: Vec<_> = answering
+        .iter()
+        .filter_map(|result| result.client.as_ref())
+        .collect();
     if clients.is_empty() {
         return true;
     }
@@ -232,9 +242,18 @@ mod tests {
         let first = member_reporting(1, 1, 7, 1);
         for (second, want) in [
             (member_reporting(2, 1, 7, 1), None),
-            (member_reporting(2, 2, 7, 1), Some(RecheckReason::Contradiction)),
-            (member_reporting(2, 1, 8, 1), Some(RecheckReason::Contradiction)),
-            (member_reporting(2, 1, 7, 2), Some(RecheckReason::Contradiction)),
+            (
+                member_reporting(2, 2, 7, 1),
+                Some(RecheckReason::Contradiction),
+            ),
+            (
+                member_reporting(2, 1, 8, 1),
+                Some(RecheckReason::Contradiction),
+            ),
+            (
+                member_reporting(2, 1, 7, 2),
+                Some(RecheckReason::Contradiction),
+            ),
             // A member without a leader is a different finding.
             (member_reporting(2, 0, 7, 1), None),
         ] {

@@ -44,7 +44,8 @@ pub fn choose(
             let mut others = clusters.iter().filter(|(other, _)| other != cluster);
             others.any(|(_, others)| {
                 is_superseded(candidate, others)
-                    || (is_lone_former_member(candidate, others) && !is_superseded(others, candidate))
+                    || (is_lone_former_member(candidate, others)
+                        && !is_superseded(others, candidate))
             })
         })
         .map(|(cluster, _)| *cluster)
@@ -172,7 +173,8 @@ pub(crate) fn replaced_cluster_note(
 ) -> Option<String> {
     let cached = &earlier.members;
     let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
-    let is_still_listed = |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
+    let is_still_listed =
+        |old: &ListedMember| list.members.iter().any(|member| member.id == old.id);
     let was_larger = list.cluster_id.is_some() && cached.len() > list.members.len();
     let shares_address = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
     let headers = probes.iter().filter_map(EndpointProbes::header);
@@ -182,7 +184,8 @@ pub(crate) fn replaced_cluster_note(
         return None;
     }
     let revision_decreased = revision < Some(earlier.revision);
-    if !was_larger || !shares_address || (cached.iter().any(is_still_listed) && !revision_decreased) {
+    if !was_larger || !shares_address || (cached.iter().any(is_still_listed) && !revision_decreased)
+    {
         return None;
     }
     let names: Vec<String> = cached.iter().map(ListedMember::label).collect();

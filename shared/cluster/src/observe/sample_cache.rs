@@ -75,8 +75,15 @@ mod tests {
             ..MetricSample::default()
         };
         let id = MemberId(1);
-        assert_eq!(cache.exchange(id, &sample_at(1000, 5.0)), None, "nothing before");
-        assert_eq!(cache.exchange(id, &sample_at(1060, 5.0)), Some(sample_at(1000, 5.0)));
+        assert_eq!(
+            cache.exchange(id, &sample_at(1000, 5.0)),
+            None,
+            "nothing before"
+        );
+        assert_eq!(
+            cache.exchange(id, &sample_at(1060, 5.0)),
+            Some(sample_at(1000, 5.0))
+        );
         assert_eq!(cache.exchange(id, &sample_at(1061, 5.0)), None, "too young");
         assert_eq!(cache.exchange(id, &sample_at(1090, 6.0)), None, "restarted");
         assert_eq!(cache.exchange(id, &sample_at(9999, 6.0)), None, "too old");

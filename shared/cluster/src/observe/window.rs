@@ -72,8 +72,12 @@ pub(super) async fn add(
             },
             async {
                 Some(
-                    peer_links::test(machine.as_deref().filter(|_| tests_links)?, member, all_members)
-                        .await,
+                    peer_links::test(
+                        machine.as_deref().filter(|_| tests_links)?,
+                        member,
+                        all_members,
+                    )
+                    .await,
                 )
             },
         );

@@ -56,5 +56,7 @@ fn reports_damaged_files(finding: &Finding) -> bool {
     std::iter::once(&finding.id)
         .chain(&finding.echoes)
         .filter_map(|id| catalogue.get(id.as_str()))
-        .any(|signature| matches!(signature.group, 'A'..='C') && signature.severity >= Severity::Error)
+        .any(|signature| {
+            matches!(signature.group, 'A'..='C') && signature.severity >= Severity::Error
+        })
 }

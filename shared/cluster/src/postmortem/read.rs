@@ -46,7 +46,12 @@ pub struct PostmortemOptions {
 /// unreadable file adds either nothing or the reason.
 pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptions) {
     let candidates = candidates(assessment);
-    let results = join_all(candidates.iter().map(|crashed| check_member_files(crashed, options))).await;
+    let results = join_all(
+        candidates
+            .iter()
+            .map(|crashed| check_member_files(crashed, options)),
+    )
+    .await;
     for (candidate, evidence) in candidates.iter().zip(results) {
         if let Some(finding) = assessment.findings.get_mut(candidate.finding) {
             finding.evidence.extend(evidence);
@@ -129,7 +134,8 @@ pub(super) async fn read_remote(
     let deadline = limit.map_or(READ_DEADLINE, |_| COPY_DEADLINE);
     let mut limit = limit.unwrap_or(SSH_LIMIT_BYTES);
     let check = async {
-        let database = read_unchanged_file(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
+        let database =
+            read_unchanged_file(machine, &format!("{data_dir}/member/snap/db"), limit).await?;
         let mut report = check_source(
             &database.as_slice(),
             CheckOptions::for_this_machine(),
@@ -145,7 +151,8 @@ pub(super) async fn read_remote(
             .rev()
             .filter(|name| name.ends_with(".wal"))
         {
-            let Ok(bytes) = read_unchanged_file(machine, &format!("{wal}/{name}"), limit).await else {
+            let Ok(bytes) = read_unchanged_file(machine, &format!("{wal}/{name}"), limit).await
+            else {
                 break;
             };
             limit = limit.saturating_sub(bytes.len() as u64);
@@ -168,7 +175,11 @@ pub(super) async fn read_remote(
         .unwrap_or_else(|_| Ok(vec![timeout_message(deadline)]))
 }
 
-async fn read_unchanged_file(machine: &dyn Machine, path: &str, limit: u64) -> Result<Vec<u8>, CopyError> {
+async fn read_unchanged_file(
+    machine: &dyn Machine,
+    path: &str,
+    limit: u64,
+) -> Result<Vec<u8>, CopyError> {
     let before = machine.metadata(path).await?;
     let bytes = before.size_bytes;
     if bytes > limit {

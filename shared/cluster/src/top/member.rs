@@ -105,8 +105,12 @@ impl Member {
             .await
             .map_err(unreadable_output_error)?;
         let responses = try_unfold((pipe, Vec::new()), |(mut pipe, mut buffer)| async move {
-            let count = pipe.read_buf(&mut buffer).await.map_err(unreadable_output_error)?;
-            let response = WatchResponse::take_from(&mut buffer).map_err(unreadable_output_error)?;
+            let count = pipe
+                .read_buf(&mut buffer)
+                .await
+                .map_err(unreadable_output_error)?;
+            let response =
+                WatchResponse::take_from(&mut buffer).map_err(unreadable_output_error)?;
             Ok((count > 0).then_some((response, (pipe, buffer))))
         });
         Ok(responses.boxed_local())

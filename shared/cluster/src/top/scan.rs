@@ -34,15 +34,16 @@ pub(super) async fn keys(
             response => response?,
         };
         has_failed = false;
-        let pairs_at_compaction = match read_versions_at_compaction(member, &response.kvs, compact_revision).await {
-            Err(error) if is_compacted(&error) => {
-                compact_revision = member.compact_revision().await?;
-                read_versions_at_compaction(member, &response.kvs, compact_revision)
-                    .await
-                    .unwrap_or_default()
-            }
-            result => result?,
-        };
+        let pairs_at_compaction =
+            match read_versions_at_compaction(member, &response.kvs, compact_revision).await {
+                Err(error) if is_compacted(&error) => {
+                    compact_revision = member.compact_revision().await?;
+                    read_versions_at_compaction(member, &response.kvs, compact_revision)
+                        .await
+                        .unwrap_or_default()
+                }
+                result => result?,
+            };
         let mut tally = tally.borrow_mut();
         let mut sizes = Vec::new();
         for pair in &response.kvs {

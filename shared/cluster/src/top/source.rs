@@ -151,7 +151,10 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
         source: Source::Member,
         source_name: member.label().to_owned(),
         quota_bytes,
-        has_alarm: view.alarms().iter().any(|alarm| alarm.kind == AlarmKind::NoSpace),
+        has_alarm: view
+            .alarms()
+            .iter()
+            .any(|alarm| alarm.kind == AlarmKind::NoSpace),
         file_bytes: Some(file_size),
         free_bytes: (used_size > 0).then(|| file_size.saturating_sub(used_size)),
         revision: Some(status.header.revision),

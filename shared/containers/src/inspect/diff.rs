@@ -58,7 +58,9 @@ fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
                 _ => mask_field(field.trim_end_matches(DUPLICATE_SUFFIX), value?),
             };
             let items = list(&masked);
-            match common_lengths.and_then(|(prefix_len, suffix_len)| items.get(prefix_len..items.len().checked_sub(suffix_len)?)) {
+            match common_lengths.and_then(|(prefix_len, suffix_len)| {
+                items.get(prefix_len..items.len().checked_sub(suffix_len)?)
+            }) {
                 Some([]) => None,
                 Some([item]) => Some(visible_json(item, false)),
                 Some(several) => Some(visible_json(&Value::from(several), false)),

@@ -46,7 +46,10 @@ impl EditedContainer {
     /// Describes how the container that the printed command creates would differ from `original`.
     pub fn differences_from(&self, original: &Source, fresh_volumes: bool) -> Vec<String> {
         let differences = diff(original, &self.source);
-        let mut lines: Vec<String> = differences.iter().map(|difference| difference.line.clone()).collect();
+        let mut lines: Vec<String> = differences
+            .iter()
+            .map(|difference| difference.line.clone())
+            .collect();
         let request = &self.request;
         for (field, from, to) in [
             (
@@ -57,7 +60,9 @@ impl EditedContainer {
             ("Name", original.container.get("Name"), &request.name),
         ] {
             let from = from.and_then(|value| value.as_str()).unwrap_or_default();
-            let is_listed = differences.iter().any(|difference| difference.field == field);
+            let is_listed = differences
+                .iter()
+                .any(|difference| difference.field == field);
             if !is_listed && from.trim_start_matches('/') != to {
                 lines.push(format!("{field}: {} -> {}", visible(from), visible(to)));
             }

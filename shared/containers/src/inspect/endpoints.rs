@@ -122,7 +122,8 @@ fn mac_address(source: &Source, endpoint: &Value, primary: bool) -> String {
     let requested_mac = text(at(at(container, "Config"), "MacAddress"));
     let reported_mac = text(at(endpoint, "MacAddress"));
     let has_run = text(at(at(container, "State"), "Status")) != "created";
-    let attached = !text(at(endpoint, "EndpointID")).is_empty() || (source.engine.podman && has_run);
+    let attached =
+        !text(at(endpoint, "EndpointID")).is_empty() || (source.engine.podman && has_run);
     match (primary, attached) {
         (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
         (_, true) => String::new(),

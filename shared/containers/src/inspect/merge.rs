@@ -100,14 +100,18 @@ pub(super) fn requested_command(
 
 /// Appends the variables of `image` that `request` does not set.
 pub(super) fn merge_env(request: &[String], image: &[String]) -> Vec<String> {
-    let inherited = image
-        .iter()
-        .filter(|entry| !request.iter().any(|other| variable_name(other) == variable_name(entry)));
+    let inherited = image.iter().filter(|entry| {
+        !request
+            .iter()
+            .any(|other| variable_name(other) == variable_name(entry))
+    });
     request.iter().chain(inherited).cloned().collect()
 }
 
 fn variable_name(entry: &str) -> &str {
-    entry.split_once('=').map_or(entry, |(variable_name, _)| variable_name)
+    entry
+        .split_once('=')
+        .map_or(entry, |(variable_name, _)| variable_name)
 }
 
 /// Returns the user's variables, which are the shortest prefix of `result` that merges with `image`
@@ -121,9 +125,11 @@ pub(super) fn requested_env(result: &[String], image: &[String]) -> (Vec<String>
             return (request.to_vec(), Vec::new());
         }
     }
-    let missing = image
-        .iter()
-        .filter(|entry| !result.iter().any(|other| variable_name(other) == variable_name(entry)));
+    let missing = image.iter().filter(|entry| {
+        !result
+            .iter()
+            .any(|other| variable_name(other) == variable_name(entry))
+    });
     (result.to_vec(), missing.cloned().collect())
 }
 

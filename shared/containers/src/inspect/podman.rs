@@ -51,9 +51,9 @@ pub(super) fn subtract(
                 .trim_start_matches("RLIMIT_")
                 .to_lowercase();
             let (soft, hard) = (int(at(ulimit, "Soft")), int(at(ulimit, "Hard")));
-            let is_default = DEFAULT_ULIMITS
-                .iter()
-                .any(|(default_name, value)| *default_name == name && *value == soft && soft == hard);
+            let is_default = DEFAULT_ULIMITS.iter().any(|(default_name, value)| {
+                *default_name == name && *value == soft && soft == hard
+            });
             (!is_default).then(|| json!({ "Name": name, "Soft": soft, "Hard": hard }))
         })
         .collect();
@@ -109,20 +109,30 @@ fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
 /// show that they were added.
 fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
     let unprefixed = |name: &str| name.trim_start_matches("CAP_").to_owned();
-    let reported_drops: Vec<String> = texts(of(host, "CapDrop")).into_iter().map(unprefixed).collect();
+    let reported_drops: Vec<String> = texts(of(host, "CapDrop"))
+        .into_iter()
+        .map(unprefixed)
+        .collect();
     let mut added: Vec<String> = texts(of(host, "CapAdd"))
         .into_iter()
         .map(str::to_owned)
         .collect();
     let may_be_granted = |name: &str| match source.container.get("BoundingCaps") {
-        Some(granted) => texts(granted).into_iter().any(|other| unprefixed(other) == name),
+        Some(granted) => texts(granted)
+            .into_iter()
+            .any(|other| unprefixed(other) == name),
         None => reported_drops
             .iter()
             .any(|other| DOCKER_ONLY_CAPABILITIES.contains(&other.as_str())),
     };
     if !flag(of(host, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
-            if may_be_granted(name) && !reported_drops.iter().chain(&added).any(|other| unprefixed(other) == name) {
+            if may_be_granted(name)
+                && !reported_drops
+                    .iter()
+                    .chain(&added)
+                    .any(|other| unprefixed(other) == name)
+            {
                 added.push(name.to_owned());
             }
         }

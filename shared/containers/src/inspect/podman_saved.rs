@@ -48,7 +48,11 @@ pub(super) fn convert(request: &mut Request, container: &Value) {
     let annotations = config.shift_remove("Annotations");
     let annotations = annotations.unwrap_or_else(|| of(host, "Annotations").clone());
     let mut requested = pairs(&annotations);
-    requested.retain(|(key, _)| !INTERNAL_ANNOTATIONS.iter().any(|prefix| key.starts_with(prefix)));
+    requested.retain(|(key, _)| {
+        !INTERNAL_ANNOTATIONS
+            .iter()
+            .any(|prefix| key.starts_with(prefix))
+    });
     let requested = requested
         .into_iter()
         .map(|(key, value)| (key, value.clone()));

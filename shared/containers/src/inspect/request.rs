@@ -196,7 +196,8 @@ impl Request {
             return;
         };
         let image_id = text(at(image, "Id"));
-        let is_same_image = names_image(reference, image) || source.image_now.as_deref() == Some(image_id);
+        let is_same_image =
+            names_image(reference, image) || source.image_now.as_deref() == Some(image_id);
         if !is_same_image && source.engine.api.is_some() {
             id.clone_into(&mut self.image);
             let why = format!(
@@ -256,7 +257,8 @@ impl Request {
             config.shift_remove("ArgsEscaped");
         }
         let health = of(config, "Healthcheck").clone();
-        if let (Value::Object(mut actual), Value::Object(default)) = (health, at(image, "Healthcheck"))
+        if let (Value::Object(mut actual), Value::Object(default)) =
+            (health, at(image, "Healthcheck"))
         {
             actual.retain(|name, value| default.get(name) != Some(value));
             match actual.is_empty() {

@@ -47,7 +47,10 @@ pub fn parse_containers(
         .map(|image| (id(image), image))
         .collect();
     let name = |container: &Value| Value::from(text(at(container, "Name")).trim_start_matches('/'));
-    let names: HashMap<_, _> = containers.iter().map(|entry| (id(entry), name(entry))).collect();
+    let names: HashMap<_, _> = containers
+        .iter()
+        .map(|entry| (id(entry), name(entry)))
+        .collect();
     let sources = containers.into_iter().map(|container| Source {
         image: images.get(text(at(&container, "Image"))).copied().cloned(),
         names: referred_ids(&container)

@@ -78,8 +78,16 @@ fn check_types(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch>
         (INTEGERS, is_integer, "an integer"),
         (BOOLEANS, value.is_boolean(), "true or false"),
         (STRINGS, value.is_string(), "a string"),
-        (STRING_LISTS, is_list_of(Value::is_string), "a list of strings"),
-        (OBJECT_LISTS, is_list_of(Value::is_object), "a list of objects"),
+        (
+            STRING_LISTS,
+            is_list_of(Value::is_string),
+            "a list of strings",
+        ),
+        (
+            OBJECT_LISTS,
+            is_list_of(Value::is_object),
+            "a list of objects",
+        ),
         (OBJECTS, value.is_object(), "an object"),
         (STRING_MAPS, value.is_object(), "an object"),
     ] {
@@ -91,7 +99,9 @@ fn check_types(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch>
         Value::Object(map) if !is_key_in(STRING_MAPS) && key != "Options" => map
             .iter_mut()
             .try_for_each(|(key, value)| check_types(&format!("{path}.{key}"), key, value)),
-        Value::Array(list) => list.iter_mut().try_for_each(|value| check_types(path, "", value)),
+        Value::Array(list) => list
+            .iter_mut()
+            .try_for_each(|value| check_types(path, "", value)),
         _ => Ok(()),
     }
 }

@@ -37,9 +37,7 @@ impl EngineFacts {
                 .map(|options| options.iter().any(|option| text(option) == "name=cgroupns")),
             platform: non_empty("OSType")
                 .zip(non_empty("Architecture"))
-                .map(|(os, architecture)| {
-                    format!("{os}/{}", image_architecture(&architecture))
-                }),
+                .map(|(os, architecture)| format!("{os}/{}", image_architecture(&architecture))),
             host_name: non_empty("Name"),
             podman: !at(info, "BuildahVersion").is_null(),
         }

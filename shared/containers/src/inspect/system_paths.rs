@@ -111,10 +111,16 @@ mod tests {
             (value_of("MaskedPaths"), value_of("ReadonlyPaths"))
         };
         let none = (Value::Null, Value::Null);
-        assert_eq!(remaining(json!(DEFAULT_MASKED), json!(DEFAULT_READONLY)), none);
+        assert_eq!(
+            remaining(json!(DEFAULT_MASKED), json!(DEFAULT_READONLY)),
+            none
+        );
         assert_eq!(remaining(Value::Null, Value::Null), none);
         assert_eq!(remaining(json!([]), json!([])), (json!([]), json!([])));
         let chosen = json!(["/proc/kcore"]);
-        assert_eq!(remaining(chosen.clone(), json!(DEFAULT_READONLY)), (chosen, Value::Null));
+        assert_eq!(
+            remaining(chosen.clone(), json!(DEFAULT_READONLY)),
+            (chosen, Value::Null)
+        );
     }
 }

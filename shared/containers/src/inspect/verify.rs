@@ -24,7 +24,8 @@ pub fn differing_fields(sent: &Request, created: &Source) -> Vec<String> {
             if !is_equivalent(key, requested, derived, at(stored, key)) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
-                let (requested, derived) = (mask_field(&name, requested), mask_field(&name, derived));
+                let (requested, derived) =
+                    (mask_field(&name, requested), mask_field(&name, derived));
                 fields.push(format!(
                     "{name}: requested {requested}, but the engine set {derived}"
                 ));

@@ -22,7 +22,8 @@ pub fn assigned_ports(container: &Value) -> Vec<String> {
             let requested = host_ports(requested.and_then(|requested| requested.get(port)));
             // A port from a range such as `8000-8010` also counts as requested.
             let is_requested = |host_port: &&String| {
-                requested.contains(*host_port) || requested.iter().any(|wanted| wanted.contains('-'))
+                requested.contains(*host_port)
+                    || requested.iter().any(|wanted| wanted.contains('-'))
             };
             let current = host_ports(Some(list));
             let assigned: Vec<&str> = current

@@ -29,12 +29,14 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .collect();
     let changed_paths: BTreeSet<String> = list().filter_map(path).collect();
     let is_ancestor = |path: &str, descendant: &str| {
-        descendant.strip_prefix(path)
+        descendant
+            .strip_prefix(path)
             .is_some_and(|rest| rest.starts_with('/'))
     };
     let has_changed_child = |path: &str| {
         let child_prefix = format!("{path}/");
-        changed_paths.range(child_prefix.clone()..)
+        changed_paths
+            .range(child_prefix.clone()..)
             .next()
             .is_some_and(|next| next.starts_with(&child_prefix))
     };
@@ -56,7 +58,11 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         .map(|(_, path)| path)
         .filter(|path| !has_added_parent(path))
         // The engine itself creates mount points and their parents.
-        .filter(|path| !mount_points.iter().any(|dir| dir == path || is_ancestor(path, dir)))
+        .filter(|path| {
+            !mount_points
+                .iter()
+                .any(|dir| dir == path || is_ancestor(path, dir))
+        })
         .filter(|path| {
             !TRANSIENT_DIRECTORIES
                 .iter()

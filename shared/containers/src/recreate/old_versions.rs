@@ -79,7 +79,8 @@ mod tests {
     fn a_stopped_old_version_is_found_by_name_but_not_by_link_alias() {
         let old_name = "/web-before-20261122T100000Z";
         let parse = |names, state| parse_old_version(&json!({ "Names": names, "State": state }));
-        let expected = ["web-before-20261122T100000Z", "web", "20261122T100000Z"].map(str::to_owned);
+        let expected =
+            ["web-before-20261122T100000Z", "web", "20261122T100000Z"].map(str::to_owned);
         let expected = Some(expected.into());
         assert_eq!(parse(json!(["/app/db", old_name]), "exited"), expected);
         for state in ["running", "paused", "restarting"] {

@@ -102,6 +102,9 @@ mod tests {
     fn a_running_attached_container_is_in_the_foreground() {
         let container_with = |running, attached| json!({ "State": { "Running": running }, "Config": { "AttachStdout": attached } });
         assert!(in_foreground(&container_with(true, true)));
-        assert!(!in_foreground(&container_with(true, false)) && !in_foreground(&container_with(false, true)));
+        assert!(
+            !in_foreground(&container_with(true, false))
+                && !in_foreground(&container_with(false, true))
+        );
     }
 }

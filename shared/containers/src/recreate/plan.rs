@@ -143,7 +143,9 @@ mod tests {
             ..Source::default()
         };
         let plan = |source: &Source| Plan::new(source, Request::from_source(source));
-        let command = plan(&source_with(true, true))?.auto_removed.map(|saved| saved.command);
+        let command = plan(&source_with(true, true))?
+            .auto_removed
+            .map(|saved| saved.command);
         let command = command.unwrap_or_default();
         // The command detaches even though the container ran in the foreground.
         assert!(

@@ -25,7 +25,8 @@ fn health_check_timeout(container: &Value) -> Duration {
     let engine_default = Duration::from_secs(30);
     let attempt = time("Interval", engine_default).saturating_add(time("Timeout", engine_default));
     let attempts = u32::try_from(number("Retries").unwrap_or(3)).unwrap_or(u32::MAX);
-    let total = time("StartPeriod", Duration::ZERO).saturating_add(attempt.saturating_mul(attempts));
+    let total =
+        time("StartPeriod", Duration::ZERO).saturating_add(attempt.saturating_mul(attempts));
     total.max(MIN_HEALTH_TIMEOUT)
 }
 

@@ -137,14 +137,17 @@ pub async fn resolution(engine: &Engine, old: &InFlight) -> Result<Resolution, R
 /// Decides from the containers' states, because their names do not show what has run since.
 fn decide(old: &InFlight, observed: &Observed) -> Result<Resolution, Ambiguity> {
     let auto_remove = old.policy == AUTO_REMOVE;
-    let is_running = |container: Option<&Value>| container.is_some_and(|container| run_state(container) == RunState::Running);
+    let is_running = |container: Option<&Value>| {
+        container.is_some_and(|container| run_state(container) == RunState::Running)
+    };
     let copy = observed.old.as_ref().filter(|_| auto_remove);
     if copy.is_some_and(|copy| run_state(copy) != RunState::Unused) {
         return Err(Ambiguity::CopyWasStarted);
     }
     let is_new = |container: &Value| id_of(container).starts_with(&old.new_id);
     // Only the original container is older than its copy.
-    let is_old = |container: &Value| copy.is_some_and(|copy| created_at(container) < created_at(copy));
+    let is_old =
+        |container: &Value| copy.is_some_and(|copy| created_at(container) < created_at(copy));
     let name_holder = observed.name_holder.as_ref();
     let name_holder = name_holder.filter(|name_holder| is_new(name_holder) || !is_old(name_holder));
     if is_running(observed.new.as_ref()) || is_running(name_holder) {
@@ -157,7 +160,9 @@ fn decide(old: &InFlight, observed: &Observed) -> Result<Resolution, Ambiguity> 
     match name_holder {
         None => Ok(Resolution::RollBack),
         // This is the new container, or an unfinished rollback of a container with `--rm`.
-        Some(container) if run_state(container) == RunState::Unused && (auto_remove || is_new(container)) => {
+        Some(container)
+            if run_state(container) == RunState::Unused && (auto_remove || is_new(container)) =>
+        {
             Ok(Resolution::RollBack)
         }
         Some(_) => Err(Ambiguity::NameHolderStopped),
@@ -300,7 +305,12 @@ mod tests {
                 inspected(NEW, "created", 1),
                 Ok(Resolution::RollBack),
             ),
-            (inspected(OLD, "exited", 0), None, None, Ok(Resolution::RollBack)),
+            (
+                inspected(OLD, "exited", 0),
+                None,
+                None,
+                Ok(Resolution::RollBack),
+            ),
             // The run was killed later, so the new container may have served for weeks.
             (
                 inspected(OLD, "exited", 0),
@@ -348,7 +358,11 @@ mod tests {
                 Err(Ambiguity::NameHolderStopped),
             ),
         ] {
-            let observed = Observed { old, new, name_holder };
+            let observed = Observed {
+                old,
+                new,
+                name_holder,
+            };
             assert_eq!(decide(&always, &observed), expected, "{observed:?}");
         }
         let auto_removed = in_flight(AUTO_REMOVE);
@@ -360,7 +374,12 @@ mod tests {
                 inspected(OTHER, "running", 0),
                 Ok(Resolution::RollBack),
             ),
-            (inspected(OLD, "created", 2), None, None, Ok(Resolution::RollBack)),
+            (
+                inspected(OLD, "created", 2),
+                None,
+                None,
+                Ok(Resolution::RollBack),
+            ),
             // A rollback was killed.
             (
                 inspected(OLD, "created", 2),
@@ -380,9 +399,18 @@ mod tests {
                 inspected(NEW, "running", 1),
                 Ok(Resolution::Complete),
             ),
-            (inspected(OLD, "exited", 2), None, None, Err(Ambiguity::CopyWasStarted)),
+            (
+                inspected(OLD, "exited", 2),
+                None,
+                None,
+                Err(Ambiguity::CopyWasStarted),
+            ),
         ] {
-            let observed = Observed { old, new, name_holder };
+            let observed = Observed {
+                old,
+                new,
+                name_holder,
+            };
             assert_eq!(decide(&auto_removed, &observed), expected, "{observed:?}");
         }
     }
@@ -425,7 +453,9 @@ mod tests {
             ]
         );
         let left = leftovers_in(&list, "web");
-        let unused = left.iter().filter(|leftover| matches!(leftover, Leftover::Unused(_)));
+        let unused = left
+            .iter()
+            .filter(|leftover| matches!(leftover, Leftover::Unused(_)));
         assert_eq!((left.len(), unused.count()), (4, 2), "{left:?}");
         assert!(leftovers_in(&list, "we").is_empty());
     }

@@ -151,7 +151,10 @@ const NEXT_STAMP_DELAY: Duration = Duration::from_millis(1100);
 
 /// Creates the new container under a temporary name, and returns the timestamp in that name.
 /// Retries with a later timestamp if a killed or finished run used the same second.
-async fn create_new_container(engine: &Engine, plan: &Plan) -> Result<(String, Created), EngineError> {
+async fn create_new_container(
+    engine: &Engine,
+    plan: &Plan,
+) -> Result<(String, Created), EngineError> {
     let request = without_restart(&plan.request);
     let mut attempt = 0;
     loop {
@@ -327,13 +330,13 @@ async fn finish(
 ) -> Result<Recreated, RecreateError> {
     let temporary_name = in_flight_name(old);
     let final_name = kept_name(&old.name, &old.time);
-    let rename = retry_transient(
-        async || match engine.rename_container(&temporary_name, &final_name).await {
+    let rename = retry_transient(async || {
+        match engine.rename_container(&temporary_name, &final_name).await {
             // An earlier attempt succeeded, but its response was lost.
             Err(EngineError::NotFound { .. }) => Ok(()),
             other => other,
-        },
-    );
+        }
+    });
     rename.await.map_err(|error| RecreateError::CleanupFailed {
         next_command: format!("docker rename {temporary_name} {final_name}"),
         old: temporary_name.clone(),

@@ -84,13 +84,20 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(refusal)
 }
 
-fn would_fail_refusal(view: &ClusterView<'_>, member: &MemberView<'_>, is_running: bool) -> Option<Refusal> {
+fn would_fail_refusal(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    is_running: bool,
+) -> Option<Refusal> {
     let process = member.seen.process.as_ref()?;
     if member.health.is_healthy() {
         return None;
     }
     // A changed address also causes TLS errors, so it is checked before the connections.
-    let Cause { description, remedy } = runtime_cause(view, member)
+    let Cause {
+        description,
+        remedy,
+    } = runtime_cause(view, member)
         .or_else(|| moved_node_cause(view, member))
         .or_else(|| logged_cause(member, Origin::Node, is_running))
         .or_else(|| address_cause(view, member, process, is_running))
@@ -203,7 +210,10 @@ fn address_cause(
          firewall blocks it. To keep a new address, put it in the member's URLs and certificates, \
          and run `etcdctl member update`."
     );
-    Some(Cause { description, remedy })
+    Some(Cause {
+        description,
+        remedy,
+    })
 }
 
 /// Whether a running etcd's address refuses connections, as when another machine has taken it.

@@ -76,15 +76,35 @@ fn the_first_blocker_of_each_state() {
     for (number, (observation, machine, expected)) in (1..).zip([
         (with_lost_machines(3, &[2]), Destroyed, None),
         (with_lost_machines(5, &[2, 3]), Destroyed, None),
-        (with_lost_machines(3, &[2]), Unreachable, Some(NodeUnreachable)),
-        (with_peer_connection(with_lost_machines(3, &[2])), Destroyed, Some(MemberRunning)),
-        (with_stale_peer_connection(with_lost_machines(3, &[2])), Destroyed, None),
+        (
+            with_lost_machines(3, &[2]),
+            Unreachable,
+            Some(NodeUnreachable),
+        ),
+        (
+            with_peer_connection(with_lost_machines(3, &[2])),
+            Destroyed,
+            Some(MemberRunning),
+        ),
+        (
+            with_stale_peer_connection(with_lost_machines(3, &[2])),
+            Destroyed,
+            None,
+        ),
         (cluster(3), Destroyed, Some(MemberRunning)),
         (cluster(3), Reached, None),
         (cluster(2), Reached, None),
-        (with_lost_machines(3, &[3]), Reached, Some(QuorumWouldBeLost)),
+        (
+            with_lost_machines(3, &[3]),
+            Reached,
+            Some(QuorumWouldBeLost),
+        ),
         (unstarted(4), Unreachable, None),
-        (with_peer_connection(unstarted(4)), Destroyed, Some(JoinInProgress)),
+        (
+            with_peer_connection(unstarted(4)),
+            Destroyed,
+            Some(JoinInProgress),
+        ),
     ]) {
         let found = blocker(&observation, machine).map(|refusal| refusal.id);
         assert_eq!(found, expected, "case {number}");
@@ -215,7 +235,11 @@ fn the_next_steps_fit_the_distribution_and_spare_a_successor() {
     ] {
         let mut observation = cluster(3);
         observation.access.distribution = Some(distribution);
-        let steps = |it: &Observation| second_member_candidate(it).steps_after_removal("n2").concat();
+        let steps = |it: &Observation| {
+            second_member_candidate(it)
+                .steps_after_removal("n2")
+                .concat()
+        };
         // A member with the old name is still listed.
         assert!(!steps(&observation).contains(" n2"), "{distribution:?}");
         observation.members.remove(1);

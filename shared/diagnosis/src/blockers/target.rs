@@ -125,7 +125,9 @@ pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
     let majority_data_loss = member
         .filter(|_| !candidate.is_new_member)
         .and_then(|member| view.outvoted(member));
-    let sentence = if let Some(target_revision) = target_revision.filter(|target_revision| *target_revision > cluster_revision) {
+    let sentence = if let Some(target_revision) =
+        target_revision.filter(|target_revision| *target_revision > cluster_revision)
+    {
         format!(
             "{name} runs outside this cluster at revision {target_revision}, and the cluster is only at \
              revision {cluster_revision}"

@@ -68,7 +68,9 @@ impl Procedures for Kubeadm {
         let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
         members.sort_by_key(|member| member.health.is_healthy());
         for member in members {
-            let mut script = vec![restart_static_pods(&format!("{etcd}kube-apiserver|{CONTROLLERS}"))];
+            let mut script = vec![restart_static_pods(&format!(
+                "{etcd}kube-apiserver|{CONTROLLERS}"
+            ))];
             if member.health.is_healthy() {
                 script.extend(wait_for_api_server(member));
             }

@@ -152,6 +152,7 @@ impl Distribution {
 
 impl Observation {
     pub fn procedures(&self) -> &'static dyn Procedures {
-        self.distribution().map_or(&ManualInstallation, Distribution::procedures)
+        self.distribution()
+            .map_or(&ManualInstallation, Distribution::procedures)
     }
 }

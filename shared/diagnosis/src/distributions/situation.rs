@@ -37,7 +37,8 @@ impl<'a> Names<'a> {
 
     /// Wraps a command so that it runs as root on the member's node.
     pub(super) fn ssh(&self, command: &str) -> String {
-        self.commands.on_member_at(self.member_observation, self.address, command)
+        self.commands
+            .on_member_at(self.member_observation, self.address, command)
     }
 }
 

@@ -9,7 +9,10 @@ use super::parse::invocations;
 use super::table::Basis;
 use crate::testing::procedures::{all, catalogue_remedies, distributions};
 
-fn commands_without_evidence<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) -> BTreeSet<String> {
+fn commands_without_evidence<'a>(
+    text: &'a str,
+    commands: impl IntoIterator<Item = &'a String>,
+) -> BTreeSet<String> {
     let lines = advised(text, commands)
         .filter(|words| row_of(words).is_none())
         .map(|words| words.join(" "));

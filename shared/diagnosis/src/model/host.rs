@@ -43,8 +43,12 @@ impl HostFacts {
                 .iter()
                 .flat_map(|it| it.parse::<IpAddr>());
             let certified = Vec::from_iter(certified.filter(|it| !it.is_loopback()));
-            let matches_host = self.addresses.iter().any(|it| certified.contains(&it.address));
-            file.facts.is_due(now) || !(certified.is_empty() || self.addresses.is_empty() || matches_host)
+            let matches_host = self
+                .addresses
+                .iter()
+                .any(|it| certified.contains(&it.address));
+            file.facts.is_due(now)
+                || !(certified.is_empty() || self.addresses.is_empty() || matches_host)
         })
     }
 }

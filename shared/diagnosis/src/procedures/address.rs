@@ -45,7 +45,8 @@ false => "Correct the member list. The data is not changed.",
         // Signing is the most likely step to fail, so it comes before every other change.
         let mut commands = Vec::new();
         for (member, moved) in moves {
-            let lacking = member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
+            let lacking =
+                member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
             let lacking = lacking.iter();
             commands.extend(lacking.filter_map(|(file, new)| self.reissue(member, file, new)));
         }
@@ -86,7 +87,8 @@ false => "Correct the member list. The data is not changed.",
                 "put it in the --listen-peer-urls of {name}, whose node has several addresses."
             ));
         };
-        let lacking = member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
+        let lacking =
+            member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
         let unsigned = lacking
             .iter()
             .filter(|(file, _)| !self.can_reissue(member, file));

@@ -100,7 +100,11 @@ _ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
 }
 
 /// Returns the command that reads a request, or the CA's certificate, and prints the new certificate.
-fn sign_command(file: &CertificateFile, signing: &SigningFiles, added: &[String]) -> Option<String> {
+fn sign_command(
+    file: &CertificateFile,
+    signing: &SigningFiles,
+    added: &[String],
+) -> Option<String> {
     let (facts, ca, ca_key) = (&file.facts, quote(&signing.ca), quote(&signing.ca_key));
     let lifetime = facts.not_after.duration_since(facts.not_before);
     let days = (lifetime.as_secs() / DAY_SECONDS).max(365);

@@ -70,7 +70,8 @@ pub(super) fn from_log(
     let is_current = match found.id.as_str() {
         // A measurement without writes says nothing about the disk.
         "slow-fsync" => {
-            Latency::of(member).is_none_or(|latency| latency.fsync.is_none()) && (!is_old || member.is_late())
+            Latency::of(member).is_none_or(|latency| latency.fsync.is_none())
+                && (!is_old || member.is_late())
         }
         "overload" => !is_old,
         // These name no cause, and lead to a measurement while they continue.

@@ -72,7 +72,12 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     let finding = view.advise_histories(finding);
     findings.push(finding.clone());
-    let effects = [DIVERGENCE_RULES, AFTER_SEPARATE_RESTORES, &[addresses::MOVED.id]].concat();
+    let effects = [
+        DIVERGENCE_RULES,
+        AFTER_SEPARATE_RESTORES,
+        &[addresses::MOVED.id],
+    ]
+    .concat();
     hide(
         findings,
         |f| *f == finding,
@@ -94,7 +99,9 @@ impl ClusterView<'_> {
             return finding;
         }
         let choices = histories.iter().map(|history| self.recovery_from(history));
-        finding.remedied(self.choice_introduction()).with_choices(choices)
+        finding
+            .remedied(self.choice_introduction())
+            .with_choices(choices)
     }
 
     /// Makes the replacement that `finding` advises one choice, and the member's own data the other.

@@ -105,7 +105,9 @@ fn advise_ownership(
     let commands = changes.flat_map(|[program, value]| {
         let recursive =
             (!trees.is_empty()).then(|| join([&[program, "-R", value][..], &trees].concat()));
-        [join([program, value, directory])].into_iter().chain(recursive)
+        [join([program, value, directory])]
+            .into_iter()
+            .chain(recursive)
     });
     let chown_parent = parent.map(|it| join(["chown", user, it.path.as_str()]));
     let script = chown_parent
@@ -150,7 +152,9 @@ fn advise_freeing_space(
     if file_system.is_out_of_inodes {
         let text = "Find the directory with the most files, and move or delete those that you do not need. \
                     Do not delete anything in etcd's `member` directory.";
-        return finding.remedied(text).with_command(list_largest("--inodes"));
+        return finding
+            .remedied(text)
+            .with_command(list_largest("--inodes"));
     }
     if file_system.free_bytes >= STARTUP_BYTES {
         return finding.remedied(
@@ -162,8 +166,9 @@ fn advise_freeing_space(
         .iter()
         .map(|it| format!("{:?} ({})", it.path, size(it.bytes)));
     let mut entries: Vec<_> = entries.collect();
-    entries
-        .extend((!file_system.is_fully_measured).then(|| "some entries were not measured".to_owned()));
+    entries.extend(
+        (!file_system.is_fully_measured).then(|| "some entries were not measured".to_owned()),
+    );
     if !entries.is_empty() {
         finding = finding.shown_by("largest entries beside the data", entries.join(", "));
     }

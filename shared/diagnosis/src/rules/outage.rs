@@ -58,12 +58,10 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for finding in findings.iter_mut().filter(|f| is_outage_cause(f)) {
         finding.severity = Severity::Critical;
     }
-    hide(findings, is_outage_cause, |finding| {
-        match finding.subject {
-            Subject::Access => finding.severity > Severity::Info,
-            Subject::Member { .. } => (rank::SYMPTOM..rank::STATE).contains(&finding.rank),
-            _ => finding.id == quorum_loss::LOST.id || finding.id == kubernetes::API_DOWN.id,
-        }
+    hide(findings, is_outage_cause, |finding| match finding.subject {
+        Subject::Access => finding.severity > Severity::Info,
+        Subject::Member { .. } => (rank::SYMPTOM..rank::STATE).contains(&finding.rank),
+        _ => finding.id == quorum_loss::LOST.id || finding.id == kubernetes::API_DOWN.id,
     });
 }
 

@@ -45,18 +45,25 @@ pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
 /// The members that may be in the middle of a long sync, which their metrics do not show yet.
 pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
     let latencies = Vec::from_iter(view.own().filter_map(Latency::of));
-    let shows_cause = |latency: &Latency<'_, '_>| latency.slow_fsync().is_some() || latency.member.leader().is_none();
-    if view.quorum_is_lost() || latencies.iter().any(shows_cause) || !links::findings(view).is_empty() {
+    let shows_cause = |latency: &Latency<'_, '_>| {
+        latency.slow_fsync().is_some() || latency.member.leader().is_none()
+    };
+    if view.quorum_is_lost()
+        || latencies.iter().any(shows_cause)
+        || !links::findings(view).is_empty()
+    {
         return Vec::new();
     }
     let others_sync = latencies
         .iter()
         .any(|latency| latency.fsync.is_some_and(|syncs| syncs.count >= 5.0));
     let is_stalled = |latency: &&Latency<'_, '_>| {
-        let is_sync_overdue = latency.fsync.is_none() && (others_sync || pending_proposals(latency.member) > Some(0.0));
+        let is_sync_overdue = latency.fsync.is_none()
+            && (others_sync || pending_proposals(latency.member) > Some(0.0));
         latency.metrics.is_some() && (is_sync_overdue || latency.is_still_waiting())
     };
-    latencies.iter()
+    latencies
+        .iter()
         .filter(is_stalled)
         .map(|latency| latency.member.id())
         .collect()
@@ -106,7 +113,8 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     let has_logged_slowness = |member: &MemberView<'_>| {
         let lines = logged_within(view, member, RECENT_SECONDS);
         lines.iter().any(|logged| {
-            (SLOW_SIGNATURES.contains(&logged.id.as_str()) || logged.id == "peer-unhealthy") && logged.count >= 3
+            (SLOW_SIGNATURES.contains(&logged.id.as_str()) || logged.id == "peer-unhealthy")
+                && logged.count >= 3
         })
     };
     let has_slow_round_trip = |member: &MemberView<'_>| {
@@ -141,7 +149,9 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
                 && age_seconds(view, member, logged).is_some_and(|age| age <= PROBE_SECONDS)
         })
     };
-    findings.iter().any(|finding| lag_rules.contains(&finding.id.as_str()))
+    findings
+        .iter()
+        .any(|finding| lag_rules.contains(&finding.id.as_str()))
         || view.listed().any(|(_, member)| {
             !member.health.is_healthy()
                 || (member.is_late() && view.observation.access.via != Via::ApiExec)

@@ -31,7 +31,8 @@ impl ClusterView<'_> {
         let lists_target = |member: &&MemberObservation| {
             let own_id = member.header().map(|header| header.member_id);
             let mut entries = member.member_list.value().into_iter().flatten();
-            entries.any(|entry| Some(entry.id) != own_id && entry.peer_urls.iter().any(is_target_url))
+            entries
+                .any(|entry| Some(entry.id) != own_id && entry.peer_urls.iter().any(is_target_url))
         };
         let cluster = self
             .observation

@@ -68,14 +68,20 @@ impl ClusterView<'_> {
 
     /// Builds an `--ssh` or `--docker-host` flag for another node, with the user and port that
     /// reached `known_member`.
-    fn access_flag_for(&self, known_member: &MemberView<'_>, name: &str, address: &str) -> Option<String> {
+    fn access_flag_for(
+        &self,
+        known_member: &MemberView<'_>,
+        name: &str,
+        address: &str,
+    ) -> Option<String> {
         let location = &known_member.seen.process.as_ref()?.seen_on;
         let (flag, login) = match self.observation.access.via {
             Via::Docker if location.starts_with("unix:") => return None,
             Via::Docker => ("--docker-host", location.as_str()),
             _ => ("--ssh", location.strip_prefix("ssh://").unwrap_or_default()),
         };
-        let (prefix, authority) = login.split_at(login.rfind(['@', '/']).map_or(0, |index| index + 1));
+        let (prefix, authority) =
+            login.split_at(login.rfind(['@', '/']).map_or(0, |index| index + 1));
         let port = authority
             .rsplit_once(':')
             .and_then(|(_, port)| port.parse::<u16>().ok());

@@ -240,7 +240,8 @@ mod on_unix {
                     server.read_buf(&mut request).await.unwrap();
                 }
                 assert!(request.starts_with(b"HEAD /_ping "));
-                server.write_all(b"HTTP/1.1 404 Not Found\r\nServer: x\r\n\r\n")
+                server
+                    .write_all(b"HTTP/1.1 404 Not Found\r\nServer: x\r\n\r\n")
                     .await
                     .unwrap();
                 server

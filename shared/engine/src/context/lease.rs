@@ -76,6 +76,9 @@ mod tests {
     fn the_lease_outlives_an_election() {
         let election = Duration::from_secs(10);
         let longest_since_renewal = renewal_delay(true) + RENEWAL_TIMEOUT;
-        assert!(longest_since_renewal + election + renewal_delay(false) + RENEWAL_TIMEOUT < TIME_TO_LIVE);
+        assert!(
+            longest_since_renewal + election + renewal_delay(false) + RENEWAL_TIMEOUT
+                < TIME_TO_LIVE
+        );
     }
 }

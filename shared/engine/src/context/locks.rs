@@ -207,7 +207,11 @@ impl Context {
         self.check_holder(self.read_lock_file().await?, message_if_missing)
     }
 
-    fn check_holder(&self, holder: Option<LockHolder>, message_if_missing: &str) -> Result<(), Failure> {
+    fn check_holder(
+        &self,
+        holder: Option<LockHolder>,
+        message_if_missing: &str,
+    ) -> Result<(), Failure> {
         match holder {
             Some(holder) if holder.token == self.holder.token => Ok(()),
             Some(other) => Err(self.lock_taken_error(&other)),

@@ -78,7 +78,9 @@ impl Context {
     }
 
     pub fn survivor_endpoint(&self) -> Result<&str, ShownError> {
-        let Peers { healthy, rotation, .. } = &self.peers;
+        let Peers {
+            healthy, rotation, ..
+        } = &self.peers;
         let endpoint = healthy.get(rotation.get() % healthy.len().max(1));
         Ok(endpoint.ok_or_else(|| self.no_survivor())?)
     }

@@ -32,7 +32,9 @@ impl Bitmap {
         let make = || -> Words { (0..self.words).map(|_| AtomicU64::new(0)).collect() };
         let words = self.part(page).map(|part| part.get_or_init(make));
         let word = words.and_then(|words| words.get(word_index(page)));
-        word.is_some_and(|word| word.fetch_or(bit_mask(page), Ordering::Relaxed) & bit_mask(page) == 0)
+        word.is_some_and(|word| {
+            word.fetch_or(bit_mask(page), Ordering::Relaxed) & bit_mask(page) == 0
+        })
     }
 
     pub(crate) fn get(&self, page: u64) -> bool {

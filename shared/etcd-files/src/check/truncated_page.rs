@@ -29,7 +29,8 @@ pub(crate) fn truncated_page_messages(
         return EtcdMessage::beyond_file();
     };
     let is_id_in_use = context.visited.get(header.id);
-    let mut predictions = panic_messages::of_header(id, header, context.high_water, is_id_in_use, stack);
+    let mut predictions =
+        panic_messages::of_header(id, header, context.high_water, is_id_in_use, stack);
     if header.overflow > 0 {
         predictions.extend(EtcdMessage::beyond_file());
     }
@@ -39,7 +40,10 @@ pub(crate) fn truncated_page_messages(
             let mut tally = UnitTally::default();
             let sink = &mut DiscardSink;
             let findings = leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
-            let messages = findings.faults.into_iter().flat_map(|(.., messages)| messages);
+            let messages = findings
+                .faults
+                .into_iter()
+                .flat_map(|(.., messages)| messages);
             predictions.extend(messages.take(4));
             predictions.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
         }

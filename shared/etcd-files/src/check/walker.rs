@@ -226,7 +226,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             Ok(bytes) => bytes.to_vec(),
             Err(error) => return self.report_unreadable(id, &error, range, path),
         };
-        let element_count = self.elements_that_fit(id, open_page, BranchElement::BYTES, range, path);
+        let element_count =
+            self.elements_that_fit(id, open_page, BranchElement::BYTES, range, path);
         if element_count == 0 {
             // Newer bbolt versions treat this as an empty tree.
             let messages = vec![EtcdMessage::old("index out of range [0] with length 0")];
@@ -238,7 +239,10 @@ impl<'g, 'a> Walker<'g, 'a> {
             && keys.iter().all(Option::is_some)
             && let Some(index) = misplaced_element(&page, element_count)
         {
-            let kind = FaultKind::PageLayout { index, count: element_count };
+            let kind = FaultKind::PageLayout {
+                index,
+                count: element_count,
+            };
             self.report_element_fault(kind, Vec::new(), id, range, path, index);
         }
         let mut previous = None;
@@ -387,8 +391,16 @@ impl<'g, 'a> Walker<'g, 'a> {
             offset: self.context.offset(id),
             bytes: page.len() as u64,
         };
-        let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, unbounded, bucket_path);
-        let findings = leaf_records((id, page), element_count, (None, None), true, &mut self.tally, sink);
+        let element_count =
+            self.elements_that_fit(id, open_page, LeafElement::BYTES, unbounded, bucket_path);
+        let findings = leaf_records(
+            (id, page),
+            element_count,
+            (None, None),
+            true,
+            &mut self.tally,
+            sink,
+        );
         for (index, kind, messages) in findings.faults {
             self.report_element_fault(kind, messages, id, unbounded, bucket_path, index);
         }
@@ -505,7 +517,10 @@ impl<'g, 'a> Walker<'g, 'a> {
             (!is_blank(padding)).then_some(element_count)
         });
         if let Some(index) = misplaced {
-            let kind = FaultKind::PageLayout { index, count: element_count };
+            let kind = FaultKind::PageLayout {
+                index,
+                count: element_count,
+            };
             self.report_element_fault(kind, Vec::new(), id, range, path, index);
         }
     }
@@ -519,7 +534,8 @@ impl<'g, 'a> Walker<'g, 'a> {
         range: KeyRange<'_>,
         path: &[Step],
     ) -> u16 {
-        let capacity = open_page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
+        let capacity =
+            open_page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
         let count = open_page.header.count;
         let fits = u16::try_from(capacity).unwrap_or(u16::MAX).min(count);
         if fits < count {

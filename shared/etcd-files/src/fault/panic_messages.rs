@@ -218,7 +218,8 @@ pub(crate) fn key_order(
     if key.len() > MAX_KEY_SHOWN {
         hex.push('…');
     }
-    let key_prefix = |index: u16| format!("key[{index}]=(hex){hex} on {kind} page({page}) needs to be");
+    let key_prefix =
+        |index: u16| format!("key[{index}]=(hex){hex} on {kind} page({page}) needs to be");
     let text = match *fault {
         FaultKind::KeyOrder { index } => {
             format!("{} > (found <) than previous element", key_prefix(index))
@@ -236,7 +237,10 @@ pub(crate) fn key_order(
             index,
             is_below: false,
         } => {
-            format!("{} < than key of the next element in ancestor", key_prefix(index))
+            format!(
+                "{} < than key of the next element in ancestor",
+                key_prefix(index)
+            )
         }
         _ => return None,
     };

@@ -97,7 +97,9 @@ fn check_snapshot_is_in_wal(
 ) -> Option<FileFault> {
     let is_in_wal = |snapshot: &RaftSnapshot| {
         let mut recorded = wal.snapshots.iter();
-        recorded.any(|record| Some(record.index) == snapshot.index && Some(record.term) == snapshot.term)
+        recorded.any(|record| {
+            Some(record.index) == snapshot.index && Some(record.term) == snapshot.term
+        })
     };
     if is_in_wal(newest) {
         return None;

@@ -150,7 +150,8 @@ fn check_all_files(
             fault.etcd_says.clear();
         }
     }
-    let mut snapshot_index = newest_usable(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
+    let mut snapshot_index =
+        newest_usable(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
     if let Some(dir) = &files.wal_dir {
         let start = (files.kind != FilesKind::Wal).then_some(snapshot_index.unwrap_or(0));
         progress(Progress::Begins {

@@ -35,8 +35,7 @@ pub(super) fn check_snapshot_database(
     let why = why.unwrap_or_default();
     let messages = report.faults.iter().flat_map(|fault| &fault.etcd_says);
     // A message that is only possible must not displace one that is certain.
-    let (possible, certain): (Vec<_>, Vec<_>) =
-        messages.partition(|message| message.is_uncertain);
+    let (possible, certain): (Vec<_>, Vec<_>) = messages.partition(|message| message.is_uncertain);
     let messages: Vec<&str> = certain
         .into_iter()
         .chain(possible)

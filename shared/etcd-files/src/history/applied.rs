@@ -155,7 +155,9 @@ fn first_effective_entry(
     let entries = tail.applied().iter();
     let mut simple_writes =
         entries.filter_map(|(entry, request)| Some((*entry, request.simple.as_ref()?)));
-    let keys = simple_writes.clone().map(|(_, write)| (write.key.as_slice(), 0));
+    let keys = simple_writes
+        .clone()
+        .map(|(_, write)| (write.key.as_slice(), 0));
     let mut revisions: BTreeMap<&[u8], i64> = keys.collect();
     let mut sink = CallbackSink(|revision: Revision, kv: KeyValue<'_>| {
         if let Some(latest) = revisions.get_mut(kv.key) {
@@ -191,7 +193,9 @@ fn entry_with_unlinked_record(
         for write in &request.writes {
             match Change::asked_by(write) {
                 Some(change) => drop(changes.insert(change, *entry)),
-                None if matches!(write, Write::Delete { .. }) => range_deletions.push((write, *entry)),
+                None if matches!(write, Write::Delete { .. }) => {
+                    range_deletions.push((write, *entry))
+                }
                 None => {}
             }
         }

@@ -72,7 +72,10 @@ impl Tail {
             if may_be_last && matches!(self.last_write, LastWrite::Record(_)) {
                 self.replays_last_write = Some(index);
             }
-            request.writes.iter().for_each(|write| self.note_replayed_write(write));
+            request
+                .writes
+                .iter()
+                .for_each(|write| self.note_replayed_write(write));
         }
     }
 

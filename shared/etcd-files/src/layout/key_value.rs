@@ -54,8 +54,9 @@ impl<'a> KeyValue<'a> {
                         kv.value = whole.unwrap_or(rest);
                         kv.value_bytes = bytes;
                     }
-                    let Some(field_bytes) =
-                        usize::try_from(end).ok().and_then(|end| head.get(offset..end))
+                    let Some(field_bytes) = usize::try_from(end)
+                        .ok()
+                        .and_then(|end| head.get(offset..end))
                     else {
                         // `head` omits the rest of a very large value.
                         return (!whole).then_some(kv);
@@ -65,8 +66,16 @@ impl<'a> KeyValue<'a> {
                     }
                     offset += field_bytes.len();
                 }
-                (_, 1) => offset = offset.checked_add(8).filter(|&offset| offset <= head.len())?,
-                (_, 5) => offset = offset.checked_add(4).filter(|&offset| offset <= head.len())?,
+                (_, 1) => {
+                    offset = offset
+                        .checked_add(8)
+                        .filter(|&offset| offset <= head.len())?
+                }
+                (_, 5) => {
+                    offset = offset
+                        .checked_add(4)
+                        .filter(|&offset| offset <= head.len())?
+                }
                 _ => return None,
             }
         }

@@ -60,7 +60,11 @@ impl Meta {
         let u32_fields = [MAGIC, VERSION, self.page_size, 0].map(u32::to_le_bytes);
         let BucketHeader { root, sequence } = self.root;
         let u64_fields = [root, sequence, self.freelist, self.high_water, self.txid];
-        let mut bytes = [u32_fields.concat(), u64_fields.map(u64::to_le_bytes).concat()].concat();
+        let mut bytes = [
+            u32_fields.concat(),
+            u64_fields.map(u64::to_le_bytes).concat(),
+        ]
+        .concat();
         let mut fnv = fnv::FnvHasher::default();
         fnv.write(&bytes);
         bytes.extend(fnv.finish().to_le_bytes());

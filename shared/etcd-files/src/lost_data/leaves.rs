@@ -92,7 +92,9 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         let pages = (u64::from(header.overflow) + 1)
             .min(self.context.file_pages - page)
             .min(MAX_OVERFLOW_PAGES);
-        let overflow_bytes = needed_bytes.min(pages * page_bytes).saturating_sub(page_bytes);
+        let overflow_bytes = needed_bytes
+            .min(pages * page_bytes)
+            .saturating_sub(page_bytes);
         let overflow_bytes = if overflow_bytes <= self.overflow_bytes_left {
             overflow_bytes
         } else {

@@ -81,7 +81,16 @@ pub(super) fn find_readable(
             0
         };
         let (units, _) = walker.split(name.0, name.1, &bucket.root_unit(), depth);
-        run_units(context, Mode::Reread, name, &units, threads, |_| true, make_sink).sinks
+        run_units(
+            context,
+            Mode::Reread,
+            name,
+            &units,
+            threads,
+            |_| true,
+            make_sink,
+        )
+        .sinks
     };
     let mut readable = ReadableRecords::default();
     for sink in sinks {

@@ -19,7 +19,8 @@ pub(crate) fn unlinked_records(
         bytes: context.source.len(),
     });
     let mut reader = LeafReader::new(context);
-    let is_wanted = |key: &[u8]| Revision::parse(key).is_some_and(|revision| revision.main >= first_revision);
+    let is_wanted =
+        |key: &[u8]| Revision::parse(key).is_some_and(|revision| revision.main >= first_revision);
     for page in searchable_pages(context).filter(|page| !context.visited.get(*page)) {
         // An overflow page holds a client's value, which may look like anything.
         let header = reader.header(page);

@@ -96,7 +96,9 @@ pub(crate) fn scan_keys(
     // The hash treats revisions up to this one as compacted.
     let hash_compacted = hash_options.compacted_at.unwrap_or(0).max(compact);
     // Keys cannot be counted at a compacted revision.
-    let count_revision = hash_options.at.filter(|&count_revision| count_revision >= hash_compacted);
+    let count_revision = hash_options
+        .at
+        .filter(|&count_revision| count_revision >= hash_compacted);
     let limits = RevisionLimits {
         up_to: count_revision.unwrap_or(i64::MAX),
         hash_compacted,
@@ -132,7 +134,8 @@ pub(crate) fn scan_keys(
             .then_with(|| a.prefix.cmp(&b.prefix))
     });
     let content = KeyContent {
-        keys_revision: count_revision.map_or(revision, |count_revision| count_revision.min(revision)),
+        keys_revision: count_revision
+            .map_or(revision, |count_revision| count_revision.min(revision)),
         live_keys: scan.count.live.saturating_sub(bump_keys),
         distinct_keys: scan.count.distinct.saturating_sub(bump_keys),
         revisions: scan.tally.records,
@@ -297,7 +300,8 @@ impl<'s, 'a> Scan<'s, 'a> {
         let known: Vec<Option<(u32, u64)>> = (0..self.tallies.len())
             .map(|unit| self.known_crc(unit, compact_revision, revision, has_live_keys))
             .collect();
-        let make_sink = || HashSink::new(&self.superseded, compact_revision, revision, has_live_keys);
+        let make_sink =
+            || HashSink::new(&self.superseded, compact_revision, revision, has_live_keys);
         let mut sinks = if self.bucket.root == 0 {
             let mut sink = make_sink();
             sink.unit(0);
@@ -368,7 +372,11 @@ impl<'s, 'a> Scan<'s, 'a> {
         if !has_live_keys {
             return Some(end);
         }
-        Some(crc_without(&span.checkpoints, &self.superseded.bits(unit), end))
+        Some(crc_without(
+            &span.checkpoints,
+            &self.superseded.bits(unit),
+            end,
+        ))
     }
 }
 

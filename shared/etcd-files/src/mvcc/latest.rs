@@ -117,7 +117,9 @@ impl LatestRecords {
         let older = guard.put(hash, position);
         let added_slots = guard.slots.len() - previous;
         drop(guard);
-        if added_slots > 0 && self.slots.fetch_add(added_slots, Ordering::Relaxed) + added_slots > self.max_slots {
+        if added_slots > 0
+            && self.slots.fetch_add(added_slots, Ordering::Relaxed) + added_slots > self.max_slots
+        {
             self.defer_shards();
         }
         older

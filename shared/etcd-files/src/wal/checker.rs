@@ -144,7 +144,9 @@ impl WalChecker {
                     .push(fault.of(&name).at(offset).with_messages(&messages));
             }
         }
-        let last = self.last.map_or(snapshot_index, |last| last.index.max(snapshot_index));
+        let last = self
+            .last
+            .map_or(snapshot_index, |last| last.index.max(snapshot_index));
         if let Some(state) = self
             .state
             .filter(|state| state.commit > last && !self.is_broken)

@@ -153,7 +153,9 @@ impl WalHistory {
             };
         }
         match self.arrival {
-            FirstDataArrival::NotYet if has_voted_for_another => drop(self.blank_votes.insert(term)),
+            FirstDataArrival::NotYet if has_voted_for_another => {
+                drop(self.blank_votes.insert(term))
+            }
             FirstDataArrival::BeforeNextState => self.arrival = FirstDataArrival::InTerm(term),
             _ => {}
         }

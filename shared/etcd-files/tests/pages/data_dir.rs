@@ -88,17 +88,25 @@ fn complete_records_after_a_torn_one_are_reported() {
     });
     edit(&path, |bytes| bytes[torn.unwrap()].fill(0));
     let report = inspect_member(&member);
-    assert_eq!(faults(&report), single_fault("records_behind_end", "warning"));
+    assert_eq!(
+        faults(&report),
+        single_fault("records_behind_end", "warning")
+    );
 }
 
 #[test]
 fn records_after_zeros_are_reported() {
     let mut member = Member::new(3);
     let (path, record_offsets) = member.segment(0, (1, 20), None);
-    edit(&path, |bytes| bytes[record_offsets[10]..record_offsets[11]].fill(0));
+    edit(&path, |bytes| {
+        bytes[record_offsets[10]..record_offsets[11]].fill(0)
+    });
     let report = inspect_member(&member);
     assert_eq!(report.verdict, Verdict::Warning);
-    assert_eq!(faults(&report), single_fault("records_behind_end", "warning"));
+    assert_eq!(
+        faults(&report),
+        single_fault("records_behind_end", "warning")
+    );
 }
 
 #[test]
@@ -127,18 +135,27 @@ fn an_unrecorded_raft_snapshot_is_a_warning_if_an_older_start_exists() {
     member.raft_snapshot(9);
     // There is no older one, but the log has every entry.
     let report = inspect_member(&member);
-    assert_eq!(faults(&report), single_fault("snapshot_not_in_wal", "warning"));
+    assert_eq!(
+        faults(&report),
+        single_fault("snapshot_not_in_wal", "warning")
+    );
     fs::write(member.snap("db"), database_at(18)).unwrap();
     member.segment(1, (11, 20), Some(15));
     member.raft_snapshot(15);
     member.raft_snapshot(18);
     let report = inspect_member(&member);
-    assert_eq!(faults(&report), single_fault("snapshot_not_in_wal", "warning"));
+    assert_eq!(
+        faults(&report),
+        single_fault("snapshot_not_in_wal", "warning")
+    );
     // Without the recorded snapshot, the member has nothing to start from.
     fs::remove_file(first_segment).unwrap();
     fs::remove_file(member.snap("0000000000000002-000000000000000f.snap")).unwrap();
     let report = inspect_member(&member);
-    assert_eq!(faults(&report), single_fault("snapshot_not_in_wal", "damage"));
+    assert_eq!(
+        faults(&report),
+        single_fault("snapshot_not_in_wal", "damage")
+    );
 }
 
 #[test]
@@ -149,7 +166,9 @@ fn the_database_that_came_with_a_snapshot_is_checked_when_etcd_would_take_it() {
     let received_database = member.snap("000000000000000f.snap.db");
     fs::write(&received_database, database_at(15)).unwrap();
     assert_eq!(inspect_member(&member).verdict, Verdict::Sound);
-    edit(&received_database, |bytes| bytes[2 * 4096..3 * 4096].fill(0));
+    edit(&received_database, |bytes| {
+        bytes[2 * 4096..3 * 4096].fill(0)
+    });
     let report = inspect_member(&member);
     assert_eq!(
         faults(&report),
@@ -216,7 +235,9 @@ fn predicted_messages_cover_every_release() {
     let mut member = Member::new(3);
     member.segment(0, (1, 10), None);
     member.segment(2, (21, 30), None);
-    let messages = inspect_member(&member).wal.unwrap().faults[0].etcd_says.join("\n");
+    let messages = inspect_member(&member).wal.unwrap().faults[0]
+        .etcd_says
+        .join("\n");
     assert!(
         messages.contains("do not increase continuously"),
         "{messages}"

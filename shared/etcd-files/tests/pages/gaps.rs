@@ -47,8 +47,14 @@ fn a_record_may_be_missing_only_up_to_the_compact_revision() {
 
 #[test]
 fn the_fault_spans_all_gaps() {
-    assert_eq!(missing_revisions(puts([(4, 0), (5, 0), (9, 0)]), 0), Some((2, 8)));
-    assert_eq!(missing_revisions(puts([(i64::MAX, 0)]), 0), Some((2, i64::MAX - 1)));
+    assert_eq!(
+        missing_revisions(puts([(4, 0), (5, 0), (9, 0)]), 0),
+        Some((2, 8))
+    );
+    assert_eq!(
+        missing_revisions(puts([(i64::MAX, 0)]), 0),
+        Some((2, i64::MAX - 1))
+    );
 }
 
 #[test]

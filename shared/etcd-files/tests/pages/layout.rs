@@ -32,12 +32,15 @@ fn every_flipped_bit_in_a_count_position_or_size_is_found() {
             PageKind::Branch => 0..8,
             _ => 4..16,
         };
-        let table =
-            (16..16 + 16 * usize::from(header.count)).filter(|offset| fields.contains(&(offset % 16)));
+        let table = (16..16 + 16 * usize::from(header.count))
+            .filter(|offset| fields.contains(&(offset % 16)));
         for offset in (10..16).chain(table).map(|offset| start + offset) {
             for bit in 0..8 {
                 bytes[offset] ^= 1 << bit;
-                assert!(!check(&bytes).can_be_restored_from, "byte {offset}, bit {bit}");
+                assert!(
+                    !check(&bytes).can_be_restored_from,
+                    "byte {offset}, bit {bit}"
+                );
                 bytes[offset] ^= 1 << bit;
             }
         }

@@ -37,7 +37,10 @@ fn a_snapshot_may_be_called_snap() {
         assert_eq!(found, (FilesKind::Snapshot, Verdict::Sound), "{name}");
     }
     // A directory of backups is not a data directory.
-    assert!(matches!(inspect_path(dir.path()), Err(DbError::NotADataDir { .. })));
+    assert!(matches!(
+        inspect_path(dir.path()),
+        Err(DbError::NotADataDir { .. })
+    ));
 }
 
 #[test]

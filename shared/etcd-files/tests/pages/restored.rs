@@ -37,7 +37,13 @@ fn hash_over(records: &[(Vec<u8>, Vec<u8>)]) -> u32 {
 #[test]
 fn a_bumped_revision_is_sound() {
     let deletion = (revision(5, 0, true), vec![10, 1, b'b']);
-    let records = vec![put("a", 2), put("b", 3), put("a", 4), deletion, bump_record()];
+    let records = vec![
+        put("a", 2),
+        put("b", 3),
+        put("a", 4),
+        deletion,
+        bump_record(),
+    ];
     let report = check(records, "scheduledCompactRev");
     assert_eq!(report.verdict, Verdict::Sound, "{:?}", report.faults);
     assert!(report.can_be_restored_from);

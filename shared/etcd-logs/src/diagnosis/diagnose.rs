@@ -138,7 +138,10 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
         let candidates = current
             .iter()
             .filter(|(signature, hit)| keep(signature, hit));
-        root_cause(&Vec::from_iter(candidates.map(|(signature, _)| *signature)), &all)
+        root_cause(
+            &Vec::from_iter(candidates.map(|(signature, _)| *signature)),
+            &all,
+        )
     };
     let is_in_exit_lines = |s: &Signature| failure.ids.contains(&s.id);
     let gives_no_reason = failure.writer == Writer::Supervisor || !failure.ids.is_empty();

@@ -33,7 +33,8 @@ pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding 
         .and_then(|cause| fill_template(cause, &values));
     let mut cause = cause.unwrap_or_else(|| signature.title.clone());
     let (mut remedy, command) = remedy(signature, scan.stats.platform);
-    let [waited, expensive] = ["request-waited", "expensive-read"].map(|id| unresolved_count(scan, id));
+    let [waited, expensive] =
+        ["request-waited", "expensive-read"].map(|id| unresolved_count(scan, id));
     if signature.id == "slow-apply" && waited > 0 {
         cause += &format!(
             "; of {} traced, {waited} only waited for raft",

@@ -28,7 +28,11 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
             let mut text = other_sentences.concat().trim_end().to_owned();
             let rebuilds_member =
                 |text: &str| text.contains("replace node") || text.contains("replace recover");
-            if plugin_sentences.into_iter().chain(command).any(rebuilds_member) {
+            if plugin_sentences
+                .into_iter()
+                .chain(command)
+                .any(rebuilds_member)
+            {
                 text = format!("{text} {MANUAL_REPAIR}").trim_start().to_owned();
             }
             (text, command.filter(|command| !mentions_plugin(command)))

@@ -64,25 +64,27 @@ pub(super) fn exit(run: &RunSummary) -> Option<ExitNote> {
         });
     };
     let exit_matches = |id: &str| failure.ids.iter().any(|known| known == id);
-    let (kind, code, text) =
-        if (exit_matches("oom") || exit_matches("unit-killed")) && !failure.panicked && !failure.fatal {
-            (ExitKind::Killed, Some(137), "etcd was killed")
-        } else if exit_matches("member-removed") {
-            let text = "etcd exited because the member was removed";
-            (ExitKind::Removed, Some(u8::from(failure.fatal)), text)
-        } else if failure.panicked {
-            (ExitKind::Panic, Some(2), "etcd panicked")
-        } else {
-            match failure.writer {
-                Writer::Etcd => (ExitKind::Fatal, Some(1), "etcd exited with a fatal error"),
-                Writer::Host => (
-                    ExitKind::Fatal,
-                    None,
-                    "the k3s or RKE2 server exited with a fatal error",
-                ),
-                Writer::Supervisor => (ExitKind::Fatal, None, "the service that runs etcd failed"),
-            }
-        };
+    let (kind, code, text) = if (exit_matches("oom") || exit_matches("unit-killed"))
+        && !failure.panicked
+        && !failure.fatal
+    {
+        (ExitKind::Killed, Some(137), "etcd was killed")
+    } else if exit_matches("member-removed") {
+        let text = "etcd exited because the member was removed";
+        (ExitKind::Removed, Some(u8::from(failure.fatal)), text)
+    } else if failure.panicked {
+        (ExitKind::Panic, Some(2), "etcd panicked")
+    } else {
+        match failure.writer {
+            Writer::Etcd => (ExitKind::Fatal, Some(1), "etcd exited with a fatal error"),
+            Writer::Host => (
+                ExitKind::Fatal,
+                None,
+                "the k3s or RKE2 server exited with a fatal error",
+            ),
+            Writer::Supervisor => (ExitKind::Fatal, None, "the service that runs etcd failed"),
+        }
+    };
     Some(ExitNote {
         kind,
         code,

@@ -35,7 +35,9 @@ fn no_failed_member_becomes_sound_without_one_signature() {
         .into_iter()
         .chain(logs_under(&root.join("tests/data/failures")))
     {
-        let scan = full_catalogue.scan_reader(fs::File::open(&path).unwrap()).unwrap();
+        let scan = full_catalogue
+            .scan_reader(fs::File::open(&path).unwrap())
+            .unwrap();
         let diagnosis = full_catalogue.diagnose(&scan);
         // A warning in the log of a running member is about a peer, a client or slowness.
         let is_running = matches!(diagnosis.state, MemberState::Serving | MemberState::Running);

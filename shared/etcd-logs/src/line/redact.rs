@@ -96,8 +96,10 @@ fn hide_secret_values(text: &str) -> String {
     let mut processed_bytes = 0;
     while let Some(found) = next_secret(&lower, processed_bytes) {
         let (name_end, value_start) = found;
-        let (Some(before_value), Some(value)) = (text.get(processed_bytes..value_start), text.get(value_start..))
-        else {
+        let (Some(before_value), Some(value)) = (
+            text.get(processed_bytes..value_start),
+            text.get(value_start..),
+        ) else {
             break;
         };
         let length = value
@@ -118,7 +120,10 @@ fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
     let rest = lower.get(from..)?;
     SECRET_NAMES
         .iter()
-        .flat_map(|name| rest.match_indices(name).map(|(start, name)| start + name.len()))
+        .flat_map(|name| {
+            rest.match_indices(name)
+                .map(|(start, name)| start + name.len())
+        })
         .filter_map(|end| {
             let after = rest.get(end..)?;
             let trimmed = after.trim_start_matches(['\\', '"', '\'']);
@@ -183,6 +188,9 @@ mod tests {
     fn ordinary_text_passes_unchanged() {
         let line = "failed to reach the peerURL(https://10.0.0.3:2380) of member 7b57c1f4d5e77649";
         assert_eq!(sanitize(line), line);
-        assert_eq!(sanitize(&"x".repeat(500)).chars().count(), MAX_SHOWN_CHARS + 1);
+        assert_eq!(
+            sanitize(&"x".repeat(500)).chars().count(),
+            MAX_SHOWN_CHARS + 1
+        );
     }
 }

@@ -184,9 +184,9 @@ impl Pattern {
             let literal_start = from + offset;
             let start = match self.pieces.first() {
                 // A gap before the first literal extends as far back as possible.
-                Some(Piece::Gap { gap, .. }) => {
-                    text[..literal_start].trim_end_matches(|c| gap.accepts(c)).len()
-                }
+                Some(Piece::Gap { gap, .. }) => text[..literal_start]
+                    .trim_end_matches(|c| gap.accepts(c))
+                    .len(),
                 _ => literal_start,
             };
             if search.match_pieces(&self.pieces, &text[start..]).is_some() {
@@ -279,9 +279,14 @@ impl<'p> Search<'_, 'p> {
                     (Gap::Any | Gap::Word, Some(Piece::Literal(next))) => {
                         memmem::find_iter(truncate(text, limit + next.len()).as_bytes(), next)
                             .take(self.attempts_left)
-                            .find(|length| self.match_pieces(remaining_pieces, &text[*length..]).is_some())?
+                            .find(|length| {
+                                self.match_pieces(remaining_pieces, &text[*length..])
+                                    .is_some()
+                            })?
                     }
-                    _ => self.match_pieces(remaining_pieces, &text[limit..]).map(|()| limit)?,
+                    _ => self
+                        .match_pieces(remaining_pieces, &text[limit..])
+                        .map(|()| limit)?,
                 };
                 let gap_text = &text[..length];
                 (
@@ -329,7 +334,10 @@ mod tests {
             captures("page {p:int}: multiple", "x (page 63: multiple references)"),
             pairs(&[("p", "63")])
         );
-        assert_eq!(captures("page {p:int}: multiple", "page abc: multiple"), None);
+        assert_eq!(
+            captures("page {p:int}: multiple", "page abc: multiple"),
+            None
+        );
         assert_eq!(
             captures("name {n:quoted} in the", r#"local name "m\"9" in the x"#),
             pairs(&[("n", r#"m\"9"#)])

@@ -93,7 +93,13 @@ impl Prefilter {
     }
 
     #[cold]
-    fn check_sample(&self, text: &[u8], sample_start: usize, sample: u64, occurrences: &mut Vec<Occurrence>) {
+    fn check_sample(
+        &self,
+        text: &[u8],
+        sample_start: usize,
+        sample: u64,
+        occurrences: &mut Vec<Occurrence>,
+    ) {
         let equal = self.samples[..usize::from(self.bucket_ends[hash(sample)])]
             .iter()
             .rev()

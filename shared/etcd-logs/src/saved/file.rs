@@ -207,7 +207,8 @@ impl FileReader<'_> {
     }
 
     fn end_export(&mut self) -> Result<(), LogError> {
-        self.json.close(&mut |entry| self.router.route_entry(&entry))?;
+        self.json
+            .close(&mut |entry| self.router.route_entry(&entry))?;
         self.journal
             .take()
             .map_or(Ok(()), |entry| self.router.route_entry(&entry))

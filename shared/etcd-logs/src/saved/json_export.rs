@@ -157,9 +157,9 @@ impl JsonExport {
         match key.as_str() {
             "level" => container.level = truncate(value, 16).to_ascii_lowercase(),
             "ts" => container.time = format!(",\"ts\":{quote}{}{quote}", truncate(value, 64)),
-            "msg" if container.fields.len() < SEARCHED_BYTES => {
-                container.fields.insert_str(0, &format!(",\"msg\":\"{value}\""))
-            }
+            "msg" if container.fields.len() < SEARCHED_BYTES => container
+                .fields
+                .insert_str(0, &format!(",\"msg\":\"{value}\"")),
             _ if container.fields.len() + value.len() < SEARCHED_BYTES / 4 => {
                 let _ = write!(container.fields, ",\"{key}\":{quote}{value}{quote}");
             }

@@ -66,7 +66,8 @@ impl Layout {
         message_prefixes.dedup();
         // Repeats of one message have the same length anyway. Different messages rarely do.
         let has_width_limit = incomplete > 0 || message_prefixes.len() > 2;
-        if continued * 2 > full_width_lines && (has_width_limit || continued > 1 && !message_prefixes.is_empty())
+        if continued * 2 > full_width_lines
+            && (has_width_limit || continued > 1 && !message_prefixes.is_empty())
         {
             Self::Wrapped(widest)
         } else if has_width_limit {

@@ -38,7 +38,9 @@ pub(super) fn explain(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hi
         return None;
     }
     let function = crash_site(panics)?;
-    let (_, id) = DECODER_FUNCTIONS.iter().find(|(part, _)| function.contains(part))?;
+    let (_, id) = DECODER_FUNCTIONS
+        .iter()
+        .find(|(part, _)| function.contains(part))?;
     failure.ids.push((*id).to_owned());
     Some(Hit::derived(id, 1, &failure.evidence, &failure.evidence))
 }

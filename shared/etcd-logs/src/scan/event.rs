@@ -242,7 +242,8 @@ impl Scanner<'_> {
                 self.first_step = step;
             }
             self.stats.starts += 1;
-            let mut previous_run = std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
+            let mut previous_run =
+                std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
             self.run.inherit_alarms(self.catalogue, &mut previous_run);
             if step == Event::HOST_STEP || !self.is_hosted {
                 self.run.start = Some(self.evidence(line_number, record));

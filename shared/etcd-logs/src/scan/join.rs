@@ -82,7 +82,11 @@ impl Scanner<'_> {
         stats.crashes += later_stats.crashes;
         stats.second_hand_lines += later_stats.second_hand_lines;
         stats.platform = stats.platform.or(later_stats.platform);
-        stats.first_time = stats.first_time.into_iter().chain(later_stats.first_time).min();
+        stats.first_time = stats
+            .first_time
+            .into_iter()
+            .chain(later_stats.first_time)
+            .min();
         stats.last_time = stats.last_time.max(later_stats.last_time);
         stats.format = stats.format.or(later_stats.format);
         stats.wrapper = stats.wrapper.or(later_stats.wrapper);

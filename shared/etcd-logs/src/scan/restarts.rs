@@ -71,7 +71,11 @@ impl Restarts {
             any_ready |= was_ready;
             longest_gap = longest_gap.max(gap.unwrap_or_default());
         }
-        let limit = if is_serving { longest_gap } else { MAX_RESTART_GAP };
+        let limit = if is_serving {
+            longest_gap
+        } else {
+            MAX_RESTART_GAP
+        };
         let has_stayed_up = end
             .zip(last.time)
             .is_some_and(|(end, start)| end.duration_since(start) > limit);

@@ -142,7 +142,11 @@ impl<'c> Scanner<'c> {
     /// Scans the next line. With `reject_other_members`, a line of another member is not scanned, and
     /// the result says how that member differs.
     #[inline]
-    pub(crate) fn take(&mut self, line: &Line<'_>, reject_other_members: bool) -> Option<OtherMember> {
+    pub(crate) fn take(
+        &mut self,
+        line: &Line<'_>,
+        reject_other_members: bool,
+    ) -> Option<OtherMember> {
         let header = &line.meta.header;
         let is_complete = match header.format {
             Format::ZapJson => line.text.ends_with('}'),
@@ -191,7 +195,11 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    fn parse_and_match(&mut self, line: &Line<'_>, reject_other_members: bool) -> Option<OtherMember> {
+    fn parse_and_match(
+        &mut self,
+        line: &Line<'_>,
+        reject_other_members: bool,
+    ) -> Option<OtherMember> {
         let record = Record::parse(line.text, line.meta.header);
         if let Some(other) = self.other_member(line, &record)
             && reject_other_members

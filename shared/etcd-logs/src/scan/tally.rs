@@ -202,7 +202,11 @@ impl Tallies {
         }
     }
 
-    pub(super) fn hits(self, catalogue: &Catalogue, is_resolved: bool) -> impl Iterator<Item = Hit> {
+    pub(super) fn hits(
+        self,
+        catalogue: &Catalogue,
+        is_resolved: bool,
+    ) -> impl Iterator<Item = Hit> {
         self.0
             .into_iter()
             .filter_map(move |(signature, tally)| tally.into_hit(catalogue, signature, is_resolved))

@@ -83,7 +83,8 @@ impl Meta {
             (Some(own), Some(outer)) => {
                 let seconds_apart = own.as_second().abs_diff(outer.as_second());
                 // A zone offset is a multiple of 15 minutes below 15 hours. The times may be 5 s off.
-                let is_zone_offset = seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP <= 10;
+                let is_zone_offset =
+                    seconds_apart < 15 * 3600 && (seconds_apart + 5) % ZONE_STEP <= 10;
                 Some(if is_zone_offset { outer } else { own })
             }
             (own, outer) => own.or(outer),

@@ -86,7 +86,11 @@ fn an_oom_kill_is_recognized_whoever_reports_it() {
         "etcd[7]: fatal error: runtime: out of memory",
     ] {
         assert_eq!(cause(&diagnose_journal(line)), "oom", "{line}");
-        assert_eq!(cause(&diagnose_journal(&format!("{killed}\n{line}"))), "oom", "{line}");
+        assert_eq!(
+            cause(&diagnose_journal(&format!("{killed}\n{line}"))),
+            "oom",
+            "{line}"
+        );
     }
 }
 

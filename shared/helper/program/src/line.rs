@@ -113,7 +113,9 @@ impl Line {
                 // The Docker engine replaces invalid bytes in the same way.
                 self.push_bytes("\u{fffd}".as_bytes());
             }
-            value = value.get(valid.len() + invalid_length..).unwrap_or_default();
+            value = value
+                .get(valid.len() + invalid_length..)
+                .unwrap_or_default();
         }
         self.push_bytes(b"\"");
     }

@@ -82,7 +82,8 @@ fn a_rename_never_replaces_anything() {
         "{lines:?}"
     );
     fs::remove_dir(&to).unwrap();
-    let (code, lines) = fixture.run(&["rename", &from, &to, "--", "stat", &from, "--", "stat", &to]);
+    let (code, lines) =
+        fixture.run(&["rename", &from, &to, "--", "stat", &from, "--", "stat", &to]);
     assert_eq!(code, 0);
     assert!(matches!(&lines[1], Outcome::Stat(stat) if stat.kind == Kind::Absent));
     assert!(matches!(&lines[2], Outcome::Stat(stat) if stat.kind == Kind::Folder));
@@ -160,7 +161,10 @@ fn connect_bridges_a_connection_and_reports_a_refusal() {
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0));
     let outcomes = parse(&String::from_utf8(output.stderr).unwrap()).unwrap();
-    assert!(matches!(&outcomes[..], [Outcome::Connect { .. }]), "{outcomes:?}");
+    assert!(
+        matches!(&outcomes[..], [Outcome::Connect { .. }]),
+        "{outcomes:?}"
+    );
 
     let refused = Command::new(fixture.program)
         .args(["connect", "127.0.0.1", &port])
@@ -292,7 +296,9 @@ fn a_written_file_is_whole_and_reads_back() {
     assert_eq!(code, 0);
     assert_eq!(read_content(&lines, &target), Some(content));
     assert_eq!(
-        fixture.run(&["write", &target, "--from", &source, "--new"]).0,
+        fixture
+            .run(&["write", &target, "--from", &source, "--new"])
+            .0,
         1,
         "--new never replaces"
     );
@@ -510,7 +516,9 @@ fn remove_copied_requires_a_matching_copy() {
     let copied_db = format!("{copy}/snap/db");
     assert!(!removed(&in_use, &copied_db), "it was not set aside");
     assert_eq!(
-        fixture.run(&["rename", &format!("{data}/member"), &aside]).0,
+        fixture
+            .run(&["rename", &format!("{data}/member"), &aside])
+            .0,
         0
     );
     let db = format!("{aside}/snap/db");

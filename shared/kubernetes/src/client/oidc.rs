@@ -28,7 +28,8 @@ static RENEWAL_LOCK: Mutex<()> = Mutex::const_new(());
 /// Whether the provider is `oidc` and has no current ID token. The API server judges a malformed one.
 pub(crate) fn is_expired(provider: &AuthProviderConfig) -> bool {
     let now = Timestamp::now().as_duration().as_secs_f64();
-    let expired = |token: &String| expiry(token).is_some_and(|expires_at| expires_at < now + MARGIN_SECONDS);
+    let expired =
+        |token: &String| expiry(token).is_some_and(|expires_at| expires_at < now + MARGIN_SECONDS);
     provider.name == "oidc" && provider.config.get("id-token").is_none_or(expired)
 }
 
@@ -73,5 +74,6 @@ pub async fn renew(options: &KubeOptions) -> Result<AuthProviderConfig, String> 
             "the OIDC token has expired, and kubectl cannot be started to renew it: {error}"
         ));
     }
-    unexpired_provider().ok_or_else(|| "the OIDC token has expired, and kubectl could not renew it".to_owned())
+    unexpired_provider()
+        .ok_or_else(|| "the OIDC token has expired, and kubectl could not renew it".to_owned())
 }

@@ -348,7 +348,10 @@ fn k0s_gets_a_token_before_the_member_leaves() {
         "ssh ssh://root@10.0.0.2 sudo mv -T /var/lib/k0s/etcd /var/lib/k0s/etcd.before-20261122T080000Z",
         "ssh ssh://root@10.0.0.2 sudo k0s start",
     ];
-    assert_steps(&advice(discover_fixture("k0s-1.31"), Distribution::K0s), &steps);
+    assert_steps(
+        &advice(discover_fixture("k0s-1.31"), Distribution::K0s),
+        &steps,
+    );
 }
 
 #[test]
@@ -396,7 +399,10 @@ fn kops_empties_the_volume_of_the_member() {
         "`state`, `data` and `data-trashcan` off the volume of etcd-n2",
         "member remove a100000000000002",
     ];
-    assert_steps(&advice(discover_fixture("kops-1.29"), Distribution::Kops), &steps);
+    assert_steps(
+        &advice(discover_fixture("kops-1.29"), Distribution::Kops),
+        &steps,
+    );
 }
 
 #[test]
@@ -407,7 +413,10 @@ fn talos_resets_only_the_broken_machine() {
         "talosctl --nodes 10.0.0.3 etcd remove-member a100000000000002",
         "talosctl --nodes 10.0.0.2 reset",
     ];
-    assert_steps(&advice(discover_fixture("talos-1.34"), Distribution::Talos), &steps);
+    assert_steps(
+        &advice(discover_fixture("talos-1.34"), Distribution::Talos),
+        &steps,
+    );
 }
 
 #[test]

@@ -47,7 +47,8 @@ pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, no
 pub(super) fn mark_answered(namespace: &str, name: &str) {
     ENTRIES.with_borrow_mut(|entries| {
         let mut registered = entries.iter_mut();
-        if let Some(entry) = registered.find(|entry| entry.name == name && entry.namespace == namespace)
+        if let Some(entry) =
+            registered.find(|entry| entry.name == name && entry.namespace == namespace)
         {
             entry.answered = true;
         }
@@ -58,7 +59,8 @@ pub(super) fn mark_answered(namespace: &str, name: &str) {
 pub(super) fn set_kubelet_reachable(namespace: &str, name: &str, is_reachable: bool) {
     ENTRIES.with_borrow_mut(|entries| {
         let mut registered = entries.iter_mut();
-        if let Some(entry) = registered.find(|entry| entry.name == name && entry.namespace == namespace)
+        if let Some(entry) =
+            registered.find(|entry| entry.name == name && entry.namespace == namespace)
         {
             entry.is_kubelet_unreachable = !is_reachable;
         }

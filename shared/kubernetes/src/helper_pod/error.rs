@@ -212,8 +212,9 @@ mod tests {
              the namespace \"kube-system\"",
         );
         assert_eq!(rbac.refusal_id(), Some(RefusalId::NoRight));
-        let security =
-            classify("pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged");
+        let security = classify(
+            "pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged",
+        );
         assert_eq!(security.refusal_id(), Some(RefusalId::NotAdmitted));
         assert!(security.hint().unwrap().contains("enforce=privileged"));
         for policy in [
@@ -227,8 +228,14 @@ mod tests {
             500,
             "error dialing backend: dial tcp 10.0.0.1:10250: connection refused",
         );
-        let unreachable = HelperPodError::from_request(dial, "create", "pods/exec", "kube-system", "n1");
-        assert!(unreachable.hint().unwrap().contains("systemctl status kubelet"));
+        let unreachable =
+            HelperPodError::from_request(dial, "create", "pods/exec", "kube-system", "n1");
+        assert!(
+            unreachable
+                .hint()
+                .unwrap()
+                .contains("systemctl status kubelet")
+        );
         let other = HelperPodError::from_request(answered(500, "x"), "create", "pods", "a", "b");
         assert_eq!(other.refusal_id(), None);
     }

@@ -179,10 +179,16 @@ mod tests {
         let field = |pointer: &str| pod.pointer(pointer).cloned().unwrap_or_default();
         assert_eq!(field("/spec/hostPID"), Value::Null);
         assert_eq!(field("/spec/nodeName"), "n1");
-        assert_eq!(field("/spec/tolerations"), json!([{ "operator": "Exists" }]));
+        assert_eq!(
+            field("/spec/tolerations"),
+            json!([{ "operator": "Exists" }])
+        );
         assert_eq!(field("/spec/automountServiceAccountToken"), false);
         assert_eq!(field("/spec/containers/0/imagePullPolicy"), "Never");
-        assert_eq!(field("/spec/containers/0/command"), json!([PROGRAM, "wait"]));
+        assert_eq!(
+            field("/spec/containers/0/command"),
+            json!([PROGRAM, "wait"])
+        );
         assert_eq!(field("/spec/volumes/0/configMap/defaultMode"), 0o755);
         assert_eq!(
             field("/spec/volumes/2/hostPath"),

@@ -219,7 +219,11 @@ impl HelperPod {
 
     /// Checks permissions and admission before anything is created. A pod that admission would change
     /// to pull its image must never be created, unless the user named the image.
-    async fn dry_run(&self, spec: &HelperPodSpec, pod_manifest: &Value) -> Result<(), HelperPodError> {
+    async fn dry_run(
+        &self,
+        spec: &HelperPodSpec,
+        pod_manifest: &Value,
+    ) -> Result<(), HelperPodError> {
         let params = PostParams {
             dry_run: true,
             ..PostParams::default()

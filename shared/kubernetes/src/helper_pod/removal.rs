@@ -42,7 +42,8 @@ async fn remove_within(
     name: &str,
     node: &str,
 ) -> Result<(), HelperPodError> {
-    let deletion_error = |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
+    let deletion_error =
+        |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
     let began = Instant::now();
     let mut timed_out = false;
     while let Some(pod) = get(target, namespace, name).await? {

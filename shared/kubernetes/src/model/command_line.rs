@@ -73,7 +73,9 @@ pub(super) fn etcd_arguments(
     let start = (0..words.len()).rev().find(|&index| {
         !words[index].contains('=')
             && words[index].rsplit('/').next() == Some("etcd")
-            && words.get(index + 1).is_none_or(|next| next.starts_with('-'))
+            && words
+                .get(index + 1)
+                .is_none_or(|next| next.starts_with('-'))
     });
     words[start.unwrap_or(0)..]
         .iter()
@@ -124,7 +126,10 @@ mod tests {
     fn both_spellings_of_a_variable_are_replaced() {
         let variables = BTreeMap::from([("A".to_owned(), "1".to_owned())]);
         assert_eq!(expand_variables("x$(A)y${A}", &variables), "x1y1");
-        assert_eq!(expand_variables("$A $(B) ${B}$", &variables), "$A $(B) ${B}$");
+        assert_eq!(
+            expand_variables("$A $(B) ${B}$", &variables),
+            "$A $(B) ${B}$"
+        );
     }
 
     #[test]

@@ -159,7 +159,8 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
         state,
         state_text,
         exit_code: termination.map(|terminated| i64::from(terminated.exit_code)),
-        oom_killed: termination.is_some_and(|terminated| terminated.reason.as_deref() == Some("OOMKilled")),
+        oom_killed: termination
+            .is_some_and(|terminated| terminated.reason.as_deref() == Some("OOMKilled")),
         restart_count: etcd_status.and_then(|s| u64::try_from(s.restart_count).ok()),
         started_at: running.and_then(|r| time(r.started_at.as_ref())),
         finished_at: termination.and_then(|terminated| time(terminated.finished_at.as_ref())),

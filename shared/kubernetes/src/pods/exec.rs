@@ -103,7 +103,9 @@ async fn start(
         .max_stderr_buf_size(BUFFER_BYTES);
     pods.exec(container.pod, command.iter().copied(), &params)
         .await
-        .map_err(|error| KubeError::from_request(&target.server, &container.describe_exec(), &error))
+        .map_err(|error| {
+            KubeError::from_request(&target.server, &container.describe_exec(), &error)
+        })
 }
 
 /// Joins the process's stdin and stdout into one stream.
@@ -129,7 +131,10 @@ pub async fn exec_pipe(
     deadline: Duration,
 ) -> Result<DuplexStream, KubeError> {
     let started = start(target, container, command, true);
-    container.with_timeout(target, deadline, started).await.map(pipe)
+    container
+        .with_timeout(target, deadline, started)
+        .await
+        .map(pipe)
 }
 
 /// Starts the node helper with `command`, which must run it as an agent, and connects to it.
@@ -245,7 +250,8 @@ mod tests {
 
     #[test]
     fn a_command_that_never_ran_has_no_exit_code() {
-        let read = |value| exit_code_and_message(Some(&serde_json::from_value::<Status>(value).unwrap()));
+        let read =
+            |value| exit_code_and_message(Some(&serde_json::from_value::<Status>(value).unwrap()));
         assert_eq!(read(json!({"status": "Success"})), (Some(0), String::new()));
         let ended = json!({"status": "Failure", "reason": "NonZeroExitCode",
             "message": "command terminated with non-zero exit code",

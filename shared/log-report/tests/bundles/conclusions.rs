@@ -25,7 +25,8 @@ fn diagnose_with_appended_line(mut files: Files, members: &[usize], line: &str) 
 fn a_member_that_is_cut_off_does_not_mean_a_lost_quorum() {
     let mut files = HEALTHY.logs("@.log");
     files[0].1 = TWO_LOST.log(1).into();
-    let report = diagnose_with_appended_line(files, &[2, 3], &last_line("info", "compact tree index"));
+    let report =
+        diagnose_with_appended_line(files, &[2, 3], &last_line("info", "compact tree index"));
     assert_eq!(
         outcome(&report),
         (Verdict::Degraded, vec![NoLeader, Working, Working])
@@ -99,7 +100,8 @@ fn etcdctl_on_an_isolated_node_does_not_mean_a_lost_quorum() {
     let mut files = HEALTHY.logs("@.log");
     files[0].1 = TWO_LOST.log(1).into();
     files.push(file("status", TWO_LOST.output("endpoint-status.json")));
-    let report = diagnose_with_appended_line(files, &[2, 3], &last_line("info", "compact tree index"));
+    let report =
+        diagnose_with_appended_line(files, &[2, 3], &last_line("info", "compact tree index"));
     assert_unknown(&report, 4, "disagree about m2, m3");
 }
 

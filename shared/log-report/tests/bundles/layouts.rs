@@ -121,7 +121,10 @@ fn the_bundles_of_several_nodes_are_read_together() {
 #[test]
 fn the_crash_of_a_previous_container_is_history() {
     let mut files = HEALTHY.logs("podlogs/kube-system-etcd-@");
-    files.push(file("podlogs/kube-system-etcd-m1-previous", UNRELATED_CRASH));
+    files.push(file(
+        "podlogs/kube-system-etcd-m1-previous",
+        UNRELATED_CRASH,
+    ));
     HEALTHY.check(&as_directory(&files).unwrap());
 }
 

@@ -55,7 +55,8 @@ impl EtcdService {
         let first = words.first().map_or("", |word| file_name(word));
         let position = words.iter().position(|word| file_name(word) == "etcd");
         let position = position.filter(|index| *index == 0 || LAUNCHERS.contains(&first));
-        let Some((launcher, [binary, arguments @ ..])) = position.map(|index| words.split_at(index))
+        let Some((launcher, [binary, arguments @ ..])) =
+            position.map(|index| words.split_at(index))
         else {
             let program = unit.programs("ExecStart").next().unwrap_or_default();
             return Err(UnitError::new(

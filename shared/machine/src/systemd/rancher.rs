@@ -116,8 +116,8 @@ impl RancherServer {
                 .iter()
                 .any(|end| name.to_lowercase().ends_with(end))
         });
-        for path in
-            std::iter::once(main_file.clone()).chain(names.iter().map(|name| format!("{main_file}.d/{name}")))
+        for path in std::iter::once(main_file.clone())
+            .chain(names.iter().map(|name| format!("{main_file}.d/{name}")))
         {
             let text = default_if_missing(&path, machine.read_text(&path).await)?;
             for (key, value) in parse_settings(&path, &text)? {
@@ -294,7 +294,9 @@ fn parse_settings(path: &str, text: &str) -> Result<Map<String, Value>, UnitErro
         Ok(Value::Object(entries)) => return Ok(entries),
         Ok(Value::Null) => return Ok(Map::new()),
         Ok(_) => None,
-        Err(error) => error.location().map(|location| format!(" (line {})", location.line())),
+        Err(error) => error
+            .location()
+            .map(|location| format!(" (line {})", location.line())),
     };
     let problem = format!("is not a valid YAML mapping{}", line.unwrap_or_default());
     Err(UnitError::new(path, problem))

@@ -124,7 +124,9 @@ pub(super) fn variable<'a>(environment: &'a [String], name: &str) -> Option<&'a 
 
 /// Substitutes `${NAME}` inside a word, and `$NAME` if it is a word of its own.
 pub(super) fn expand(words: &[String], environment: &[String]) -> Option<Vec<String>> {
-    let value = |name: &str| is_variable_name(name).then(|| variable(environment, name).unwrap_or_default());
+    let value = |name: &str| {
+        is_variable_name(name).then(|| variable(environment, name).unwrap_or_default())
+    };
     let mut expanded = Vec::new();
     for word in words {
         if let Some(name) = word

@@ -162,10 +162,7 @@ pub async fn remove_copied(
 }
 
 /// This member's copies in `--aside-dir`, including unfinished ones.
-pub async fn copies(
-    runner: &dyn HelperRunner,
-    paths: &Places,
-) -> Result<Vec<Leftover>, NodeError> {
+pub async fn copies(runner: &dyn HelperRunner, paths: &Places) -> Result<Vec<Leftover>, NodeError> {
     let Some(aside) = &paths.aside else {
         return Ok(Vec::new());
     };
@@ -377,10 +374,7 @@ mod tests {
         entries.extend((0..200).map(|number| entry(&format!("{number}.snap"), 1000)));
         let (mut copy_tasks, mut verify_tasks) = (Vec::new(), Vec::new());
         plan_copy("/d/a", "/c/a", &entries, &mut copy_tasks, &mut verify_tasks);
-        let parts: Vec<String> = verify_tasks[..3]
-            .iter()
-            .map(|t| t.args.join(" "))
-            .collect();
+        let parts: Vec<String> = verify_tasks[..3].iter().map(|t| t.args.join(" ")).collect();
         assert_eq!(
             parts[1],
             format!("same /d/a/db /c/a/db {PART_BYTES} {PART_BYTES}")

@@ -226,14 +226,21 @@ impl Fixture {
     fn assert_moved(&self, context: &str) {
         for (name, bytes) in &self.files {
             assert_eq!(self.original(name), None, "{context}: {name}");
-            assert!(fs::read(self.copy(name)).unwrap() == *bytes, "{context}: {name}");
+            assert!(
+                fs::read(self.copy(name)).unwrap() == *bytes,
+                "{context}: {name}"
+            );
             let metadata = fs::metadata(self.copy(name)).unwrap();
             assert_eq!(metadata.mode() & 0o7777, 0o640, "{context}: {name}");
             assert_eq!(metadata.mtime(), 1_000_000_007, "{context}: {name}");
         }
         let left = fs::read_dir(self.path("data")).unwrap().count();
         assert_eq!(left, 0, "{context}");
-        assert_eq!(fs::read_dir(self.path("there")).unwrap().count(), 1, "{context}");
+        assert_eq!(
+            fs::read_dir(self.path("there")).unwrap().count(),
+            1,
+            "{context}"
+        );
     }
 }
 
@@ -295,9 +302,15 @@ async fn a_move_killed_at_any_request_loses_nothing_and_resumes() {
         for kill_point in [KillPoint::Before(number), KillPoint::After(number)] {
             let context = format!("{kill_point:?}");
             let fixture = Fixture::new();
-            was_killed = fixture.move_data(&fixture.runner(kill_point)).await.is_err();
+            was_killed = fixture
+                .move_data(&fixture.runner(kill_point))
+                .await
+                .is_err();
             fixture.assert_nothing_is_lost(&context);
-            fixture.move_data(&fixture.runner(KillPoint::Never)).await.unwrap();
+            fixture
+                .move_data(&fixture.runner(KillPoint::Never))
+                .await
+                .unwrap();
             fixture.assert_moved(&context);
         }
         if !was_killed {

@@ -53,7 +53,12 @@ impl AsideDir {
     }
 
     /// Why `copy_size` bytes from `device` cannot be copied to the directory.
-    fn find_problem(&self, directory_lines: &[Outcome], device: Option<u64>, copy_size: u64) -> Option<Problem> {
+    fn find_problem(
+        &self,
+        directory_lines: &[Outcome],
+        device: Option<u64>,
+        copy_size: u64,
+    ) -> Option<Problem> {
         if self.is_inside_data() {
             return Some((
                 "is in the data directory itself".to_owned(),
@@ -219,7 +224,11 @@ mod tests {
         r#"{"did":"entry","path":"/d/member.old","kind":"symlink","device":1}"#,
     );
 
-    fn run_check(more: &str, directory_lines: &str, folder: &str) -> (AsideView, Vec<(RefusalId, String)>) {
+    fn run_check(
+        more: &str,
+        directory_lines: &str,
+        folder: &str,
+    ) -> (AsideView, Vec<(RefusalId, String)>) {
         let aside = AsideDir {
             path: "/there".to_owned(),
             on_node: folder.to_owned(),
@@ -268,7 +277,11 @@ mod tests {
             assert!(sentence.contains(reason), "{sentence}");
         };
         let good = directory_lines(2, 90_000_000);
-        refused(&directory_lines(1, 90_000_000), "/mnt/b", "same file system");
+        refused(
+            &directory_lines(1, 90_000_000),
+            "/mnt/b",
+            "same file system",
+        );
         refused(&directory_lines(2, 70_000_000), "/mnt/b", "has 70 MB free");
         refused(&good, "/var/lib/etcd", "in the data directory");
         refused(&good, "/var/lib/etcd/b", "in the data directory");

@@ -77,7 +77,10 @@ pub async fn inspect(
     if inspection.view.total_bytes == 0
         && let Some((parent_dir, _)) = data_dir.rsplit_once('/')
     {
-        for line in runner.run(&["space", &format!("{parent_dir}/")], None).await? {
+        for line in runner
+            .run(&["space", &format!("{parent_dir}/")], None)
+            .await?
+        {
             if let Outcome::Space {
                 free_bytes,
                 total_bytes,
@@ -165,7 +168,9 @@ fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspe
                 let is_mount = stat.kind == Kind::Folder
                     && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
                 if is_mount && hides_data(&stat.path, paths) {
-                    inspection.obstacles.push(split_data_obstacle(place, &stat.path));
+                    inspection
+                        .obstacles
+                        .push(split_data_obstacle(place, &stat.path));
                 }
                 let name = stat.path.rsplit('/').next().unwrap_or_default();
                 let parent = stat
@@ -227,7 +232,10 @@ fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspe
                 ..
             } if data_dir.is_some()
                 && command != "head"
-                && !paths.certificates.iter().any(|(_, certificate)| certificate == path) =>
+                && !paths
+                    .certificates
+                    .iter()
+                    .any(|(_, certificate)| certificate == path) =>
             {
                 // An unreadable log or certificate does not prevent setting the data aside.
                 inspection
@@ -236,9 +244,9 @@ fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspe
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
             Outcome::Probe { path, full: true } if paths.aside.is_none() => {
-                inspection
-                    .obstacles
-                    .push(failed_command_obstacle(place, "probe", path, "write", ENOSPC));
+                inspection.obstacles.push(failed_command_obstacle(
+                    place, "probe", path, "write", ENOSPC,
+                ));
             }
             _ => {}
         }
@@ -287,7 +295,13 @@ pub fn mount_point(place: &str, path: &str) -> Obstacle {
     }
 }
 
-fn failed_command_obstacle(place: &str, command: &str, path: &str, tried: &str, errno: i32) -> Obstacle {
+fn failed_command_obstacle(
+    place: &str,
+    command: &str,
+    path: &str,
+    tried: &str,
+    errno: i32,
+) -> Obstacle {
     let why = node_helper::linux_error(errno);
     let (refusal, sentence) = if command == "probe" {
         (
@@ -322,9 +336,9 @@ fn stat_obstacle(
 ) -> Option<Obstacle> {
     let is_data_dir = stat.path == paths.data_dir;
     // Before Linux 5.8, a mount point can only be recognized by its device.
-    let is_mount = stat
-        .mount_point
-        .unwrap_or_else(|| !is_data_dir && parent_device.is_some_and(|device| device != stat.device));
+    let is_mount = stat.mount_point.unwrap_or_else(|| {
+        !is_data_dir && parent_device.is_some_and(|device| device != stat.device)
+    });
     match stat.kind {
         Kind::Symlink => Some(Obstacle {
             refusal: RefusalId::DataSymlink,

@@ -45,7 +45,10 @@ mod tests {
         let version_of = |image: &str| tagged_version(image).map(|version| version.to_string());
         let wanted = Some("3.5.21".to_owned());
         assert_eq!(version_of("registry.k8s.io/etcd:3.5.21-0"), wanted);
-        assert_eq!(version_of("quay.io:443/coreos/etcd:v3.5.21@sha256:00"), wanted);
+        assert_eq!(
+            version_of("quay.io:443/coreos/etcd:v3.5.21@sha256:00"),
+            wanted
+        );
         assert_eq!(version_of("etcd"), None);
         assert_eq!(version_of("rancher/mirrored-coreos-etcd:v3.5.21"), None);
     }

@@ -75,7 +75,10 @@ pub async fn find(
                 }
             } else if names::is_kept(listed_name, name) {
                 found.set_aside_names.push(listed_name.to_owned());
-                if newest_name.as_deref().is_none_or(|newest| newest < listed_name) {
+                if newest_name
+                    .as_deref()
+                    .is_none_or(|newest| newest < listed_name)
+                {
                     newest_name = Some(listed_name.to_owned());
                 }
             } else if listed["Labels"][helper_names::LABEL].is_null() {

@@ -141,7 +141,10 @@ mod tests {
             json!(["ETCD_INITIAL_CLUSTER_STATE=existing", "A=b"])
         );
         assert_eq!(created["Image"], "i");
-        assert_eq!(created["HostConfig"]["Binds"], json!(["/var/lib/etcd:/d:z"]));
+        assert_eq!(
+            created["HostConfig"]["Binds"],
+            json!(["/var/lib/etcd:/d:z"])
+        );
         assert_eq!(
             created.get("Hostname"),
             None,
@@ -246,7 +249,11 @@ mod tests {
                 "outer": { "GwPriority": 7 }
             })
         );
-        assert_eq!(created.body(true).get("Hostname"), None, "made up from the id");
+        assert_eq!(
+            created.body(true).get("Hostname"),
+            None,
+            "made up from the id"
+        );
         // Engines before API 1.44 take one network: that of the network mode.
         let first = created.body(false)["NetworkingConfig"]["EndpointsConfig"].clone();
         assert_eq!(first.as_object().map(serde_json::Map::len), Some(1));

@@ -160,7 +160,9 @@ impl DockerNode {
                 .into_iter()
                 .find(|path| all_mounts.iter().any(|mount| mount.is_inside(path)));
             if let Some(path) = inside {
-                inspection.obstacles.push(data::mount_inside(&self.name(), &path));
+                inspection
+                    .obstacles
+                    .push(data::mount_inside(&self.name(), &path));
             }
             // Before Linux 5.8, only Docker reports mount points.
             let mut renamed = paths.to_set_aside().into_iter();
@@ -168,10 +170,13 @@ impl DockerNode {
                 let mut obstacles = inspection.obstacles.iter();
                 obstacles.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint)
             };
-            if let Some(path) = renamed.find(|path| all_mounts.iter().any(|mount| mount.is_at(path)))
+            if let Some(path) =
+                renamed.find(|path| all_mounts.iter().any(|mount| mount.is_at(path)))
                 && !is_reported(&inspection)
             {
-                inspection.obstacles.push(data::mount_point(&self.name(), &path));
+                inspection
+                    .obstacles
+                    .push(data::mount_point(&self.name(), &path));
             }
         }
         inspection.view.paths_on_node = paths
@@ -228,7 +233,11 @@ impl DockerNode {
     /// The fatal line before the latest restart, if there is one.
     async fn fatal_line(&self, inspect: &Value, ended: Option<Timestamp>) -> Option<String> {
         let id = inspect["Id"].as_str()?;
-        let lines = self.engine.logs_tail(id, RESTART_LOG_LINES, None).await.ok()?;
+        let lines = self
+            .engine
+            .logs_tail(id, RESTART_LOG_LINES, None)
+            .await
+            .ok()?;
         let earlier = lines.iter().filter(|line| line.time <= ended);
         fatal_line(earlier.map(|line| line.text.as_str()))
     }

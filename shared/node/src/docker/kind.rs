@@ -42,7 +42,9 @@ impl NodeKind for Docker {
     fn missing(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
         let (name, engine_notes) = (request.named, &request.observation.access.without_process);
         let reports_no_container = |note: &String| note.contains("has no etcd container");
-        let note = engine_notes.iter().find(|note| reports_no_container(note))?;
+        let note = engine_notes
+            .iter()
+            .find(|note| reports_no_container(note))?;
         if request.process.is_some() || !engine_notes.iter().all(reports_no_container) {
             return None;
         }

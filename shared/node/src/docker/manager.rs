@@ -361,7 +361,8 @@ impl DockerNode {
                 // container"), so it is repeated after the stop.
                 let updated = self.engine.set_restart_policy(id, "no", 0).await;
                 // This is how podman 4 responds to an unknown API path.
-                if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated {
+                if let Err(EngineError::NotFound { .. } | EngineError::NotAnEngine { .. }) = updated
+                {
                     return Err(self.unexpected(
                         "this engine cannot change a restart policy, so a stopped container could come back (podman 5 can)",
                     ));
@@ -381,7 +382,10 @@ impl DockerNode {
     }
 
     pub(super) async fn unlock_database(&self, containers: &Containers) -> Result<(), NodeError> {
-        for id in [&containers.holder, &containers.exited_holder].into_iter().flatten() {
+        for id in [&containers.holder, &containers.exited_holder]
+            .into_iter()
+            .flatten()
+        {
             cleanup::remove_and_wait(&self.engine, id).await?;
         }
         Ok(())

@@ -183,8 +183,14 @@ mod tests {
         let all = mounts(&inspect);
         let mount_of = |path: &str| covering(&all, path).map(|m| m.source.as_str());
         assert_eq!(mount_of("/var/lib/rancher/etcd/"), Some("/var/lib/etcd"));
-        assert_eq!(mount_of("/var/lib/rancher/etcd/member"), Some("/var/lib/etcd"));
-        assert_eq!(mount_of("/var/lib/rancher/etcd/member/wal/0.wal"), Some("/wal"));
+        assert_eq!(
+            mount_of("/var/lib/rancher/etcd/member"),
+            Some("/var/lib/etcd")
+        );
+        assert_eq!(
+            mount_of("/var/lib/rancher/etcd/member/wal/0.wal"),
+            Some("/wal")
+        );
         assert_eq!(mount_of("/var/lib/rancher/etcd-other"), None);
         assert_eq!(
             all[0].on_node("/var/lib/rancher/etcd/member"),
@@ -212,7 +218,10 @@ mod tests {
             mount_of("/a/member").on_node("/a/member"),
             "/x/_data/n1/etcd/member"
         );
-        assert_eq!(mount_of("/a").request()["VolumeOptions"]["Subpath"], "n1/etcd");
+        assert_eq!(
+            mount_of("/a").request()["VolumeOptions"]["Subpath"],
+            "n1/etcd"
+        );
     }
 
     #[test]

@@ -16,30 +16,31 @@ use crate::{MemberDefinition, MemberManager as _, NewStart, NodeError};
 impl DockerNode {
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let template = self.template().await?;
-        let change =
-            match &template.file {
-                Some(file) => {
-                    let edit = file.as_ref().ok().and_then(|file| {
-                        Some(FileEdit {
-                            path: file.on_node.clone()?,
-                            before: Some(file.text.clone()),
-                            after: edit_config(&file.text, bytes)?,
-                        })
-                    });
-                    QuotaChange::File(edit.ok_or_else(|| {
+        let change = match &template.file {
+            Some(file) => {
+                let edit = file.as_ref().ok().and_then(|file| {
+                    Some(FileEdit {
+                        path: file.on_node.clone()?,
+                        before: Some(file.text.clone()),
+                        after: edit_config(&file.text, bytes)?,
+                    })
+                });
+                QuotaChange::File(
+                    edit.ok_or_else(|| {
                         unsupported(&self.name(), "its config file cannot be edited")
-                    })?)
-                }
-                None => QuotaChange::Container {
-                    old: Box::new(MemberDefinition {
-                        // That script would join a cluster.
-                        rescue_after: String::new(),
-                        ..self.definition(&NewStart::default()).await?
-                    }),
-                    kept: names::set_aside_name(&self.container, &base::stamp::stamp(Timestamp::now())),
-                    bytes,
-                },
-            };
+                    })?,
+                )
+            }
+            None => QuotaChange::Container {
+                old: Box::new(MemberDefinition {
+                    // That script would join a cluster.
+                    rescue_after: String::new(),
+                    ..self.definition(&NewStart::default()).await?
+                }),
+                kept: names::set_aside_name(&self.container, &base::stamp::stamp(Timestamp::now())),
+                bytes,
+            },
+        };
         let limit = template.inspect["HostConfig"]["Memory"].as_u64();
         Ok(QuotaPlan {
             change,
@@ -57,7 +58,11 @@ impl DockerNode {
             QuotaChange::File(edit) => {
                 return self.restart_with_file(&template, edit, direction).await;
             }
-            QuotaChange::Container { old, kept: backup_name, bytes } => (old, backup_name, *bytes),
+            QuotaChange::Container {
+                old,
+                kept: backup_name,
+                bytes,
+            } => (old, backup_name, *bytes),
         };
         let new_id = template
             .current_id()

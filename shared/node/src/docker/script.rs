@@ -76,7 +76,9 @@ impl ManualCommands<'_> {
             ],
             NodeStep::SetAside { view, stamp } => {
                 let commands = set_aside_by_hand(&view.data, stamp).into_iter();
-                commands.map(|command| self.wrap_for_node(&command)).collect()
+                commands
+                    .map(|command| self.wrap_for_node(&command))
+                    .collect()
             }
             NodeStep::Recreate { new, stamp } => {
                 let mut commands = match self.settings_file {
@@ -88,7 +90,8 @@ impl ManualCommands<'_> {
                 }
                 // The stop disabled restarts, and the new container inherits that.
                 let restart = self.restart;
-                let restart = restart.map(|policy| format!("{docker} update --restart={policy} {name}"));
+                let restart =
+                    restart.map(|policy| format!("{docker} update --restart={policy} {name}"));
                 commands.extend(restart);
                 commands
             }

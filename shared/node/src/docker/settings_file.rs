@@ -99,7 +99,12 @@ pub(super) fn obstacle(
     };
     let move_settings_remedy = "move `initial-cluster` and `initial-cluster-state` into a file on a mount of the node, or all settings into flags, first";
     let file = match file {
-        Err(why) => return Some(obstacle_with(format!("that cannot be read: {why}"), move_settings_remedy)),
+        Err(why) => {
+            return Some(obstacle_with(
+                format!("that cannot be read: {why}"),
+                move_settings_remedy,
+            ));
+        }
         Ok(file) => file,
     };
     if file.mount.is_none() {

@@ -28,7 +28,9 @@ impl DockerNode {
             let backup = aside(path, stamp);
             let lines = check(runner.place(), runner.run(&["stat", &backup], None).await?)?;
             if matches!(lines.first(), Some(Outcome::Stat(stat)) if stat.kind == Kind::File) {
-                let lines = runner.run(&["write", path, "--from", &backup], None).await?;
+                let lines = runner
+                    .run(&["write", path, "--from", &backup], None)
+                    .await?;
                 check(runner.place(), lines)?;
             }
             return Ok(());

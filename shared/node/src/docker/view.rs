@@ -103,7 +103,8 @@ fn may_be_run_by_service(inspect: &Value, now: Timestamp) -> bool {
     let finished_at = finished_at.and_then(|time| time.parse::<Timestamp>().ok());
     let is_alive = is_true("/State/Running") || is_true("/State/Restarting");
     (is_true("/Config/AttachStdout") || is_true("/Config/AttachStderr"))
-        && (is_alive || finished_at.is_some_and(|time| now.duration_since(time).abs() < RECREATE_WINDOW))
+        && (is_alive
+            || finished_at.is_some_and(|time| now.duration_since(time).abs() < RECREATE_WINDOW))
 }
 
 /// The etcd binary in this container.

@@ -115,7 +115,9 @@ pub(super) fn join_files(
             // With a configuration file, etcd ignores all other flags.
             command_line.command = vec![format!("--config-file={copy}")];
         } else {
-            command_line.environment.push(format!("ETCD_CONFIG_FILE={copy}"));
+            command_line
+                .environment
+                .push(format!("ETCD_CONFIG_FILE={copy}"));
         }
         files.push(NewFile {
             path: copy,

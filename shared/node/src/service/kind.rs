@@ -22,8 +22,8 @@ impl NodeKind for SystemdService {
     }
 
     async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
-        let manager =
-            build_manager(request).ok_or_else(|| ShownError::failed("the member has no systemd unit"))?;
+        let manager = build_manager(request)
+            .ok_or_else(|| ShownError::failed("the member has no systemd unit"))?;
         Ok(Box::new(manager))
     }
 }
@@ -54,7 +54,10 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         healthy_peers: healthy_peers.collect(),
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
-        version: rancher.and(observed).and_then(|observed| observed.version()).into(),
+        version: rancher
+            .and(observed)
+            .and_then(|observed| observed.version())
+            .into(),
         planned: Default::default(),
     })
 }

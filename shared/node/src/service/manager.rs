@@ -57,7 +57,8 @@ impl MemberManager for ServiceManager {
         };
         let files = self.join_files(&service, settings).await?;
         let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::commands).collect();
-        join_commands.extend(self.move_manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
+        join_commands
+            .extend(self.move_manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
         Ok(MemberDefinition {
             name: name.clone(),
             definition: json!({ "unit": text, "guarded": service.is_guarded() }),
@@ -100,7 +101,10 @@ impl MemberManager for ServiceManager {
                 .await?;
         }
         let runner = Rc::new(self.control.runner.clone());
-        Ok(Some(MemberData { runner, places: paths }))
+        Ok(Some(MemberData {
+            runner,
+            places: paths,
+        }))
     }
 
     /// Removes the run's files but not a remaining guard drop-in. A rollback has then left the unit
@@ -298,9 +302,8 @@ impl ServiceManager {
     ) -> Result<Vec<NewFile>, NodeError> {
         let name = &self.control.name;
         let files = match &service.program {
-            Program::Etcd(etcd) => {
-                drop_ins::join_files(name, etcd, settings).map_err(|error| self.not_understood(&error))
-            }
+            Program::Etcd(etcd) => drop_ins::join_files(name, etcd, settings)
+                .map_err(|error| self.not_understood(&error)),
             Program::Rancher(server) => {
                 let config = self.join_config(server).await;
                 config.map(|file| {

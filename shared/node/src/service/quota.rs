@@ -63,7 +63,10 @@ impl ServiceManager {
                 .await
                 .unwrap_or_default();
             let is_drop_in = |name: &&String| name.ends_with(".conf") && !name.starts_with('.');
-            let mut others = names.iter().filter(is_drop_in).filter(|name| *name != DROP_IN);
+            let mut others = names
+                .iter()
+                .filter(is_drop_in)
+                .filter(|name| *name != DROP_IN);
             if let Some(name) = others.find(|name| !service.unit.has_drop_in(name)) {
                 return Err(self.unchecked_settings_error(&format!(
                     "systemd has not loaded \"{directory}/{name}\""

@@ -90,7 +90,10 @@ impl ServiceManager {
         }
         Ok(
             (!text.is_empty()).then(|| match needs_permanent_config(server) {
-                true => NewFile::new(permanent_path(server), &format!("# {RESET_WARNING}\n{text}")),
+                true => NewFile::new(
+                    permanent_path(server),
+                    &format!("# {RESET_WARNING}\n{text}"),
+                ),
                 false => NewFile::new(temporary, &text),
             }),
         )

@@ -55,8 +55,10 @@ impl ControlPlane<'_> {
     pub(crate) async fn end_back_off(&self) {
         let pod = format!("{API_SERVER}-{}", self.node);
         for socket in cri::SOCKETS {
-            let is_running = cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;
-            if is_running == Some(false) && self.servers.kubelet_depends_on_member(self.node).await {
+            let is_running =
+                cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;
+            if is_running == Some(false) && self.servers.kubelet_depends_on_member(self.node).await
+            {
                 return self.restart_kubelet().await;
             }
         }

@@ -152,7 +152,9 @@ impl StaticPodNode {
 fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String) {
     let has_active_manifest = !manifests.of_kubelet.is_empty();
     match pod.map(|pod| &pod.process) {
-        Some(process) if has_active_manifest => (runtime(process, Timestamp::now()), runtime_text(process)),
+        Some(process) if has_active_manifest => {
+            (runtime(process, Timestamp::now()), runtime_text(process))
+        }
         // The pod exits within seconds, unless the kubelet is stuck.
         Some(process) if process.state == ProcessState::Running => (
             RuntimeState::Running,

@@ -108,7 +108,12 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
         machine: Arc::clone(&machine),
     });
     let observer = Box::new(MachinePod { machine, member });
-    Some(StaticPodNode::new(&name, runner, observer, request.aside_dir))
+    Some(StaticPodNode::new(
+        &name,
+        runner,
+        observer,
+        request.aside_dir,
+    ))
 }
 
 /// Finds the target's Node by its pod, its peer address or its name. The pod and the member entry may
@@ -165,7 +170,8 @@ async fn wait_for_ready_node(
         }
         if ready_status == "Unknown" || !retry.again() {
             let why = ready.and_then(|condition| condition.message.clone());
-            let refusal = not_ready_refusal(&node.name, &why.unwrap_or_default(), request.removal());
+            let refusal =
+                not_ready_refusal(&node.name, &why.unwrap_or_default(), request.removal());
             return Err(NodeError::Refused(Box::new(refusal)).shown());
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

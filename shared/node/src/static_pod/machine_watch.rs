@@ -207,7 +207,10 @@ mod tests {
             strip_log_wrapper("{\"log\":\"a b\\n\",\"stream\":\"stderr\",\"time\":\"t\"}"),
             "a b"
         );
-        assert_eq!(strip_log_wrapper("2026-11-22T09:05:49Z stderr F a b"), "a b");
+        assert_eq!(
+            strip_log_wrapper("2026-11-22T09:05:49Z stderr F a b"),
+            "a b"
+        );
         assert_eq!(strip_log_wrapper("as it is"), "as it is");
     }
 }

@@ -90,7 +90,10 @@ impl MemberManager for StaticPodNode {
         }
         self.invalidate();
         let runner = Rc::clone(&self.runner);
-        Ok(Some(MemberData { runner, places: paths }))
+        Ok(Some(MemberData {
+            runner,
+            places: paths,
+        }))
     }
 
     async fn release(&self) -> Result<(), NodeError> {

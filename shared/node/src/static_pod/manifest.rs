@@ -101,10 +101,13 @@ impl Manifest {
             .map(|path| self.host_path(path))
             .transpose()?;
         // A certificate that is not on a hostPath volume cannot be checked, which is not an obstacle.
-        let certificates = in_container.certificates.iter().filter_map(|(setting, path)| {
-            let node_path = self.host_path(path).ok()?;
-            Some((setting.clone(), node_path))
-        });
+        let certificates = in_container
+            .certificates
+            .iter()
+            .filter_map(|(setting, path)| {
+                let node_path = self.host_path(path).ok()?;
+                Some((setting.clone(), node_path))
+            });
         let tls_files = in_container.tls_files.iter();
         let paths = Places {
             is_nested: false,
@@ -124,7 +127,10 @@ impl Manifest {
         folders.extend(files.filter_map(|path| Some(path.rsplit_once('/')?.0.to_owned())));
         folders.sort();
         folders.dedup();
-        Ok(HostPaths { places: paths, folders })
+        Ok(HostPaths {
+            places: paths,
+            folders,
+        })
     }
 
     /// Converts a path in the container to the path on the node.

@@ -41,9 +41,7 @@ impl Manifests {
     /// The manifest that is running, or that the next start would use.
     pub fn current(&self) -> Option<&Manifest> {
         let active = self.of_kubelet.first().map(|(_, manifest)| manifest);
-        active
-            .or(self.staged.as_ref())
-            .or(self.stopped.as_ref())
+        active.or(self.staged.as_ref()).or(self.stopped.as_ref())
     }
 
     /// The manifest that a new one is based on. An old one is preferred to the staged one.
@@ -87,7 +85,8 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
             }
             Outcome::Entry(stat)
                 if stat.kind == Kind::Symlink
-                    && name_in_manifest_dir(&stat.path).is_some_and(|name| name.starts_with("etcd")) =>
+                    && name_in_manifest_dir(&stat.path)
+                        .is_some_and(|name| name.starts_with("etcd")) =>
             {
                 manifests
                     .obstacles
@@ -190,7 +189,11 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
         .sort_by_key(|(name, _)| (name != names::FILE, name.clone()));
     // Prefer the manifest that the tool moved out, because the remaining one may be a separate etcd for
     // events.
-    let moved_out = manifests.stopped.as_ref().or(manifests.staged.as_ref()).cloned();
+    let moved_out = manifests
+        .stopped
+        .as_ref()
+        .or(manifests.staged.as_ref())
+        .cloned();
     let first = manifests.of_kubelet.first().map(|(_, first)| first.clone());
     if let Some(first) = moved_out.or(first) {
         let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);

@@ -86,7 +86,10 @@ impl StaticPodNode {
     }
 
     /// Makes the directories accessible to the helper, including `--aside-dir`.
-    pub(super) async fn mount_paths(&self, mut host_paths: HostPaths) -> Result<HostPaths, NodeError> {
+    pub(super) async fn mount_paths(
+        &self,
+        mut host_paths: HostPaths,
+    ) -> Result<HostPaths, NodeError> {
         let real_path = self.runner.real_path(&host_paths.places.data_dir).await?;
         host_paths.places.move_data_dir(real_path);
         if let Some(folder) = &self.aside_dir {

@@ -58,8 +58,9 @@ impl ApiServers {
     async fn kubelet_server_if_dependent(&self, node: &NodeObservation) -> Option<&str> {
         let server = self.of_kubelet.as_deref()?;
         let resolved = resolve_host(server, &self.hosts).await;
-        (self.own.depends_only_on(node) && leads_only_to_node(server, &resolved, node, self.own.port, true))
-            .then_some(server)
+        (self.own.depends_only_on(node)
+            && leads_only_to_node(server, &resolved, node, self.own.port, true))
+        .then_some(server)
     }
 }
 
@@ -180,7 +181,12 @@ fn leads_only_to_node(
 
 /// Whether the host is this node, by its name or by all its addresses. A loopback address counts only if
 /// it is used on the node, because elsewhere it may be a tunnel to any server.
-fn is_node(host: &str, resolved: &[IpAddr], node: &NodeObservation, is_client_on_node: bool) -> bool {
+fn is_node(
+    host: &str,
+    resolved: &[IpAddr],
+    node: &NodeObservation,
+    is_client_on_node: bool,
+) -> bool {
     let is_address = |address: &IpAddr| {
         let mut own = node.addresses.iter().filter_map(|own| own.parse().ok());
         (is_client_on_node && address.is_loopback()) || own.any(|own: IpAddr| own == *address)
@@ -355,7 +361,9 @@ mod tests {
             obstacle(server, &nodes[1], &nodes, node_servers).await
         };
         let defaults = ApiServers::default();
-        let own = obstacle_for("https://10.0.0.2:6443", &defaults).await.unwrap();
+        let own = obstacle_for("https://10.0.0.2:6443", &defaults)
+            .await
+            .unwrap();
         assert_eq!(own.refusal, RefusalId::OwnApiServer);
         let others = "https://10.0.0.1:6443 (cp1), https://10.0.0.3:6443 (cp3)";
         assert!(own.remedy.contains(others), "{}", own.remedy);

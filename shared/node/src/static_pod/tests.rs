@@ -264,15 +264,26 @@ async fn a_replacement_killed_between_any_two_changes_can_be_resumed() {
         kills += 1;
         replace(&node(&disk, usize::MAX)).await.unwrap();
         let manifests = node(&disk, usize::MAX).manifests().await.unwrap();
-        assert!(manifests.obstacles.is_empty(), "{allowed_changes}: {:?}", manifests.obstacles);
+        assert!(
+            manifests.obstacles.is_empty(),
+            "{allowed_changes}: {:?}",
+            manifests.obstacles
+        );
         let (_, current) = manifests.of_kubelet.first().unwrap();
-        assert!(is_new(&current.config().flags, &join_settings()), "{allowed_changes}");
+        assert!(
+            is_new(&current.config().flags, &join_settings()),
+            "{allowed_changes}"
+        );
         assert!(!manifests.is_database_locked, "{allowed_changes}");
         // Only the new manifest and the backup of the old one remain.
         let backup = names::kept(STAMP);
         let wanted = [&backup, &manifest_path(), HELPER_INPUT, DATABASE].map(str::to_owned);
         assert_eq!(disk.names(), wanted, "{allowed_changes}");
-        assert_eq!(disk.files.borrow()[&backup], OLD_MANIFEST, "{allowed_changes}");
+        assert_eq!(
+            disk.files.borrow()[&backup],
+            OLD_MANIFEST,
+            "{allowed_changes}"
+        );
     }
     assert!(kills >= 6, "{kills}");
 }

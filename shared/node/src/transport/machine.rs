@@ -39,7 +39,10 @@ impl MachineRunner {
         }
     }
 
-    async fn with_deadline<T>(&self, call: impl Future<Output = io::Result<T>>) -> Result<T, NodeError> {
+    async fn with_deadline<T>(
+        &self,
+        call: impl Future<Output = io::Result<T>>,
+    ) -> Result<T, NodeError> {
         let result = tokio::time::timeout(DEADLINE, call).await;
         self.machine
             .check_connection()
@@ -58,7 +61,9 @@ impl MachineRunner {
     ) -> Result<String, NodeError> {
         for candidate in candidates(program, path) {
             let args = ["exec", &candidate, "--version"];
-            let output = self.with_deadline(self.machine.run_helper(&args, &[])).await?;
+            let output = self
+                .with_deadline(self.machine.run_helper(&args, &[]))
+                .await?;
             if output.code == Some(0) {
                 return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
             }

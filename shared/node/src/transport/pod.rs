@@ -108,7 +108,10 @@ impl PodRunner {
 
     /// Sends a request that is safe to repeat. An API server that disappears never answers, so the
     /// first attempts give up early and reconnect.
-    async fn send_with_retries(&self, args: &[&str]) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
+    async fn send_with_retries(
+        &self,
+        args: &[&str],
+    ) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
         for _ in 0..READ_ATTEMPTS {
             match self.send_once(args, &[], READ_DEADLINE).await {
                 Err(error) if error.is_unanswered() => {}

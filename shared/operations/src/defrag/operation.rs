@@ -187,7 +187,10 @@ impl Defrag {
     pub(super) fn only_needs_quota(&self, id: MemberId) -> bool {
         self.quota.members.iter().any(|voter| voter.id == id)
             && self.contents.as_ref().and_then(Contents::live_share) > Some(0.9)
-            && self.view().member(id).is_some_and(|member| !member.may_shrink())
+            && self
+                .view()
+                .member(id)
+                .is_some_and(|member| !member.may_shrink())
     }
 
     /// Whether requests use the pods' etcdctl, which can neither hold the lock nor send a snapshot.

@@ -55,7 +55,9 @@ impl Step<Defrag> for RaiseQuota {
             .map(|checked| &checked.change)
             .chain(&defrag.quota.changes);
         let change = changes.find(|change| change.member.id == self.0.id);
-        let place = change.map_or_else(String::new, |planned| format!(" in {}", planned.change.place()));
+        let place = change.map_or_else(String::new, |planned| {
+            format!(" in {}", planned.change.place())
+        });
         let (name, quota) = (&self.0.target.name, size(defrag.quota.bytes));
         StepText::new(
             format!(
@@ -83,7 +85,10 @@ impl Step<Defrag> for RaiseQuota {
         defrag.hand_over(self.0.id).await?;
         defrag.recheck().await?;
         defrag.context.may_change().await?;
-        defrag.quota.changes.retain(|change| change.member.id != self.0.id);
+        defrag
+            .quota
+            .changes
+            .retain(|change| change.member.id != self.0.id);
         defrag.quota.changes.push(checked.change.clone());
         defrag
             .restart(&node, &checked.change, Direction::Apply)
@@ -220,7 +225,8 @@ impl Defrag {
                     node_checked_at = Instant::now();
                     if let Ok(node_view) = node.manager.observe().await
                         && (node_view.runtime == RuntimeState::CrashLooping
-                            || (node_view.runtime == RuntimeState::Stopped && !node_view.restarts_by_itself))
+                            || (node_view.runtime == RuntimeState::Stopped
+                                && !node_view.restarts_by_itself))
                     {
                         break node_view.exit_log_line.unwrap_or(node_view.runtime_text);
                     }

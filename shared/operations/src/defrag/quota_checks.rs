@@ -79,15 +79,15 @@ impl Defrag {
     ) -> Result<NodeView, Failure> {
         node.manager.clear_cache();
         let node_view = node.manager.observe().await?;
-        node_view.lock
+        node_view
+            .lock
             .as_ref()
             .map(LockHolder::refusal)
             .map_or(Ok(()), refuse)?;
         let cluster = self.context.run().cluster;
-        let has_own_data = node_view
-            .data
-            .identity
-            .is_some_and(|identity| identity.member == voter.id && identity.cluster.to_string() == cluster);
+        let has_own_data = node_view.data.identity.is_some_and(|identity| {
+            identity.member == voter.id && identity.cluster.to_string() == cluster
+        });
         let hazard = if node_view.settings.is_true("force-new-cluster") {
             "it has `force-new-cluster`, so it would remove all other members".to_owned()
         } else if node_view.data.in_container_layer {
@@ -125,9 +125,9 @@ impl Defrag {
         let member = view.member(voter.id);
         // Established connections outlive a certificate.
         let mut certificates = node_view.data.certificates.iter();
-        if let Some(fault) =
-            certificates.find_map(|own_certificate| certificate::fault(own_certificate, &voter.target, view.now()))
-        {
+        if let Some(fault) = certificates.find_map(|own_certificate| {
+            certificate::fault(own_certificate, &voter.target, view.now())
+        }) {
             return self.refuse_unsafe_restart(voter, &fault);
         }
         let versions = member

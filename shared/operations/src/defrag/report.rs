@@ -40,9 +40,17 @@ impl Defrag {
             } else {
                 ("", "about")
             };
-            let restarts = self.quota.members.iter().any(|voter| voter.id == member.id());
-            let pause = selected(member)
-                .map(|_| format!("{pause_prefix} {} s", member.expected_defrag_pause().as_secs()));
+            let restarts = self
+                .quota
+                .members
+                .iter()
+                .any(|voter| voter.id == member.id());
+            let pause = selected(member).map(|_| {
+                format!(
+                    "{pause_prefix} {} s",
+                    member.expected_defrag_pause().as_secs()
+                )
+            });
             vec![
                 member.label().to_owned(),
                 size(member.database_bytes()),
@@ -162,9 +170,11 @@ impl Defrag {
                     .to_owned(),
             );
         }
-        report
-            .facts
-            .extend(self.contents.iter().map(|contents| ("before", contents.text.clone())));
+        report.facts.extend(
+            self.contents
+                .iter()
+                .map(|contents| ("before", contents.text.clone())),
+        );
         if !self.quota.changes.is_empty() {
             self.describe_quota(&mut report);
         }
@@ -193,8 +203,13 @@ impl Defrag {
             .checked
             .iter()
             .filter(|checked| checked.room.memory_available_bytes.is_none());
-        let unknown_memory = labels(unknown_memory.filter_map(|checked| view.member(checked.change.member.id)));
-        let learners = labels(view.members.iter().filter(|member| member.seen.is_learner()));
+        let unknown_memory =
+            labels(unknown_memory.filter_map(|checked| view.member(checked.change.member.id)));
+        let learners = labels(
+            view.members
+                .iter()
+                .filter(|member| member.seen.is_learner()),
+        );
         let notes = [
             (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each pause or restart.".to_owned()),
             (bytes > SUGGESTED_MAX_BYTES).then(|| "etcd recommends at most 8 GiB. A larger database takes longer to start, to copy and to defragment.".to_owned()),

@@ -286,8 +286,9 @@ impl Step<Defrag> for Verify {
             .view
             .defrag_blockers()
             .into_iter()
-            .find(|blocker| ![RefusalId::DefragDefect, RefusalId::AnotherReplace].contains(&blocker.id))
-        {
+            .find(|blocker| {
+                ![RefusalId::DefragDefect, RefusalId::AnotherReplace].contains(&blocker.id)
+            }) {
             Some(blocker) => Some(blocker.sentence),
             None if hashes.differs() => Some(format!(
                 "the members hold different data: {}",

@@ -312,7 +312,8 @@ impl ReplacementState {
     /// forbidden flag.
     pub(crate) fn definition_is_new(&self) -> bool {
         let sorted_peers = |text: &str| {
-            let mut sorted_peers: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
+            let mut sorted_peers: Vec<String> =
+                text.split(',').map(|p| p.trim().to_owned()).collect();
             sorted_peers.sort();
             sorted_peers
         };
@@ -321,9 +322,9 @@ impl ReplacementState {
             && self.node.forbidden_flags.is_empty()
             && settings.get("initial-cluster-state") == Some("existing")
             && (self.node.joins_itself
-                || settings
-                    .get("initial-cluster")
-                    .is_some_and(|list| sorted_peers(list) == sorted_peers(&initial_cluster(&self.listing()))))
+                || settings.get("initial-cluster").is_some_and(|list| {
+                    sorted_peers(list) == sorted_peers(&initial_cluster(&self.listing()))
+                }))
     }
 
     /// Whether the new entry has been added, and the old data is gone.

@@ -72,7 +72,9 @@ impl Workspace {
 
     /// The regular files in a directory, which need not exist.
     pub async fn files(&self, directory: &str) -> Result<Vec<(String, Metadata)>, ShownError> {
-        let names = self.read_if_exists(directory, self.machine.list(directory)).await?;
+        let names = self
+            .read_if_exists(directory, self.machine.list(directory))
+            .await?;
         let mut files = Vec::new();
         for name in names.unwrap_or_default() {
             let metadata = self.metadata(&format!("{directory}/{name}")).await?;

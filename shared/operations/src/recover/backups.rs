@@ -140,7 +140,11 @@ impl Recovery {
                     format!("not usable: {why}")
                 }
             };
-            lines.push(format!("{}: {} old, {state}", backup.location(), backup.age()));
+            lines.push(format!(
+                "{}: {} old, {state}",
+                backup.location(),
+                backup.age()
+            ));
             let Ok(revision) = checked else { continue };
             // Copying a file can change its time, so the revision decides.
             if best.is_none_or(|(_, highest)| revision > highest)
@@ -177,7 +181,13 @@ impl Recovery {
     }
 
     /// Adds the way to restore `backup`, which was downloaded to `copy` if it is on a node.
-    fn add_restore_advice(&self, backup: &Backup, revision: i64, copy: &Path, refusal: &mut Refusal) {
+    fn add_restore_advice(
+        &self,
+        backup: &Backup,
+        revision: i64,
+        copy: &Path,
+        refusal: &mut Refusal,
+    ) {
         if refusal.id == RefusalId::NotOursToChange {
             refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
             if let Some(distribution) = self.observation.distribution()
@@ -233,7 +243,11 @@ impl Recovery {
     }
 
     /// The revision of a backup that can be restored. One from a node is left at `copy`, as a plain snapshot.
-    async fn verify_and_read_revision(&self, backup: &Backup, copy: &Path) -> Result<i64, ShownError> {
+    async fn verify_and_read_revision(
+        &self,
+        backup: &Backup,
+        copy: &Path,
+    ) -> Result<i64, ShownError> {
         let mut path = PathBuf::from(&backup.path);
         if let Some(node) = &backup.node {
             path = self.copies.path.join("download");
@@ -294,7 +308,10 @@ impl Recovery {
     fn nodes_to_search(&self) -> Vec<Rc<Workspace>> {
         let nodes = self.context.cluster.settings().nodes.all().into_iter();
         let workspaces = nodes.filter_map(|node| {
-            let config = node.installation.map(|installation| installation.config).unwrap_or_default();
+            let config = node
+                .installation
+                .map(|installation| installation.config)
+                .unwrap_or_default();
             let places = Places::of(&config, "/");
             Some(Rc::new(Workspace::new(
                 node.machine.ok()?,
@@ -321,27 +338,30 @@ impl Recovery {
             })
         });
         let mut found: Vec<_> = local.collect();
-        let servers = self.members.iter().filter_map(|member| member.server.as_ref());
-        let configured = Vec::from_iter(servers.filter_map(|server| server.snapshot_directory.as_deref()));
+        let servers = self
+            .members
+            .iter()
+            .filter_map(|member| member.server.as_ref());
+        let configured =
+            Vec::from_iter(servers.filter_map(|server| server.snapshot_directory.as_deref()));
         for node in self.nodes_to_search() {
-            found.extend(
-                backup_files_on(&node, &configured)
-                    .await
-                    .into_iter()
-                    .map(|(path, metadata)| Backup {
-                        node: Some(Rc::clone(&node)),
-                        path,
-                        bytes: metadata.size_bytes,
-                        modified: metadata.modified(),
-                    }),
-            );
+            found.extend(backup_files_on(&node, &configured).await.into_iter().map(
+                |(path, metadata)| Backup {
+                    node: Some(Rc::clone(&node)),
+                    path,
+                    bytes: metadata.size_bytes,
+                    modified: metadata.modified(),
+                },
+            ));
         }
         let is_not_a_backup = |path: &str| {
             [".part", ".txt", ".rkestate", ".tar.gz"]
                 .iter()
                 .any(|end| path.ends_with(end))
         };
-        found.retain(|backup| !is_not_a_backup(&backup.path) && !backup.path.contains(controls_terminal));
+        found.retain(|backup| {
+            !is_not_a_backup(&backup.path) && !backup.path.contains(controls_terminal)
+        });
         found.sort_by_key(|backup| std::cmp::Reverse(backup.modified));
         found
     }

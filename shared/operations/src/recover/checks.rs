@@ -158,7 +158,8 @@ impl Recovery {
         let refusal = |member: &Member| {
             let (node, target) = (&member.node.as_ref()?.view, &member.record.target);
             let mut certificates = node.data.certificates.iter();
-            let why = certificates.find_map(|certificate| fault(certificate, target, view.now()))?;
+            let why =
+                certificates.find_map(|certificate| fault(certificate, target, view.now()))?;
             let commands = view
                 .member_of(target)
                 .map(|observed| view.add_configured_addresses(observed));
@@ -224,7 +225,8 @@ impl Recovery {
 
     /// Refuses a replay that lacks a needed password. It has no TLS, so a certificate is not enough.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
-        let mut identities = (self.databases().chain(&self.snapshot)).flat_map(|database| &database.identity);
+        let mut identities =
+            (self.databases().chain(&self.snapshot)).flat_map(|database| &database.identity);
         let needs_login = match self.salvage() {
             Some(salvage) => salvage.needs_replay() && salvage.is_auth_enabled(),
             None => {

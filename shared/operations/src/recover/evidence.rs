@@ -209,7 +209,10 @@ impl Recovery {
                     .to_owned(),
             );
         }
-        let is_sound = files.summary.as_ref().is_some_and(|summary| summary.is_sound);
+        let is_sound = files
+            .summary
+            .as_ref()
+            .is_some_and(|summary| summary.is_sound);
         MemberFacts {
             name: member.name().to_owned(),
             peer_urls,

@@ -163,7 +163,9 @@ impl Recovery {
             host.is_ok_and(|host| guess.as_ref().is_some_and(|guess| guess.host == host))
         });
         match stored_urls.cloned().collect::<Vec<_>>() {
-            stored_urls if stored_urls.is_empty() => Vec::from_iter(guess.map(|guess| guess.to_string())),
+            stored_urls if stored_urls.is_empty() => {
+                Vec::from_iter(guess.map(|guess| guess.to_string()))
+            }
             stored_urls => stored_urls,
         }
     }

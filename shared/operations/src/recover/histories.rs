@@ -23,9 +23,12 @@ impl Recovery {
         member: &Member,
     ) -> Option<&'h History<'v>> {
         let observed = member.seen(&self.observation)?;
-        histories
-            .iter()
-            .find(|history| history.members().iter().any(|m| std::ptr::eq(m.seen, observed)))
+        histories.iter().find(|history| {
+            history
+                .members()
+                .iter()
+                .any(|m| std::ptr::eq(m.seen, observed))
+        })
     }
 
     /// The positions of the members that answer with other data than `member`.
@@ -35,7 +38,9 @@ impl Recovery {
         let own_history = self.history_of(&histories, member);
         let differs = |other: &usize| {
             let other_history = self.history_of(&histories, &self.members[*other]);
-            own_history.zip(other_history).is_some_and(|(a, b)| !std::ptr::eq(a, b))
+            own_history
+                .zip(other_history)
+                .is_some_and(|(a, b)| !std::ptr::eq(a, b))
         };
         (0..self.members.len()).filter(differs).collect()
     }
@@ -46,7 +51,8 @@ impl Recovery {
         let histories = view.histories();
         let own_history = self.history_of(&histories, member)?;
         let source = self.history_of(&histories, &self.members[source])?;
-        (!std::ptr::eq(own_history, source) && source.contains(own_history)).then(|| own_history.revision())
+        (!std::ptr::eq(own_history, source) && source.contains(own_history))
+            .then(|| own_history.revision())
     }
 
     /// Stores the hash results for a resumed run, which cannot get hashes from stopped members.
@@ -86,7 +92,9 @@ impl Recovery {
         let needs_consent = refusal.id == RefusalId::NewerDataExists
             && refusal.commands.is_empty()
             && !self.is_resumed;
-        refusal.with(needs_consent.then(|| self.command("recover", |flags| flags.accept_data_loss = true)))
+        refusal.with(
+            needs_consent.then(|| self.command("recover", |flags| flags.accept_data_loss = true)),
+        )
     }
 
     /// This command again, with changed flags.

@@ -39,7 +39,10 @@ impl Recovery {
             .context
             .wait_for("removing the destroyed members", async || {
                 match self.member_list().await {
-                    Some((client, list)) => Ok((list.clone(), self.remove_destroyed_entries(&client, &list).await?)),
+                    Some((client, list)) => Ok((
+                        list.clone(),
+                        self.remove_destroyed_entries(&client, &list).await?,
+                    )),
                     None if began.elapsed() >= timeout => Ok((Vec::new(), false)),
                     None => Err(ShownError::failed("no member of the new cluster answers")),
                 }
@@ -62,7 +65,8 @@ impl Recovery {
 
     fn is_destroyed_entry(&self, entry: &ListedMember) -> bool {
         let mut members = self.members.iter();
-        members.any(|member| self.was_destroyed_during_run(member) && member.is_at(&entry.peer_urls))
+        members
+            .any(|member| self.was_destroyed_during_run(member) && member.is_at(&entry.peer_urls))
     }
 
     /// The list of the first member of the new cluster that answers. A learner gives none.
@@ -80,9 +84,15 @@ impl Recovery {
     }
 
     /// Removes the destroyed members. Returns false if too few voters remain to agree on that.
-    async fn remove_destroyed_entries(&self, client: &EtcdClient, list: &[ListedMember]) -> Result<bool, ShownError> {
+    async fn remove_destroyed_entries(
+        &self,
+        client: &EtcdClient,
+        list: &[ListedMember],
+    ) -> Result<bool, ShownError> {
         let voters = list.iter().filter(|entry| !entry.is_learner);
-        let remaining = voters.clone().filter(|entry| !self.is_destroyed_entry(entry));
+        let remaining = voters
+            .clone()
+            .filter(|entry| !self.is_destroyed_entry(entry));
         if remaining.count() < quorum_size(voters.count()) {
             return Ok(false);
         }
@@ -108,7 +118,10 @@ impl Recovery {
                 node.manager.release().await?;
             }
         }
-        let lost = self.members.iter().filter(|member| self.was_destroyed_during_run(member));
+        let lost = self
+            .members
+            .iter()
+            .filter(|member| self.was_destroyed_during_run(member));
         let lost: Vec<_> = lost.map(|member| quote(member.name())).collect();
         let mut command = "recover".to_owned();
         if !has_source {

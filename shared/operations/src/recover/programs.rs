@@ -122,7 +122,11 @@ impl Program {
 
     /// Returns stdout and stderr of a call such as `--version`. They may only say why it did not
     /// run.
-    async fn output_text(&self, workspace: &Workspace, arguments: &[&str]) -> Result<String, ShownError> {
+    async fn output_text(
+        &self,
+        workspace: &Workspace,
+        arguments: &[&str],
+    ) -> Result<String, ShownError> {
         let output = in_time(self.run(workspace, "/", arguments)).await;
         let output = output.map_err(|error| workspace.error("run a program", error))?;
         Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
@@ -194,7 +198,9 @@ fn can_bump(help: &str, tool: Option<Version>) -> bool {
 /// Finds an etcdutl or etcdctl that can restore, and returns whether it can also bump the revision.
 async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bool), Failure> {
     let (node, workspace) = member.reached()?;
-    for program in candidate_programs(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await? {
+    for program in
+        candidate_programs(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await?
+    {
         let help = program
             .output_text(workspace, &["snapshot", "restore", "--help"])
             .await?;
@@ -250,7 +256,8 @@ async fn find_replay_etcd(
     let required_fix = |version| required_fix(version).filter(|_| needs.replays_a_learner);
     for program in candidate_programs(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
         let version = version_in(&program.output_text(workspace, &["--version"]).await?);
-        if version.is_some_and(|v| v.minor_pair() == installed.minor_pair() && required_fix(v).is_none())
+        if version
+            .is_some_and(|v| v.minor_pair() == installed.minor_pair() && required_fix(v).is_none())
         {
             return isolate(program, workspace, needs.peers_use_tls).await;
         }
@@ -258,16 +265,25 @@ async fn find_replay_etcd(
     let (name, wanted) = (member.name(), required_fix(installed).unwrap_or(installed));
     let sentence = match wanted == installed {
         true => {
-            format!("no etcd {installed} binary could be run on the node of {name} to replay the log")
+            format!(
+                "no etcd {installed} binary could be run on the node of {name} to replay the log"
+            )
         }
-        false => format!("the log adds a learner, and etcd {installed} on {name} cannot replay that"),
+        false => {
+            format!("the log adds a learner, and etcd {installed} on {name} cannot replay that")
+        }
     };
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
 /// Refuses an etcd that would misread the log. That can happen because the first member has the oldest.
-fn too_old_refusal(name: &str, installed: Version, oldest: Option<MinorVersion>) -> Option<Refusal> {
-    let oldest = oldest.filter(|oldest| MinorVersion(installed.major, installed.minor) < *oldest)?;
+fn too_old_refusal(
+    name: &str,
+    installed: Version,
+    oldest: Option<MinorVersion>,
+) -> Option<Refusal> {
+    let oldest =
+        oldest.filter(|oldest| MinorVersion(installed.major, installed.minor) < *oldest)?;
     Some(Refusal::new(
         RefusalId::NoRestoreTool,
         format!(

@@ -79,7 +79,8 @@ impl Recovery {
     fn is_first_unreachable(&self) -> bool {
         let observed = self.first().seen(&self.observation);
         self.first().node.is_none()
-            && !observed.is_some_and(|observed| observed.answered() || observed.peer_tls.value().is_some())
+            && !observed
+                .is_some_and(|observed| observed.answered() || observed.peer_tls.value().is_some())
     }
 
     /// Fails if members still have to join through a first member that is unreachable.

@@ -81,7 +81,11 @@ impl Recovery {
     }
 
     /// Writes the list of keys to review, if there are any, and returns its path with the summary.
-    fn write_review_file(&self, salvage: &Salvage, summary: Summary) -> Result<Salvaged, ShownError> {
+    fn write_review_file(
+        &self,
+        salvage: &Salvage,
+        summary: Summary,
+    ) -> Result<Salvaged, ShownError> {
         let path = self.snapshot_path("").with_extension("review.txt");
         let review_file = (summary.keys_to_review > 0).then_some(path);
         if let Some(path) = &review_file {

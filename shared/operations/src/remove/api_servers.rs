@@ -134,9 +134,11 @@ impl Removal {
     fn is_member_url(&self, server: &ApiServer, url: &str) -> bool {
         let hosts = self.old_hosts();
         let server_host = server.node.rsplit('@').next().unwrap_or_default();
-        let is_on_same_node = server_host == self.record.node || hosts.iter().any(|host| host == server_host);
-        Endpoint::parse(url, true)
-            .is_ok_and(|endpoint| hosts.contains(&endpoint.host) || (is_on_same_node && is_loopback(&endpoint.host)))
+        let is_on_same_node =
+            server_host == self.record.node || hosts.iter().any(|host| host == server_host);
+        Endpoint::parse(url, true).is_ok_and(|endpoint| {
+            hosts.contains(&endpoint.host) || (is_on_same_node && is_loopback(&endpoint.host))
+        })
     }
 
     /// The distinct hosts in the member's peer and client URLs, except for loopback addresses.

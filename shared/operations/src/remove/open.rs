@@ -77,7 +77,8 @@ impl Removal {
         });
         let run = Run {
             member: label
-                .or(Some(resolved.target.name.clone()).filter(|member_name| !member_name.is_empty()))
+                .or(Some(resolved.target.name.clone())
+                    .filter(|member_name| !member_name.is_empty()))
                 .unwrap_or_else(|| name.to_owned()),
             cluster: observation
                 .cluster_id

@@ -77,7 +77,8 @@ impl Operation for Removal {
             let stop = Stop { node: node.clone() };
             steps.push(Box::new(Save { node: node.clone() }));
             let after = self.stops_first.then(|| stop.clone());
-            let mut stop_and_remove: Steps<Self> = vec![Box::new(stop), Box::new(RemoveMembers { after })];
+            let mut stop_and_remove: Steps<Self> =
+                vec![Box::new(stop), Box::new(RemoveMembers { after })];
             if !self.stops_first {
                 stop_and_remove.reverse();
             }
@@ -166,7 +167,9 @@ impl OnCluster for Removal {
         if self.record.stops_member && self.machine == Machine::Unreachable {
             blockers = vec![self.unreachable_node_refusal()];
         }
-        let names_an_owner = blockers.iter().any(|blocker| blocker.id == RefusalId::NotOursToChange);
+        let names_an_owner = blockers
+            .iter()
+            .any(|blocker| blocker.id == RefusalId::NotOursToChange);
         if self.has_cluster_api && !self.removals().is_empty() && !names_an_owner {
             blockers.insert(0, cluster_api_refusal(None));
         }

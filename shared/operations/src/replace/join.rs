@@ -207,7 +207,10 @@ impl Step<Replacement> for Wait {
     }
 }
 
-async fn wait_until_voter(replacement: &mut Replacement, progress: &ProgressBar) -> Result<(), Failure> {
+async fn wait_until_voter(
+    replacement: &mut Replacement,
+    progress: &ProgressBar,
+) -> Result<(), Failure> {
     let begun = Instant::now();
     let mut promotion_error = None;
     let mut has_warned = false;

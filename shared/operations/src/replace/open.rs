@@ -60,7 +60,9 @@ impl Repair {
             return Ok(Self::Promote(Box::new(promotion)));
         }
         let replacement = Replacement::from_located(found, name, false).await?;
-        let mut replacement = replacement.restart_if_finished_elsewhere(environment, name).await?;
+        let mut replacement = replacement
+            .restart_if_finished_elsewhere(environment, name)
+            .await?;
         replacement
             .state
             .compare_files(&replacement.context, &replacement.node)
@@ -93,12 +95,16 @@ impl LocatedMember {
         let resumed_run = same_name().find(|_| takes_over);
         let hint = |observation: &Observation| {
             // Both the entry and the container can be gone, if somebody has pruned the engine.
-            let is_of_this_cluster = |run: &&Run| matches_cluster(&run.cluster, observation.cluster_id);
+            let is_of_this_cluster =
+                |run: &&Run| matches_cluster(&run.cluster, observation.cluster_id);
             let run = resumed_run.filter(|_| observation.has_current_list());
-            let rescue = run.filter(is_of_this_cluster).and_then(|run| rescue_hint(run, false));
+            let rescue = run
+                .filter(is_of_this_cluster)
+                .and_then(|run| rescue_hint(run, false));
             rescue.or_else(|| missing_member_hint(observation, name))
         };
-        let (observation, named, located) = target::locate(&cluster, name, resumed_run, hint).await?;
+        let (observation, named, located) =
+            target::locate(&cluster, name, resumed_run, hint).await?;
         let cluster_id = ClusterView::new(&observation).answering_cluster();
         if let Some(resumed_run) = resumed_run {
             check_same_cluster(&resumed_run.member, &resumed_run.cluster, cluster_id)?;
@@ -120,7 +126,9 @@ impl Replacement {
     /// Opens the replacement of the member `name`. If one is unfinished, that one is continued.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
         let replacement = Self::find(environment.clone(), name, false).await?;
-        replacement.restart_if_finished_elsewhere(environment, name).await
+        replacement
+            .restart_if_finished_elsewhere(environment, name)
+            .await
     }
 
     /// Closes a run that another machine has finished, and opens a new one.
@@ -158,7 +166,9 @@ impl Replacement {
             .as_ref()
             .and_then(|record| record.aside_dir.clone());
         match recorded.or(context.run().aside_dir) {
-            Some(path) if continuation == Continuation::Resume && context.options.aside_dir.is_none() => {
+            Some(path)
+                if continuation == Continuation::Resume && context.options.aside_dir.is_none() =>
+            {
                 let message = format!("this replacement was started with `--aside-dir {path}`");
                 Err(ShownError::usage(message)
                     .hinted("pass the same flag again, because the old data is being moved there"))
@@ -492,7 +502,8 @@ mod tests {
             old_id: Some(MemberId(0xa1)),
             ..RunRecord::default()
         };
-        let saved_for = |run: &str, old_id| saved_on_node(Some(&record), run, Some(MemberId(old_id)));
+        let saved_for =
+            |run: &str, old_id| saved_on_node(Some(&record), run, Some(MemberId(old_id)));
         assert_eq!(saved_for("r", 0xa1), Some(record.saved.clone()));
         assert_eq!(saved_for("r", 0xa9), None);
         assert_eq!(saved_for("another", 0xa1), None);

@@ -59,7 +59,10 @@ impl Simulator {
         }
         // A gRPC message begins with five bytes: a compression flag and the length.
         let (method, body) = (request.uri().path().rsplit('/').next()?, body.get(5..)?);
-        let response = match self.read(|world| handle_read(world, position, method, body)).await {
+        let response = match self
+            .read(|world| handle_read(world, position, method, body))
+            .await
+        {
             Some(response) => response,
             None => {
                 self.change(|world| handle_write(world, position, method, body))

@@ -199,15 +199,20 @@ fn check_interruptions(interruption: Interruption, continuation: Continuation, s
     } else {
         stride
     };
-    for (kind, incident) in Kind::ALL
-        .into_iter()
-        .flat_map(|kind| incidents(kind).into_iter().map(move |incident| (kind, incident)))
-    {
+    for (kind, incident) in Kind::ALL.into_iter().flat_map(|kind| {
+        incidents(kind)
+            .into_iter()
+            .map(move |incident| (kind, incident))
+    }) {
         let uninterrupted = Trial::new(kind, &incident);
         uninterrupted.start(None).unwrap().unwrap();
         uninterrupted.assert_finished();
-        let mut untested: BTreeSet<StepId> =
-            uninterrupted.run().done.iter().map(|(step, _)| *step).collect();
+        let mut untested: BTreeSet<StepId> = uninterrupted
+            .run()
+            .done
+            .iter()
+            .map(|(step, _)| *step)
+            .collect();
         for point in (0..).step_by(stride) {
             let trial = Trial::new(kind, &incident);
             let result = trial.start(Some((interruption, point)));

@@ -56,7 +56,8 @@ pub(crate) trait OnCluster: Operation {
     async fn recheck(&mut self) -> Result<(), Failure> {
         engine::poll(self, SETTLE_SECONDS, async |operation| {
             operation.observe_again(true).await?;
-            let can_be_waited_out = |refusal: &Refusal| is_temporary(refusal, &operation.candidate());
+            let can_be_waited_out =
+                |refusal: &Refusal| is_temporary(refusal, &operation.candidate());
             match Failure::unless_overridden(operation.refusals()) {
                 Err(Failure::Refused(all)) if !all.iter().all(can_be_waited_out) => {
                     Err(Failure::Refused(all))

@@ -52,7 +52,8 @@ impl<O: OnMember> Step<O> for Stop {
 
     fn is_done(&self, operation: &O) -> bool {
         let data = &operation.view().data;
-        let is_data_protected = data.locked_by_us || data.in_container_layer || !data.member_present;
+        let is_data_protected =
+            data.locked_by_us || data.in_container_layer || !data.member_present;
         operation.runs_successor() || (stays_down(operation.view()) && is_data_protected)
     }
 
@@ -134,7 +135,8 @@ pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Resu
         let context = operation.context();
         context.may_change().await?;
         let response = async { Ok(context.survivor().await?.member_remove(id).await?) }.await;
-        let still_listed = Failure::failed(format!("member {id} is still listed after its removal"));
+        let still_listed =
+            Failure::failed(format!("member {id} is still listed after its removal"));
         let problem = response.err().unwrap_or(still_listed);
         Ok(is_listed(operation, id).await?.then_some(problem))
     })

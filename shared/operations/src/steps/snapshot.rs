@@ -110,13 +110,15 @@ pub async fn save_snapshot(
     partial: &Path,
     path: &Path,
 ) -> Result<SavedSnapshot, Failure> {
-    let sum = download(context, client, partial).await.map_err(|failure| {
-        let _ = fs::remove_file(partial);
-        match failure {
-            Failure::Failed(error) => transfer_refusal(from, &error),
-            other => other,
-        }
-    })?;
+    let sum = download(context, client, partial)
+        .await
+        .map_err(|failure| {
+            let _ = fs::remove_file(partial);
+            match failure {
+                Failure::Failed(error) => transfer_refusal(from, &error),
+                other => other,
+            }
+        })?;
     let (_progress, began) = (
         context.progress("checking the snapshot", None),
         Instant::now(),
@@ -138,7 +140,11 @@ pub async fn save_snapshot(
     })
 }
 
-async fn download(context: &Context, client: &EtcdClient, to: &Path) -> Result<SnapshotSum, Failure> {
+async fn download(
+    context: &Context,
+    client: &EtcdClient,
+    to: &Path,
+) -> Result<SnapshotSum, Failure> {
     let mut stream = client.with_timeout(PART_DEADLINE).snapshot().await?;
     let file = private_file()
         .write(true)

@@ -77,7 +77,10 @@ impl Bolt {
             last_key: Vec::new(),
             visit,
         };
-        match BucketHeader::parse(bucket).ok_or_else(|| damaged_page_error(0))?.root {
+        match BucketHeader::parse(bucket)
+            .ok_or_else(|| damaged_page_error(0))?
+            .root
+        {
             0 => {
                 let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
                 visit_leaf(0, inline, &mut walk.last_key, walk.visit)
@@ -150,7 +153,9 @@ fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) 
     });
     for index in 0..header.ok_or_else(|| damaged_page_error(page))?.count {
         let element = LeafElement::parse(node, index).ok_or_else(|| damaged_page_error(page))?;
-        let record = element.record(node).ok_or_else(|| damaged_page_error(page))?;
+        let record = element
+            .record(node)
+            .ok_or_else(|| damaged_page_error(page))?;
         let (key, value) = record.split_at(element.key_bytes as usize);
         if key <= last_key.as_slice() {
             return Err(damaged_page_error(page));

@@ -182,7 +182,8 @@ impl Node {
     }
 
     fn push(&mut self, key: &[u8], value: &[u8], value_bytes_or_child: u64) {
-        self.elements.push((self.data.len(), key.len(), value_bytes_or_child));
+        self.elements
+            .push((self.data.len(), key.len(), value_bytes_or_child));
         self.data.extend_from_slice(key);
         self.data.extend_from_slice(value);
     }
@@ -193,10 +194,14 @@ impl Node {
         let overflow = to_u32(self.bytes().div_ceil(PAGE_BYTES) - 1)?;
         let mut bytes = PageHeader::encode(page, kind, count, overflow);
         bytes.reserve(self.bytes().next_multiple_of(PAGE_BYTES));
-        for (index, &(data_offset, key_bytes, value_bytes_or_child)) in self.elements.iter().enumerate() {
-            let distance = to_u32((self.elements.len() - index) * LeafElement::BYTES + data_offset)?;
+        for (index, &(data_offset, key_bytes, value_bytes_or_child)) in
+            self.elements.iter().enumerate()
+        {
+            let distance =
+                to_u32((self.elements.len() - index) * LeafElement::BYTES + data_offset)?;
             if kind == PageKind::Leaf {
-                let (flags, value_bytes) = (holds_buckets.into(), to_u32(value_bytes_or_child as usize)?);
+                let (flags, value_bytes) =
+                    (holds_buckets.into(), to_u32(value_bytes_or_child as usize)?);
                 let fields = [flags, distance, to_u32(key_bytes)?, value_bytes];
                 bytes.extend_from_slice(fields.map(u32::to_le_bytes).as_flattened());
             } else {

@@ -102,10 +102,14 @@ pub async fn open(
         None => directories_to_mount(&files),
         Some(_) => Vec::new(),
     };
-    let has_manifests = discovery.observation.etcd.as_ref().is_some_and(|deployment| {
-        // Other distributions keep their manifests elsewhere.
-        deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
-    });
+    let has_manifests = discovery
+        .observation
+        .etcd
+        .as_ref()
+        .is_some_and(|deployment| {
+            // Other distributions keep their manifests elsewhere.
+            deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
+        });
     if has_manifests {
         folders.push(MANIFEST_DIRECTORY.to_owned());
     }
@@ -198,7 +202,10 @@ fn choose_node<'a>(
     ready().find(has_running_pod).or_else(|| ready().next())
 }
 
-fn helper_binary(settings: &Settings, architecture: Option<&String>) -> Result<Vec<u8>, ShownError> {
+fn helper_binary(
+    settings: &Settings,
+    architecture: Option<&String>,
+) -> Result<Vec<u8>, ShownError> {
     let architecture = architecture.map_or("amd64", String::as_str);
     settings
         .helper

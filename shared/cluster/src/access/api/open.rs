@@ -85,7 +85,8 @@ pub async fn open(
     if settings.via == Some(Via::ApiExec) {
         return with_etcdctl(settings, etcdctl, access);
     }
-    let is_plain_http = etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
+    let is_plain_http =
+        etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
     let mut has_certificate = access.tls.cert.is_some() || is_plain_http;
     let mut read_error = None;
     if !has_certificate && etcd.placement != Placement::External {

@@ -74,7 +74,8 @@ impl StreamFactory for PodStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let name = endpoint.to_string();
         let existing_pod = self.pods.get(&endpoint.host);
-        let Some((namespace, pod)) = existing_pod.or_else(|| self.expected_pods.get(&endpoint.host))
+        let Some((namespace, pod)) =
+            existing_pod.or_else(|| self.expected_pods.get(&endpoint.host))
         else {
             if let Some(helper) = &self.helper {
                 return helper.connect(endpoint).await;
@@ -138,7 +139,10 @@ mod tests {
             }],
             ..KubernetesObservation::default()
         };
-        assert!(expected_pods(&observation).is_empty(), "who knows where etcd is");
+        assert!(
+            expected_pods(&observation).is_empty(),
+            "who knows where etcd is"
+        );
         observation.etcd = Some(EtcdPlace {
             distribution: Some(Distribution::Kubeadm),
             static_pods: true,

@@ -18,7 +18,9 @@ pub fn best(candidates: &[TlsMaterial]) -> Option<usize> {
     let issuer = |tls| facts(tls).map(|facts| facts.issuer);
     (0..candidates.len()).rev().max_by_key(|&index| {
         let tls = &candidates[index];
-        let same_issuer = candidates.iter().filter(|other| issuer(other) == issuer(tls));
+        let same_issuer = candidates
+            .iter()
+            .filter(|other| issuer(other) == issuer(tls));
         (
             facts(tls).map(|facts| facts.not_after > jiff::Timestamp::now()),
             count_with_same_ca(candidates, tls),
@@ -136,7 +138,8 @@ pub(crate) mod tests {
     #[test]
     fn a_choice_is_confirmed_by_a_second_node_with_the_same_ca() {
         let [valid, expired, foreign, other_ca] = &examples();
-        let confirms = |candidates: [&TlsMaterial; 2]| is_confirmed(&candidates.map(TlsMaterial::clone));
+        let confirms =
+            |candidates: [&TlsMaterial; 2]| is_confirmed(&candidates.map(TlsMaterial::clone));
         assert!(confirms([valid, valid]));
         assert!(confirms([expired, valid]));
         assert!(!confirms([expired, foreign]));

@@ -97,7 +97,9 @@ impl DiscoveredNodes {
     }
 
     fn dial_failures(&self) -> MutexGuard<'_, Vec<(Endpoint, EtcdError)>> {
-        self.dial_failures.lock().unwrap_or_else(PoisonError::into_inner)
+        self.dial_failures
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

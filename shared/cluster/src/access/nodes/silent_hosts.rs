@@ -49,7 +49,8 @@ mod tests {
     #[test]
     fn only_the_engine_of_a_silent_host_is_notified() {
         let silent = SilentHosts::default();
-        let is_notified = |address: &str| silent.wait_until_silent(address).now_or_never().is_some();
+        let is_notified =
+            |address: &str| silent.wait_until_silent(address).now_or_never().is_some();
         assert!(!is_notified("ssh://root@10.0.0.2"));
         silent.notify(BTreeSet::from([
             "10.0.0.2".to_owned(),

@@ -76,7 +76,8 @@ impl Opener {
             .caused_by(why)
             .hinted("specify the members with `--endpoints` if you can reach them"));
         }
-        let processes = api::pods::spawn(&target, &discovery.etcd.pods, self.settings.command_timeout);
+        let processes =
+            api::pods::spawn(&target, &discovery.etcd.pods, self.settings.command_timeout);
         let api_access = api::open(&self.settings, &target, &discovery, tls).await?;
         self.notes.extend(api_access.notes);
         let source = format!(

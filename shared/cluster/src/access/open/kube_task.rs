@@ -167,7 +167,9 @@ async fn observe_with_retries(
     loop {
         attempts_left -= 1;
         match observe(target, namespace).await {
-            Err(error) if error.is_transient() && attempts_left > 0 && began.elapsed() < RETRY_TIMEOUT => {
+            Err(error)
+                if error.is_transient() && attempts_left > 0 && began.elapsed() < RETRY_TIMEOUT =>
+            {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
             answer => return answer,

@@ -27,7 +27,11 @@ pub(super) struct LocalEtcd {
 }
 
 impl LocalEtcd {
-    pub async fn find(settings: &Settings, search: Search, given_tls: &TlsMaterial) -> Option<Self> {
+    pub async fn find(
+        settings: &Settings,
+        search: Search,
+        given_tls: &TlsMaterial,
+    ) -> Option<Self> {
         let machine = machine::local(&settings.helper)?;
         let installation = find_installation(machine.as_ref(), search).await?;
         Some(Self {
@@ -122,7 +126,8 @@ impl Opener {
         };
         rule_out_wrong_ca_keys(&mut visits).await;
         let tls = client_tls(&visits, &self.tls)?;
-        let (mut seeds, mut manifest_folders, mut process_results) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut seeds, mut manifest_folders, mut process_results) =
+            (Vec::new(), Vec::new(), Vec::new());
         let (mut hosts, mut distribution) = (Vec::new(), None);
         for visit in visits {
             let place = visit.destination.to_string();
@@ -182,10 +187,12 @@ impl Opener {
 
 /// Returns the first node's error with its hint, followed by the other nodes' messages.
 fn no_node_error(process_results: Vec<SourceResult<ProcessObservation>>) -> ShownError {
-    let errors = process_results.into_iter().filter_map(|result| match result {
-        SourceResult::Missing { error, .. } => Some(error),
-        SourceResult::Found(_) => None,
-    });
+    let errors = process_results
+        .into_iter()
+        .filter_map(|result| match result {
+            SourceResult::Missing { error, .. } => Some(error),
+            SourceResult::Found(_) => None,
+        });
     errors
         .reduce(|first, other| first.hinted(format!("also, {}", other.message())))
         .unwrap_or_else(|| {
@@ -194,7 +201,9 @@ fn no_node_error(process_results: Vec<SourceResult<ProcessObservation>>) -> Show
         })
 }
 
-fn receiver_with_all(process_results: impl IntoIterator<Item = SourceResult<ProcessObservation>>) -> Processes {
+fn receiver_with_all(
+    process_results: impl IntoIterator<Item = SourceResult<ProcessObservation>>,
+) -> Processes {
     let (sender, receiver) = mpsc::unbounded_channel();
     for result in process_results {
         let _ = sender.send(result);

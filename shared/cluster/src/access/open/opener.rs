@@ -67,7 +67,13 @@ impl Opener {
             settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
             settings.command_timeout,
         );
-        let targets = docker::targets(&settings.docker_hosts, context, nodes, connect_timeout, call_timeout)?;
+        let targets = docker::targets(
+            &settings.docker_hosts,
+            context,
+            nodes,
+            connect_timeout,
+            call_timeout,
+        )?;
         if targets.is_empty() {
             return Ok(None);
         }
@@ -88,7 +94,10 @@ impl Opener {
         docker::DiscoveryOptions {
             read_certificates: settings.cert.is_none(),
             dial_timeout: settings.dial_timeout,
-            label: settings.disposable.as_ref().map(|cluster| cluster.label.clone()),
+            label: settings
+                .disposable
+                .as_ref()
+                .map(|cluster| cluster.label.clone()),
             ports: seeds.iter().map(|endpoint| endpoint.port).collect(),
             with_neighbours: settings.with_neighbours,
             silent: self.silent.clone(),

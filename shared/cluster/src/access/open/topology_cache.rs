@@ -91,7 +91,11 @@ impl CacheKeys {
 
     fn all(&self) -> BTreeSet<String> {
         let ca = self.ca.iter();
-        let endpoints = ca.flat_map(|ca| self.endpoints.iter().map(move |endpoint| format!("{endpoint} {ca}")));
+        let endpoints = ca.flat_map(|ca| {
+            self.endpoints
+                .iter()
+                .map(move |endpoint| format!("{endpoint} {ca}"))
+        });
         endpoints.chain(self.context.clone()).collect()
     }
 
@@ -195,7 +199,10 @@ impl TopologyCache {
             schema: SCHEMA.to_owned(),
             cluster_id,
             saved_at: observation.taken_at,
-            revision: cluster_headers.map(|header| header.revision).max().unwrap_or(0),
+            revision: cluster_headers
+                .map(|header| header.revision)
+                .max()
+                .unwrap_or(0),
             keys: keys.all(),
             members,
             nodes: nodes
@@ -334,7 +341,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let cache = TopologyCache::at(directory.path());
         let forwarded = by_endpoint("https://127.0.0.1:2379", &tls("AAAA"));
-        cache.save(&observation_at(1, "10.0.0.1"), &forwarded).unwrap();
+        cache
+            .save(&observation_at(1, "10.0.0.1"), &forwarded)
+            .unwrap();
         assert_eq!(cached_host(&cache, &forwarded), None);
         let events = by_endpoint("https://10.0.0.1:2381", &tls("AAAA"));
         assert_eq!(cached_host(&cache, &events), None);
@@ -347,12 +356,19 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let cache = TopologyCache::at(directory.path());
         let by_context = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
-        cache.save(&observation_at(1, "10.0.0.1"), &by_context).unwrap();
-        cache.save(&observation_at(2, "10.0.0.9"), &by_context).unwrap();
+        cache
+            .save(&observation_at(1, "10.0.0.1"), &by_context)
+            .unwrap();
+        cache
+            .save(&observation_at(2, "10.0.0.9"), &by_context)
+            .unwrap();
         // The old cluster can still be found by its endpoint.
         let old = by_endpoint("10.0.0.1", &tls("AAAA"));
         cache.save(&observation_at(1, "10.0.0.1"), &old).unwrap();
-        assert_eq!(cached_host(&cache, &by_context).as_deref(), Some("10.0.0.9"));
+        assert_eq!(
+            cached_host(&cache, &by_context).as_deref(),
+            Some("10.0.0.9")
+        );
         assert_eq!(cached_host(&cache, &old).as_deref(), Some("10.0.0.1"));
     }
 }

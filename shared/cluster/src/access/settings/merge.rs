@@ -389,7 +389,11 @@ mod tests {
         for (words, via, is_selected) in cases {
             let settings =
                 Settings::merge(&args(words), &Environment::default(), Some(&file)).unwrap();
-            assert_eq!(settings.is_selected_by_context(via), is_selected, "{words:?}");
+            assert_eq!(
+                settings.is_selected_by_context(via),
+                is_selected,
+                "{words:?}"
+            );
         }
     }
 

@@ -67,11 +67,17 @@ impl Interval {
         let etcd_proc_path = |file: &str| format!("/proc/{}/{file}", paths.pid);
         // `total` is the stall time in microseconds.
         let pressure = |path| Some(self.rate(path, |text| number_after(text, "total="))? / 1e6);
-        let threads = self.now.0.keys().filter(|path| path.ends_with("/schedstat"));
+        let threads = self
+            .now
+            .0
+            .keys()
+            .filter(|path| path.ends_with("/schedstat"));
         // The second column of `schedstat` is the time spent waiting for a CPU, in nanoseconds.
         let waits = threads.filter_map(|path| Some(self.rate(path, |text| column(text, 1))? / 1e9));
         // The first eight numbers add up to all CPU time, and the eighth is the steal time.
-        let ticks = self.rate("/proc/stat", |text| (1..=8).map(|index| column(text, index)).sum());
+        let ticks = self.rate("/proc/stat", |text| {
+            (1..=8).map(|index| column(text, index)).sum()
+        });
         let stolen = self.rate("/proc/stat", |text| column(text, 8));
         let groups = &paths.cpu_groups;
         let can_read_cgroups = groups.iter().any(|group| {
@@ -85,15 +91,20 @@ impl Interval {
             io_pressure_share: pressure("/proc/pressure/io"),
             memory_pressure_share: pressure("/proc/pressure/memory"),
             // `majflt` is the tenth field after the program's name.
-            major_faults_per_second: self
-                .rate(&etcd_proc_path("stat"), |text| column(text.rsplit_once(')')?.1, 9)),
-            cpu_limits: can_read_cgroups
-                .then(|| groups.iter().filter_map(|group| self.cpu_limit(group)).collect()),
+            major_faults_per_second: self.rate(&etcd_proc_path("stat"), |text| {
+                column(text.rsplit_once(')')?.1, 9)
+            }),
+            cpu_limits: can_read_cgroups.then(|| {
+                groups
+                    .iter()
+                    .filter_map(|group| self.cpu_limit(group))
+                    .collect()
+            }),
             // A partition competes with the rest of its disk.
-            device: paths
-                .device
-                .as_ref()
-                .and_then(|directory| self.device(&format!("{directory}/..")).or_else(|| self.device(directory))),
+            device: paths.device.as_ref().and_then(|directory| {
+                self.device(&format!("{directory}/.."))
+                    .or_else(|| self.device(directory))
+            }),
             written_bytes_per_second: self.rate(&etcd_proc_path("io"), written_bytes),
             top_writer: self.top_writer(paths.pid),
         }
@@ -102,7 +113,8 @@ impl Interval {
     /// Reads a CPU quota from the files of cgroup v2, or else v1. Periods are in microseconds.
     fn cpu_limit(&self, group: &Cgroup) -> Option<CpuLimit> {
         let path = |file: &str| format!("{}/{file}", group.directory);
-        let number = |file, index| column(self.now.get(&path(file))?, index).filter(|value| *value > 0.0);
+        let number =
+            |file, index| column(self.now.get(&path(file))?, index).filter(|value| *value > 0.0);
         let (file, period) = match number("cpu.max", 1) {
             Some(period) => ("cpu.max", period),
             None => ("cpu.cfs_quota_us", number("cpu.cfs_period_us", 0)?),
@@ -125,7 +137,9 @@ impl Interval {
         let rate = |index| self.rate(&format!("{directory}/stat"), |text| column(text, index));
         let mut uevent_lines = self.now.get(&format!("{directory}/uevent"))?.lines();
         Some(DeviceLoad {
-            name: uevent_lines.find_map(|line| line.strip_prefix("DEVNAME="))?.to_owned(),
+            name: uevent_lines
+                .find_map(|line| line.strip_prefix("DEVNAME="))?
+                .to_owned(),
             written_bytes_per_second: rate(6)? * SECTOR_BYTES,
             queued_writes: rate(7)? / 1000.0,
         })
@@ -140,7 +154,8 @@ impl Interval {
                 .parse()
                 .ok()?;
             // A process that was not there before has written everything in the window.
-            let bytes = written_bytes(io)? - self.before.get(path).map_or(Some(0.0), written_bytes)?;
+            let bytes =
+                written_bytes(io)? - self.before.get(path).map_or(Some(0.0), written_bytes)?;
             let program = self.now.get(&format!("/proc/{pid}/comm"))?.trim_end();
             // Process 1 inherits the counters of every service that ends.
             (bytes > 0.0 && pid != etcd_pid && pid != 1).then_some((program, pid, bytes))
@@ -184,7 +199,9 @@ mod tests {
             device: Some("/d".to_owned()),
             cpu_groups: vec![group("/a/b"), group("/a")],
         };
-        Interval::new(counters_at(10), counters_at(12)).unwrap().load(&paths)
+        Interval::new(counters_at(10), counters_at(12))
+            .unwrap()
+            .load(&paths)
     }
 
     #[test]

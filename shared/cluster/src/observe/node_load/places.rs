@@ -80,10 +80,13 @@ fn strip_directory<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
 
 /// Returns the `/sys` directory of the block device that holds `path`.
 pub(super) fn device_of(path: &str, mountinfo: &str) -> Option<String> {
-    let containing_mounts = mounts(mountinfo).filter(|mount| strip_directory(path, &mount.mount_point).is_some());
+    let containing_mounts =
+        mounts(mountinfo).filter(|mount| strip_directory(path, &mount.mount_point).is_some());
     Some(format!(
         "/sys/dev/block/{}",
-        containing_mounts.max_by_key(|mount| mount.mount_point.len())?.device
+        containing_mounts
+            .max_by_key(|mount| mount.mount_point.len())?
+            .device
     ))
 }
 
@@ -97,7 +100,8 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
             .filter_map(|line| line.split_once(':')?.1.split_once(':'))
     };
     let v1_entry = lines().find(|(controllers, _)| has_cpu(controllers));
-    let process_cgroup = v1_entry.or_else(|| lines().find(|(controllers, _)| controllers.is_empty()));
+    let process_cgroup =
+        v1_entry.or_else(|| lines().find(|(controllers, _)| controllers.is_empty()));
     let mount = mounts(mountinfo).find(|mount| match v1_entry {
         Some(_) => mount.fs_type == "cgroup" && has_cpu(mount.options),
         None => mount.fs_type == "cgroup2",
@@ -106,7 +110,11 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
     let names = std::iter::successors(process_cgroup, |&name| Some(name.rsplit_once('/')?.0));
     let group = |name: &str| {
         let mount = mount.as_ref()?;
-        let directory = format!("{}{}", mount.mount_point, strip_directory(name, mount.root)?);
+        let directory = format!(
+            "{}{}",
+            mount.mount_point,
+            strip_directory(name, mount.root)?
+        );
         Some(Cgroup {
             name: name.to_owned(),
             directory,
@@ -163,7 +171,10 @@ mod tests {
                     .map(|group| group.directory),
             )
         };
-        assert_eq!(directories("0::/a/b\n", MOUNTS), ["/v2/a/b", "/v2/a", "/v2"]);
+        assert_eq!(
+            directories("0::/a/b\n", MOUNTS),
+            ["/v2/a/b", "/v2/a", "/v2"]
+        );
         assert_eq!(
             directories("1:cpu,cpuacct:/a/b\n0::/c\n", MOUNTS),
             ["/v1/b", "/v1"]

@@ -340,7 +340,10 @@ mod tests {
             &["ETCD_STATE=new", "A=1"],
         );
         let changed = set(&mut all, "state", "existing")?;
-        let new_values: Vec<_> = changed.iter().filter_map(|change| change.to.as_deref()).collect();
+        let new_values: Vec<_> = changed
+            .iter()
+            .filter_map(|change| change.to.as_deref())
+            .collect();
         assert_eq!(
             new_values,
             ["--state=existing", "-state existing", "ETCD_STATE=existing"]

@@ -87,7 +87,10 @@ mod tests {
         assert_eq!(diff(&source, &with_image(&source, &request, &old)), []);
         request.image = "i:2".to_owned();
         let differences = diff(&source, &with_image(&source, &request, &new));
-        let fields: Vec<&str> = differences.iter().map(|difference| difference.field.as_str()).collect();
+        let fields: Vec<&str> = differences
+            .iter()
+            .map(|difference| difference.field.as_str())
+            .collect();
         let expected = [
             "Config.Cmd",
             "Config.Entrypoint",

@@ -62,8 +62,9 @@ fn ordered_environment(source: &Source, wanted: &[String]) -> Vec<String> {
     let (requested, _) = requested_env(&before, &image);
     let old_names: BTreeSet<&str> = before.iter().map(|entry| key(entry)).collect();
     let new_names: BTreeSet<&str> = wanted.iter().map(|entry| key(entry)).collect();
-    let (kept, added): (Vec<&String>, Vec<&String>) =
-        wanted.iter().partition(|entry| old_names.contains(key(entry)));
+    let (kept, added): (Vec<&String>, Vec<&String>) = wanted
+        .iter()
+        .partition(|entry| old_names.contains(key(entry)));
     let is_wanted = |entry: &&String| new_names.contains(key(entry));
     let user_count = requested.iter().filter(is_wanted).count().min(kept.len());
     let (user_entries, inherited) = kept.split_at(user_count);

@@ -81,7 +81,8 @@ fn as_volume(mount: &Value) -> Option<String> {
     let has_other_options = pairs(bind)
         .into_iter()
         .any(|(key, value)| !matches!(key, "Propagation" | "CreateMountpoint") && !is_empty(value));
-    if has_other_options || !source.starts_with('/') || source.contains(':') || target.contains(':') {
+    if has_other_options || !source.starts_with('/') || source.contains(':') || target.contains(':')
+    {
         return None;
     }
     let access = if flag(at(mount, "ReadOnly")) {

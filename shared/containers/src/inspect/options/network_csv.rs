@@ -33,7 +33,11 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
         spec.option("--mac-address", mac, "Config.MacAddress");
     }
     for endpoint in endpoints {
-        let long = if allows_several { long_form(endpoint) } else { None };
+        let long = if allows_several {
+            long_form(endpoint)
+        } else {
+            None
+        };
         match long {
             Some(value) => spec.option("--network", value, FIELD),
             None => add_connect_command(endpoint, false, spec),
@@ -41,7 +45,13 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     }
 }
 
-fn add_first_endpoint(endpoint: &Endpoint, mode: &str, mac: &str, allows_several: bool, spec: &mut RunSpec) {
+fn add_first_endpoint(
+    endpoint: &Endpoint,
+    mode: &str,
+    mac: &str,
+    allows_several: bool,
+    spec: &mut RunSpec,
+) {
     let settings = &endpoint.settings;
     let needs_long_form =
         !pairs(of(settings, "DriverOpts")).is_empty() || int(of(settings, "GwPriority")) != 0;

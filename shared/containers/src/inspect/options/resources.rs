@@ -178,7 +178,11 @@ fn add_memory_options(view: &View<'_>, spec: &mut RunSpec) {
     }
     let kernel = int(view.host("KernelMemory"));
     if kernel != 0 {
-        spec.option("--kernel-memory", format_size(kernel), "HostConfig.KernelMemory");
+        spec.option(
+            "--kernel-memory",
+            format_size(kernel),
+            "HostConfig.KernelMemory",
+        );
     }
     if flag(view.host("OomKillDisable")) {
         spec.switch("--oom-kill-disable", "HostConfig.OomKillDisable");

@@ -84,8 +84,12 @@ impl ArgumentScanner {
 
     /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
     pub fn mask_attached(&self, word: &str) -> Option<String> {
-        let candidate = self.password_flag.filter(|password_flag| word.len() > password_flag.len());
-        if let Some(password_flag) = candidate.filter(|password_flag| word.starts_with(password_flag)) {
+        let candidate = self
+            .password_flag
+            .filter(|password_flag| word.len() > password_flag.len());
+        if let Some(password_flag) =
+            candidate.filter(|password_flag| word.starts_with(password_flag))
+        {
             return Some(format!("{password_flag}{MASK}"));
         }
         let login = word.strip_prefix("-u")?;

@@ -44,7 +44,8 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
             // Two separators in a row.
         } else if scanner.next == Expected::Secret && !unquoted.starts_with('-') {
             // `Authorization: Bearer …`
-            let is_scheme = ["bearer", "basic", "token"].contains(&unquoted.to_lowercase().as_str());
+            let is_scheme =
+                ["bearer", "basic", "token"].contains(&unquoted.to_lowercase().as_str());
             let shown = if is_scheme { unquoted } else { MASK };
             out.extend([open, shown, close]);
             if !is_scheme {

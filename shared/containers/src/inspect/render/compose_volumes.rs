@@ -25,9 +25,11 @@ pub(super) fn add(request: &Request, file: &mut File) {
     }
     for (path, _) in pairs(of(&request.config, "Volumes")) {
         // A bind at the same path replaces the anonymous volume.
-        let mounted = texts(host("Binds"))
-            .iter()
-            .any(|bind| bind.split(':').nth(1).is_some_and(|target| same_path(target, path)));
+        let mounted = texts(host("Binds")).iter().any(|bind| {
+            bind.split(':')
+                .nth(1)
+                .is_some_and(|target| same_path(target, path))
+        });
         if !mounted {
             volumes.push(json!(path));
         }

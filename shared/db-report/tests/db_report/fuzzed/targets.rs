@@ -22,7 +22,9 @@ pub const TARGETS: [Target; 6] = [
     ("snapshot", snapshot),
     ("wal", wal),
     ("raftsnap", raft_snapshot),
-    ("datadir", |bytes| data_dir(bytes, |path| drop(inspect_path(path)))),
+    ("datadir", |bytes| {
+        data_dir(bytes, |path| drop(inspect_path(path)))
+    }),
     ("salvage", |bytes| data_dir(bytes, rebuild)),
 ];
 

@@ -65,7 +65,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let member = view.member(member_id);
         let subject = member.map_or(Subject::Cluster, MemberView::subject);
         let finding = match kind {
-            AlarmKind::Other => UNKNOWN_TYPE.finding(subject, "this tool does not know the alarm type"),
+            AlarmKind::Other => {
+                UNKNOWN_TYPE.finding(subject, "this tool does not know the alarm type")
+            }
             // etcd raises CORRUPT under id 0 when it cannot tell which member is wrong.
             _ if member.is_none() && member_id.0 != 0 => OF_REMOVED_MEMBER
                 .finding(subject, "the member that raised it was removed")

@@ -114,7 +114,9 @@ fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
     let node = latency.node.filter(|_| latency.may_be_slow())?;
     let faults = node.major_faults_per_second.filter(|rate| *rate >= 20.0)?;
     let cause = format!("etcd waited for a page from the disk or swap {faults:.0} times a second");
-    let is_short = node.memory_pressure_share.is_none_or(|pressure| pressure >= 0.1);
+    let is_short = node
+        .memory_pressure_share
+        .is_none_or(|pressure| pressure >= 0.1);
     is_short.then(|| PAGING.finding(latency.member.subject(), cause))
 }
 
@@ -192,10 +194,13 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     );
     let mut checks = node_checks(latency).to_vec();
     match writer {
-        Some(writer) => cause += &format!("; {}, possibly to the same disk", describe_writer(writer)),
+        Some(writer) => {
+            cause += &format!("; {}, possibly to the same disk", describe_writer(writer))
+        }
         None => checks.push((
             "another writer",
-            latency.node
+            latency
+                .node
                 .is_some_and(|node| node.written_bytes_per_second.is_some()),
         )),
     }
@@ -246,7 +251,11 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     let is_frequent = slow >= (latency.seconds / 2.0).max(3.0);
     let is_large = sent >= 5.0 * MIB && sent * latency.seconds >= slow * MIB;
     // One large list is normal, and so are slow requests that only waited.
-    let signs = [is_frequent, is_large, trace.is_some_and(|trace| trace.count >= 3)];
+    let signs = [
+        is_frequent,
+        is_large,
+        trace.is_some_and(|trace| trace.count >= 3),
+    ];
     if signs.iter().filter(|is_present| **is_present).count() < 2 {
         return None;
     }
@@ -269,11 +278,14 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
         ),
         (
             "a lack of CPU",
-            latency.node.is_some_and(|node| node.cpu_wait_share.is_some()),
+            latency
+                .node
+                .is_some_and(|node| node.cpu_wait_share.is_some()),
         ),
         (
             "paging",
-            latency.node
+            latency
+                .node
                 .is_some_and(|node| node.major_faults_per_second.is_some()),
         ),
     ]
@@ -282,7 +294,12 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
 /// Lists the causes that were ruled out and those that were not checked, to follow a sentence.
 pub(super) fn exclusions(checks: &[(&str, bool)]) -> String {
     let list = |(label, wanted): (&str, bool)| {
-        let names = Vec::from_iter(checks.iter().filter(|check| check.1 == wanted).map(|check| check.0));
+        let names = Vec::from_iter(
+            checks
+                .iter()
+                .filter(|check| check.1 == wanted)
+                .map(|check| check.0),
+        );
         (!names.is_empty()).then(|| format!("; {label}: {}", names.join(", ")))
     };
     [("ruled out", true), ("not checked", false)]

@@ -168,7 +168,9 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
             finding.subject = member.subject();
             let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has.";
             view.advise_replacement(
-                finding.remedied(remedy).with_commands(commands.backup(member.seen)),
+                finding
+                    .remedied(remedy)
+                    .with_commands(commands.backup(member.seen)),
                 member,
             )
         }

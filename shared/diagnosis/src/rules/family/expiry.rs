@@ -66,12 +66,17 @@ struct LocatedCertificate<'a> {
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
-        let mut on_ports = member_certificates(member).into_iter().filter(|located| located.file.is_none());
+        let mut on_ports = member_certificates(member)
+            .into_iter()
+            .filter(|located| located.file.is_none());
         findings.extend(
             on_ports
                 .find(|located| located.facts.not_before > view.now())
                 .map(|located| {
-                    let text = format!("{} valid from {}", located.facts.subject, located.facts.not_before);
+                    let text = format!(
+                        "{} valid from {}",
+                        located.facts.subject, located.facts.not_before
+                    );
                     NOT_YET_VALID
                         .finding(
                             member.subject(),
@@ -117,7 +122,8 @@ fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a
 fn due_for_renewal<'a>(now: Timestamp, member: &MemberView<'a>) -> Vec<LocatedCertificate<'a>> {
     let mut due: Vec<LocatedCertificate<'_>> = Vec::new();
     for located in member_certificates(member) {
-        let is_known = located.file.is_none() && due.iter().any(|d| d.facts.sha256 == located.facts.sha256);
+        let is_known =
+            located.file.is_none() && due.iter().any(|d| d.facts.sha256 == located.facts.sha256);
         if !is_known && located.facts.is_due(now) {
             due.push(located);
         }
@@ -145,7 +151,10 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         .iter()
         .map(|located| located.location.rsplit('/').next().unwrap_or_default())
         .collect();
-    let (locations, day) = (locations.join(", "), earliest_expiry.strftime("%Y-%m-%d %H:%M UTC"));
+    let (locations, day) = (
+        locations.join(", "),
+        earliest_expiry.strftime("%Y-%m-%d %H:%M UTC"),
+    );
     let source = format!("certificates of {}", member.label());
     if remaining_seconds > 0 {
         let severity = match remaining_seconds < URGENT_DAYS * DAY_SECONDS {
@@ -169,9 +178,11 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         member.process_state(),
         ProcessState::Running | ProcessState::Unknown
     );
-    let only_clients = due
-        .iter()
-        .all(|located| located.file.is_some_and(|f| f.role == CertificateRole::Client));
+    let only_clients = due.iter().all(|located| {
+        located
+            .file
+            .is_some_and(|f| f.role == CertificateRole::Client)
+    });
     if !is_running || member.has_lost_its_data() || (only_clients && member.seen.answered()) {
         finding.rank = rank::OWN;
     }
@@ -185,7 +196,12 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
         let due = due_for_renewal(view.now(), member);
         let mut own = findings.iter().filter(|f| f.subject == member.subject());
         let is_affected = !due.is_empty() || own.any(is_about_expiry);
-        is_affected.then(|| (member, due.iter().filter_map(|located| located.file).collect()))
+        is_affected.then(|| {
+            (
+                member,
+                due.iter().filter_map(|located| located.file).collect(),
+            )
+        })
     });
     let renewal = view.renewal(&affected.collect::<Vec<_>>());
     for finding in findings.iter_mut().filter(|f| is_about_expiry(f)) {

@@ -109,9 +109,9 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     let puts = change(PUTS)?;
     // Over a short time, the size in use also follows compactions and long reads, which keep old pages.
     let growth_bytes = match (change(USED_BYTES)?, change(PUT_BYTES)) {
-        (growth_bytes, Some(written)) if seconds < HISTORY_SECONDS => {
-            growth_bytes.max(written).min(written * 1.5 + puts * RECORD_BYTES)
-        }
+        (growth_bytes, Some(written)) if seconds < HISTORY_SECONDS => growth_bytes
+            .max(written)
+            .min(written * 1.5 + puts * RECORD_BYTES),
         (growth_bytes, _) => growth_bytes,
     };
     // Fewer than three writes are too few to estimate a rate.
@@ -132,9 +132,12 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         // A few new keys may be one deployment, so they count only if they are very large.
         let is_steady = new_keys >= 10.0 || new_keys >= 3.0 && new_key_rate * HOUR > free_bytes;
         let trend = trend(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
-        trend.min(rate).max(if is_steady { new_key_rate } else { 0.0 })
+        trend
+            .min(rate)
+            .max(if is_steady { new_key_rate } else { 0.0 })
     };
-    let seconds_left = Some(free_bytes / sustained_rate).filter(|seconds_left| *seconds_left < FORECAST_SECONDS)?;
+    let seconds_left = Some(free_bytes / sustained_rate)
+        .filter(|seconds_left| *seconds_left < FORECAST_SECONDS)?;
     let bytes = |bytes: f64| human_bytes(bytes as i64);
     let cause = format!(
         "at {} a second, it reaches its quota in about {}",
@@ -187,8 +190,12 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
         }
     };
     (is_overdue && stored_revisions >= 10_000.0).then(|| {
-        let cause = format!("nothing was compacted for at least {}", format_duration(age));
-        let evidence = format!("{stored_revisions} revisions are stored after revision {compacted}");
+        let cause = format!(
+            "nothing was compacted for at least {}",
+            format_duration(age)
+        );
+        let evidence =
+            format!("{stored_revisions} revisions are stored after revision {compacted}");
         NOT_COMPACTED
             .finding(Subject::Cluster, cause)
             .shown_by(format!("metrics of {}", member.label()), evidence)
@@ -215,7 +222,10 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
             value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
         let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
         let is_busy = mean_rate * HISTORY_SECONDS > quota - used;
-        Some(used >= (quota / 8.0).min(16.0 * MIB) && (has_few_free_pages || is_busy || used > quota / 2.0))
+        Some(
+            used >= (quota / 8.0).min(16.0 * MIB)
+                && (has_few_free_pages || is_busy || used > quota / 2.0),
+        )
     };
     view.alarms().is_empty()
         && view

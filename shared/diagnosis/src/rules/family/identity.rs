@@ -168,7 +168,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let (name, others) = (member.label(), labels(view.own()));
-    let (member_revision, cluster_revision) = (member.revision().unwrap_or(0), view.revision().unwrap_or(0));
+    let (member_revision, cluster_revision) =
+        (member.revision().unwrap_or(0), view.revision().unwrap_or(0));
     let cause = if member_revision > cluster_revision {
         format!("{name} runs as a separate cluster and has newer data than {others}")
     } else {
@@ -180,7 +181,10 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
             format!("status of {name}"),
             format!("revision {member_revision}, lists only itself"),
         )
-        .shown_by(format!("status of {others}"), format!("revision {cluster_revision}"));
+        .shown_by(
+            format!("status of {others}"),
+            format!("revision {cluster_revision}"),
+        );
     if !view.quorum_holds() {
         return finding;
     }

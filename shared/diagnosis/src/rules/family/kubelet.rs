@@ -132,13 +132,17 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         }
     };
     let text = format!("{DATA_INTACT_NOTE} {}", finding.remedy.text);
-    let state = format!("{restarts} restarts, last exit code {}", termination.exit_code);
+    let state = format!(
+        "{restarts} restarts, last exit code {}",
+        termination.exit_code
+    );
     Some(finding.remedied(text).shown_by(source(process), state))
 }
 
 /// Whether SIGTERM recently ended a short run. etcd then exits with 0 in a container, else 143.
 fn was_stopped_recently(view: &ClusterView<'_>, termination: &Termination) -> bool {
-    termination.started_at
+    termination
+        .started_at
         .zip(termination.finished_at)
         .is_some_and(|(started, finished)| {
             matches!(termination.exit_code, 0 | 143)

@@ -64,7 +64,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             for logged in logged {
                 let mut finding = unhealthy_finding(view, member, log, logged);
                 // Earlier messages do not explain a crash, and would hide the line that does.
-                finding.evidence.retain(|_| !crashed || log.ended_in(logged));
+                finding
+                    .evidence
+                    .retain(|_| !crashed || log.ended_in(logged));
                 findings.push(finding);
             }
         }

@@ -222,7 +222,10 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             finding = finding.shown_by(process::source(etcd_process), &etcd_process.state_text);
         }
         let mut list = labels(view.listed().map(|(_, listed)| listed));
-        list.extend(view.revision().map(|number| format!(" (revision {number})")));
+        list.extend(
+            view.revision()
+                .map(|number| format!(" (revision {number})")),
+        );
         findings.push(finding.shown_by("member list", list));
     }
 }

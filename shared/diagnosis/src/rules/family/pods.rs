@@ -9,7 +9,14 @@ use super::process::source;
 
 pub(crate) const FAMILY: Family = Family {
     name: "pods",
-    rules: &[REJECTED, IMAGE_PULL_FAILED, CANNOT_START, PROBES_FAIL, TERMINATION, NO_POD],
+    rules: &[
+        REJECTED,
+        IMAGE_PULL_FAILED,
+        CANNOT_START,
+        PROBES_FAIL,
+        TERMINATION,
+        NO_POD,
+    ],
     check,
 };
 

@@ -207,7 +207,10 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         ProbeErrorKind::Server | ProbeErrorKind::NoLeader => {
             (&SERVER_ERROR, "etcd is running but rejects the request")
         }
-        ProbeErrorKind::Other => (&CONNECTION_DROPPED, "the connection closed without a response"),
+        ProbeErrorKind::Other => (
+            &CONNECTION_DROPPED,
+            "the connection closed without a response",
+        ),
         // If no member responds, the cause is probably local, and the access rules report it.
         _ if member.health.is_unknown() => return None,
         ProbeErrorKind::UnknownCa => (
@@ -304,7 +307,8 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
     if !finding.remedy.commands.is_empty() || next_check != view.commands().health_command() {
         finding = finding.with_command(next_check);
     }
-    let log_tells_why = [REFUSED.id, NO_ANSWER.id, CONNECTION_DROPPED.id].contains(&finding.id.as_str());
+    let log_tells_why =
+        [REFUSED.id, NO_ANSWER.id, CONNECTION_DROPPED.id].contains(&finding.id.as_str());
     if log_tells_why
         && member.seen.process.is_none()
         && view.observation.access.via == Via::Endpoints

@@ -82,7 +82,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         .enumerate()
         .filter(|(_, cause)| cause.id != UNDETERMINED.id)
     {
-        let Some(own) = latencies.iter().find(|latency| latency.member.subject() == cause.subject) else {
+        let Some(own) = latencies
+            .iter()
+            .find(|latency| latency.member.subject() == cause.subject)
+        else {
             continue;
         };
         set_rank(cause, own.member, clients_time_out);
@@ -97,9 +100,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 || ((finding.subject == cause.subject || finding.severity == Severity::Info)
                     && OWN_SYMPTOMS.contains(&id))
         });
-        cause
-            .echoes
-            .extend(symptoms.map(|finding| finding.id).filter(|id| *id != EARLIER.id));
+        cause.echoes.extend(
+            symptoms
+                .map(|finding| finding.id)
+                .filter(|id| *id != EARLIER.id),
+        );
         // The followers of a slow leader wait too, so only a cause of their own counts against them.
         let is_fast = |member: &MemberView<'_>| {
             !subjects.contains(&member.subject())
@@ -122,7 +127,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    view.leader().is_some_and(|leader| leader.id() == member.id())
+    view.leader()
+        .is_some_and(|leader| leader.id() == member.id())
 }
 
 fn member_causes(
@@ -130,18 +136,19 @@ fn member_causes(
     latencies: &[Latency<'_, '_>],
     has_link_fault: bool,
 ) -> Vec<Finding> {
-    let find = |cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
-        Vec::from_iter(
-            latencies.iter()
-                .filter_map(|latency| Some(with_member_comparison(view, latencies, cause(latency)?))),
-        )
-    };
+    let find =
+        |cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
+            Vec::from_iter(latencies.iter().filter_map(|latency| {
+                Some(with_member_comparison(view, latencies, cause(latency)?))
+            }))
+        };
     let causes = find(&|latency| bottlenecks::own_cause(view, latency));
     // Otherwise, a member that only waits for another would be blamed for its busy node.
     if has_link_fault || !causes.is_empty() {
         return causes;
     }
-    let causes = find(&|latency| slow_round_trip(view, latency).or_else(|| bottlenecks::starved(latency)));
+    let causes =
+        find(&|latency| slow_round_trip(view, latency).or_else(|| bottlenecks::starved(latency)));
     if causes.is_empty() {
         find(&|latency| undetermined(view, latency))
     } else {
@@ -159,7 +166,11 @@ fn set_rank(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool
 }
 
 /// Adds each member's figures as evidence, starting with the finding's subject and the leader.
-fn with_member_comparison(view: &ClusterView<'_>, latencies: &[Latency<'_, '_>], finding: Finding) -> Finding {
+fn with_member_comparison(
+    view: &ClusterView<'_>,
+    latencies: &[Latency<'_, '_>],
+    finding: Finding,
+) -> Finding {
     let mut rows = Vec::from_iter(latencies);
     rows.sort_by_key(|latency| {
         (
@@ -173,7 +184,10 @@ fn with_member_comparison(view: &ClusterView<'_>, latencies: &[Latency<'_, '_>],
         } else {
             ""
         };
-        finding.shown_by(format!("{}{role}", latency.member.label()), latency.figures())
+        finding.shown_by(
+            format!("{}{role}", latency.member.label()),
+            latency.figures(),
+        )
     })
 }
 
@@ -197,11 +211,17 @@ fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<
 
 fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     // Reads wait during any election.
-    if !latency.is_slow() || latency.member.leader().is_none() || latency.grown(ELECTIONS) == Some(1.0) {
+    if !latency.is_slow()
+        || latency.member.leader().is_none()
+        || latency.grown(ELECTIONS) == Some(1.0)
+    {
         return None;
     }
     let mut checks = vec![
-        ("the disk", latency.fsync.is_some() && !latency.is_still_waiting()),
+        (
+            "the disk",
+            latency.fsync.is_some() && !latency.is_still_waiting(),
+        ),
         ("large responses", latency.sent_bytes_per_second().is_some()),
         ("the network", links::are_tested(view, latency.member)),
     ];

@@ -53,7 +53,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn near_quota_finding(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
+fn near_quota_finding(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    status: &Status,
+) -> Option<Finding> {
     let (quota, quota_source) = quota_bytes(member, status)?;
     let share = share(status.db_size_bytes, quota)?;
     let is_guessed = is_quota_guessed(member);

@@ -182,8 +182,13 @@ fn a_managed_member_gets_the_procedure_of_its_distribution() {
         let mut commands = finding.remedy.commands.iter();
         commands.any(|command| command.contains("etcd-replace"))
     };
-    assert!(advises_plugin(&corrupt_member_finding(Distribution::Kubeadm)));
-    assert!(corrupt_member_finding(Distribution::Rke2).remedy.commands[0].ends_with("--ssh '{address}'"));
+    assert!(advises_plugin(&corrupt_member_finding(
+        Distribution::Kubeadm
+    )));
+    assert!(
+        corrupt_member_finding(Distribution::Rke2).remedy.commands[0]
+            .ends_with("--ssh '{address}'")
+    );
     for (source, words) in [
         (Distribution::OpenShift, "etcd operator"),
         (Distribution::Operator, "volume claim"),

@@ -262,7 +262,11 @@ const FAULTS: &[(&str, ApplySymptoms, [&str; 2])] = &[
         crash_loops_unstarted,
         ["name-not-in-list"; 2],
     ),
-    ("foreign-single-member", in_other_cluster, ["foreign-cluster"; 2]),
+    (
+        "foreign-single-member",
+        in_other_cluster,
+        ["foreign-cluster"; 2],
+    ),
     (
         "leftover-force-new-cluster",
         set_force_new_cluster,

@@ -123,7 +123,11 @@ fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() 
 #[test]
 fn a_wiped_member_is_replaced_and_not_started() {
     assert_eq!(advice(with_stopped_member(true)), [REPLACE_COMMAND]);
-    assert!(advice(with_stopped_member(false)).concat().ends_with("start etcd"));
+    assert!(
+        advice(with_stopped_member(false))
+            .concat()
+            .ends_with("start etcd")
+    );
 }
 
 #[test]

@@ -211,7 +211,11 @@ fn connected_voters_needed_for_an_add() {
 
 #[test]
 fn two_corrupt_members_and_a_restarted_survivor_need_a_restore() {
-    let mut observation = cluster_with(&[MemberCondition::Hangs, MemberCondition::CrashLoop, MemberCondition::CrashLoop]);
+    let mut observation = cluster_with(&[
+        MemberCondition::Hangs,
+        MemberCondition::CrashLoop,
+        MemberCondition::CrashLoop,
+    ]);
     let slow = "2026-11-22 07:59:43.251403 W | wal: sync duration of 2.1s, expected less than 1s";
     set_log(at(&mut observation, 1), &[slow; 3]);
     let found = findings(observation);
@@ -256,7 +260,10 @@ fn condition() -> impl Strategy<Value = MemberCondition> {
 /// Builds a cluster with one member in each condition. Without a quorum, none confirms a read.
 fn cluster_with(conditions: &[MemberCondition]) -> crate::model::Observation {
     let mut observation = cluster(conditions.len());
-    let healthy_count = conditions.iter().filter(|s| matches!(s, MemberCondition::Healthy)).count();
+    let healthy_count = conditions
+        .iter()
+        .filter(|s| matches!(s, MemberCondition::Healthy))
+        .count();
     let quorum = healthy_count >= quorum_size(conditions.len());
     for (index, condition) in conditions.iter().enumerate() {
         let member = at(&mut observation, index + 1);

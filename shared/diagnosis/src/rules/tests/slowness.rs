@@ -191,7 +191,10 @@ fn only_unexplained_trouble_is_measured() {
     assert!(needs_measurement(&observation));
     assert!(!signs::needs_link_test(&ClusterView::new(&observation)));
     isolate(at(&mut observation, 3));
-    assert!(!needs_measurement(&observation), "only the nodes can show why");
+    assert!(
+        !needs_measurement(&observation),
+        "only the nodes can show why"
+    );
     observation.access.via = Via::Ssh;
     assert!(signs::needs_link_test(&ClusterView::new(&observation)));
     for kind in [ProbeErrorKind::Refused, ProbeErrorKind::DialTimeout] {

@@ -25,7 +25,11 @@ pub fn run(args: Command) -> i32 {
     super::report_result(line, apply_metadata(from, to, args.flag(c"--private")))
 }
 
-fn apply_metadata(from: &'static CStr, to: &'static CStr, is_private: bool) -> Result<(), PathError> {
+fn apply_metadata(
+    from: &'static CStr,
+    to: &'static CStr,
+    is_private: bool,
+) -> Result<(), PathError> {
     let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let stat = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;
     let target = files::open_no_follow(to).map_err(|error| (to, "open", error))?;

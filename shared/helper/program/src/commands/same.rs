@@ -29,7 +29,12 @@ pub fn run(args: Command) -> i32 {
     super::report_result(line, compare(from, to, offset, length))
 }
 
-fn compare(from: &'static CStr, to: &'static CStr, offset: u64, length: u64) -> Result<(), PathError> {
+fn compare(
+    from: &'static CStr,
+    to: &'static CStr,
+    offset: u64,
+    length: u64,
+) -> Result<(), PathError> {
     let source = files::open_no_follow(from).map_err(|error| (from, "open", error))?;
     let target = files::open_no_follow(to).map_err(|error| (to, "open", error))?;
     let source_stat = rustix::fs::fstat(&source).map_err(|error| (from, "stat", error))?;

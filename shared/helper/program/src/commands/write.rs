@@ -19,10 +19,12 @@ pub fn run(args: Command) -> i32 {
     };
     let mode = match args.option(c"--mode") {
         None => None,
-        Some(text) => match files::parse_number(text, 8).and_then(|mode| u32::try_from(mode).ok()) {
-            Some(mode) => Some(mode),
-            None => return super::usage(b"write"),
-        },
+        Some(text) => {
+            match files::parse_number(text, 8).and_then(|mode| u32::try_from(mode).ok()) {
+                Some(mode) => Some(mode),
+                None => return super::usage(b"write"),
+            }
+        }
     };
     let like = args.option(c"--like").unwrap_or(path);
     let line = Line::new("write").text("path", path.to_bytes());
@@ -79,7 +81,11 @@ fn write(
             )
             .map_err(|error| ("chown", error))?;
         }
-        let mode = mode.or_else(|| reference.as_ref().map(|reference| reference.st_mode & 0o7777));
+        let mode = mode.or_else(|| {
+            reference
+                .as_ref()
+                .map(|reference| reference.st_mode & 0o7777)
+        });
         rustix::fs::fchmod(&file, Mode::from_raw_mode(mode.unwrap_or(0o600)))
             .map_err(|error| ("chmod", error))?;
         rustix::fs::fsync(&file).map_err(|error| ("fsync", error))?;

@@ -123,9 +123,15 @@ mod tests {
             ..ApiObjects::default()
         };
         let deployment = find(&objects).unwrap();
-        assert!(deployment.endpoints.iter().all(|server| server.port == 2379));
         assert!(
-            deployment.notes[0].contains("`--endpoints https://10.0.0.1:2381,https://10.0.0.2:2381`"),
+            deployment
+                .endpoints
+                .iter()
+                .all(|server| server.port == 2379)
+        );
+        assert!(
+            deployment.notes[0]
+                .contains("`--endpoints https://10.0.0.1:2381,https://10.0.0.2:2381`"),
             "{:?}",
             deployment.notes
         );

@@ -41,10 +41,16 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 /// Whether a pod belongs to the main etcd. The manifest of a second etcd for events is usually a copy
 /// with the same label.
 fn is_main(pod: &EtcdPod, etcd_pods: &[EtcdPod]) -> bool {
-    let on_node: Vec<&EtcdPod> = etcd_pods.iter().filter(|other| other.node == pod.node).collect();
+    let on_node: Vec<&EtcdPod> = etcd_pods
+        .iter()
+        .filter(|other| other.node == pod.node)
+        .collect();
     let configs: Vec<&EtcdConfig> = on_node.iter().map(|other| &other.process.config).collect();
     let is_in_target = in_target_cluster(&configs, &[]);
-    let mut main_pods = on_node.iter().zip(is_in_target).filter(|(_, belongs)| *belongs);
+    let mut main_pods = on_node
+        .iter()
+        .zip(is_in_target)
+        .filter(|(_, belongs)| *belongs);
     main_pods.any(|(other, _)| other.name == pod.name)
 }
 

@@ -37,7 +37,10 @@ pub fn track(engine: &Engine, name: &str) {
 
 pub fn mark_created(name: &str) {
     TRACKED.with_borrow_mut(|tracked| {
-        for container in tracked.iter_mut().filter(|container| container.name == name) {
+        for container in tracked
+            .iter_mut()
+            .filter(|container| container.name == name)
+        {
             container.has_create_returned = true;
         }
     });
@@ -76,14 +79,21 @@ pub async fn remove_and_wait(engine: &Engine, container: &str) -> Result<(), Eng
 /// container that could not be removed, with the error.
 pub async fn remove_all() -> Vec<(String, EngineError)> {
     let tracked = TRACKED.take();
-    if tracked.iter().any(|container| !container.has_create_returned) {
+    if tracked
+        .iter()
+        .any(|container| !container.has_create_returned)
+    {
         // The engine may still be creating a container.
         tokio::time::sleep(CREATE_WAIT).await;
     }
     let mut failed = Vec::new();
     for container in tracked {
         if let Err(error) = remove_and_wait(&container.engine, &container.name).await {
-            let description = format!("container \"{}\" on {}", container.name, container.engine.host());
+            let description = format!(
+                "container \"{}\" on {}",
+                container.name,
+                container.engine.host()
+            );
             failed.push((description, error));
         }
     }

@@ -18,8 +18,9 @@ use crate::member::state::ReplacementState;
 pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
     let mut certificates = state.node.data.certificates.iter();
     let now = state.observation.taken_at;
-    let why = certificates
-        .find_map(|certificate| fault(certificate, &state.target, now).or_else(|| issuer_problem(certificate, state)))?;
+    let why = certificates.find_map(|certificate| {
+        fault(certificate, &state.target, now).or_else(|| issuer_problem(certificate, state))
+    })?;
     Some(Refusal::new(
         RefusalId::CertificateAddress,
         format!(
@@ -54,13 +55,20 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
     match ca.verify_server_cert(leaf, rest, &name, &[], UnixTime::now()) {
         Err(rustls::Error::InvalidCertificate(
             UnknownIssuer | BadSignature | UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
-        )) => Some(format!("{} is not signed by the cluster's CA", certificate.path)),
+        )) => Some(format!(
+            "{} is not signed by the cluster's CA",
+            certificate.path
+        )),
         _ => None,
     }
 }
 
 /// Describes why the certificate is not valid at `now` for the target's HTTPS URLs, if it is not.
-pub(crate) fn fault(certificate: &OwnCertificate, target: &Target, now: Timestamp) -> Option<String> {
+pub(crate) fn fault(
+    certificate: &OwnCertificate,
+    target: &Target,
+    now: Timestamp,
+) -> Option<String> {
     let urls = match certificate.setting.as_str() {
         "peer-cert-file" => &target.peer_urls,
         _ => &target.client_urls,
@@ -74,7 +82,10 @@ pub(crate) fn fault(certificate: &OwnCertificate, target: &Target, now: Timestam
         return None;
     }
     if facts.not_after <= now {
-        return Some(format!("{path} expired on {}", format_date(facts.not_after)));
+        return Some(format!(
+            "{path} expired on {}",
+            format_date(facts.not_after)
+        ));
     }
     if facts.not_before > now {
         return Some(format!(

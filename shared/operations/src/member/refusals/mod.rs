@@ -91,7 +91,8 @@ pub(crate) fn before_stop(
         .obstacles
         .iter()
         .filter(|obstacle| !irrelevant.contains(&obstacle.refusal));
-    let refusals = obstacles.map(|obstacle| Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy));
+    let refusals = obstacles
+        .map(|obstacle| Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy));
     found.extend(refusals.map(|refusal| consent::with_choices(refusal, state, options, "remove")));
     options.mark_overridden(found)
 }

@@ -21,7 +21,9 @@ pub(super) fn another_run(state: &ReplacementState, options: &Options) -> Option
         state.unfinished_run.as_ref().map(|run| &run.run),
     );
     let mut holders = state.foreign_lock.iter().chain(&node.lock);
-    let mut refusal = holders.find(|holder| Some(&holder.run) != own_run)?.refusal();
+    let mut refusal = holders
+        .find(|holder| Some(&holder.run) != own_run)?
+        .refusal();
     // Taking over needs the record, which is written before anything is stopped.
     if state.foreign_lock.is_none()
         && node.record.is_none()

@@ -96,7 +96,8 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
     }
     let port = |url: &String| Some(Endpoint::parse(url, true).ok()?.port);
     let mut target_urls = state.target.peer_urls.iter();
-    let unmatched_url = target_urls.find(|url| listed.iter().all(|other| port(other) != port(url)))?;
+    let unmatched_url =
+        target_urls.find(|url| listed.iter().all(|other| port(other) != port(url)))?;
     Some(format!("no member uses the peer port of {unmatched_url}"))
 }
 
@@ -130,5 +131,6 @@ fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>)
     let mut headers = state.observation.members.iter().filter_map(|m| m.header());
     let has_others =
         headers.any(|h| h.cluster_id == identity.cluster && h.member_id != identity.member);
-    (!is_self_bootstrapped || has_others).then(|| format!("its data belongs to cluster {}", identity.cluster))
+    (!is_self_bootstrapped || has_others)
+        .then(|| format!("its data belongs to cluster {}", identity.cluster))
 }

@@ -138,7 +138,9 @@ fn observe(members: &[Member], version: &str) -> Observation {
             Stopped | Unstarted => build::silence(observed, ProbeErrorKind::Refused),
             Paused => build::silence(observed, ProbeErrorKind::NoAnswer),
             Unreachable => build::silence(observed, ProbeErrorKind::DialTimeout),
-            Healthy | Diverged if role == Removed || !has_quorum(members) => build::isolate(observed),
+            Healthy | Diverged if role == Removed || !has_quorum(members) => {
+                build::isolate(observed)
+            }
             _ => {}
         }
     }

@@ -49,9 +49,14 @@ fn the_certificate_file_of_a_crashed_member_is_checked() {
             moved.ends_with("/pki/it.crt does not name 10.0.0.2, but 10.0.0.9, localhost"),
             "{moved}"
         );
-        let expired = refusal_sentence(setting, facts(&["10.0.0.2"], from, "2026-11-01T00:00:00Z")).unwrap();
+        let expired =
+            refusal_sentence(setting, facts(&["10.0.0.2"], from, "2026-11-01T00:00:00Z")).unwrap();
         assert!(expired.ends_with("expired on 2026-11-01"), "{expired}");
-        let not_yet_valid = refusal_sentence(setting, facts(&["10.0.0.2"], "2026-12-01T00:00:00Z", to)).unwrap();
-        assert!(not_yet_valid.ends_with("only from 2026-12-01 on"), "{not_yet_valid}");
+        let not_yet_valid =
+            refusal_sentence(setting, facts(&["10.0.0.2"], "2026-12-01T00:00:00Z", to)).unwrap();
+        assert!(
+            not_yet_valid.ends_with("only from 2026-12-01 on"),
+            "{not_yet_valid}"
+        );
     }
 }

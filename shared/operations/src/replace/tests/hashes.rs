@@ -31,13 +31,28 @@ fn hashes_are_compared_within_each_compaction() {
     let mut silent = healthy(3);
     silent.hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
     for (members, expected) in [
-        (vec![member_with_hash(1, 5, 7), dead(2), member_with_hash(3, 5, 7)], vec![]),
         (
-            vec![member_with_hash(1, 5, 7), dead(2), member_with_hash(3, 6, 8)],
+            vec![
+                member_with_hash(1, 5, 7),
+                dead(2),
+                member_with_hash(3, 5, 7),
+            ],
+            vec![],
+        ),
+        (
+            vec![
+                member_with_hash(1, 5, 7),
+                dead(2),
+                member_with_hash(3, 6, 8),
+            ],
             vec![HashUnknown],
         ),
         (
-            vec![member_with_hash(1, 5, 7), member_with_hash(3, 5, 8), member_with_hash(4, 6, 9)],
+            vec![
+                member_with_hash(1, 5, 7),
+                member_with_hash(3, 5, 8),
+                member_with_hash(4, 6, 9),
+            ],
             vec![HashUnequal, HashUnknown],
         ),
         (vec![healthy(1), dead(2), silent.clone()], vec![HashUnknown]),
@@ -53,7 +68,11 @@ fn hashes_are_compared_within_each_compaction() {
 #[test]
 fn the_healthy_refusal_is_temporary_while_hashes_cannot_be_compared() {
     let is_retried = |target| {
-        let mut state = state(vec![member_with_hash(1, 6, 7), target, member_with_hash(3, 6, 7)]);
+        let mut state = state(vec![
+            member_with_hash(1, 6, 7),
+            target,
+            member_with_hash(3, 6, 7),
+        ]);
         state.node.runtime = RuntimeState::Running;
         let all = refusals::check(&state, &options());
         let ids: Vec<_> = all.iter().map(|refusal| refusal.id).collect();
@@ -61,15 +80,23 @@ fn the_healthy_refusal_is_temporary_while_hashes_cannot_be_compared() {
         is_temporary(&all[0], &state.listing())
     };
     assert!(is_retried(member_with_hash(2, 5, 9)));
-    assert!(!is_retried(member_with_hash(2, 6, 7)), "it is healthy, and stays so");
+    assert!(
+        !is_retried(member_with_hash(2, 6, 7)),
+        "it is healthy, and stays so"
+    );
 }
 
 #[test]
 fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
-    for (revisions_ahead, is_database_sound, needs_consent) in [(1, true, true), (0, true, false), (1, false, false)] {
+    for (revisions_ahead, is_database_sound, needs_consent) in
+        [(1, true, true), (0, true, false), (1, false, false)]
+    {
         let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
         state.other_data = Some(OtherData {
-            revision: state.view().revision().map(|revision| revision + revisions_ahead),
+            revision: state
+                .view()
+                .revision()
+                .map(|revision| revision + revisions_ahead),
             is_database_sound,
             ..Default::default()
         });

@@ -64,7 +64,10 @@ fn each_step_detects_that_it_is_done() {
     state.node.restarts_by_itself = false;
     state.node.restart_policy = "no".to_owned();
     state.node.data.locked_by_us = true;
-    assert_eq!(remaining_steps(&state), [Remove, SetAside, Add, Recreate, Wait]);
+    assert_eq!(
+        remaining_steps(&state),
+        [Remove, SetAside, Add, Recreate, Wait]
+    );
     // The member is removed.
     state.observation.members.remove(1);
     assert_eq!(remaining_steps(&state), [SetAside, Add, Recreate, Wait]);
@@ -150,7 +153,10 @@ fn a_new_member_that_lost_its_data_is_not_started_empty() {
         // First the write-ahead log is missing, and then the whole member directory.
         state.node.data.identity = None;
         assert_eq!(state.id_to_remove(), Some(id(9)));
-        assert_eq!(remaining_steps(&state), [Stop, Remove, SetAside, Add, Recreate, Wait]);
+        assert_eq!(
+            remaining_steps(&state),
+            [Stop, Remove, SetAside, Add, Recreate, Wait]
+        );
         state.node.data.member_present = false;
         assert_eq!(state.id_to_remove(), Some(id(9)));
 
@@ -190,7 +196,8 @@ fn with_an_aside_dir_the_step_is_done_once_the_data_is_moved() {
     state.node.data.identity = None;
     state.node.data.set_aside = vec!["/d/member.before-20251122T101530Z".to_owned()];
     state.node.data.aside = Some(AsideView::default());
-    let needs_set_aside = |state: &ReplacementState| remaining_steps(state).contains(&StepId::SetAside);
+    let needs_set_aside =
+        |state: &ReplacementState| remaining_steps(state).contains(&StepId::SetAside);
     assert!(!needs_set_aside(&state), "an earlier replacement's stays");
     let renamed = "/d/member.before-20261122T101530Z".to_owned();
     state.node.data.set_aside.push(renamed);
@@ -262,7 +269,11 @@ fn only_a_member_that_is_known_to_be_down_is_to_be_brought_back() {
         member.serializable_read = Probe::failed(error(), "no packet comes back");
         member
     };
-    let all_unreachable = state(vec![unreachable_member(1), unreachable_member(2), unreachable_member(3)]);
+    let all_unreachable = state(vec![
+        unreachable_member(1),
+        unreachable_member(2),
+        unreachable_member(3),
+    ]);
     assert!(labels(&all_unreachable).is_empty());
 }
 

@@ -250,7 +250,11 @@ fn a_separate_wal_disk_needs_free_space() {
     state.node.data.wal_free_bytes = Some(100_000_000);
     assert_eq!(refusal_ids(&state), [RefusalId::NoRoom]);
     state.node.data.member_present = false;
-    assert_eq!(refusal_ids(&state), [RefusalId::NoRoom], "also without old data");
+    assert_eq!(
+        refusal_ids(&state),
+        [RefusalId::NoRoom],
+        "also without old data"
+    );
     state.node.data.wal_free_bytes = Some(200_000_000);
     assert_eq!(refusal_ids(&state), Vec::<RefusalId>::new());
 }
@@ -281,7 +285,11 @@ fn space_that_the_aside_dir_frees_counts_as_available() {
     }
     full.observation.members[1] = unstarted;
     assert!(full.data_matches_entry());
-    assert_eq!(refusal_ids(&full), [RefusalId::NoRoom], "nothing leaves any more");
+    assert_eq!(
+        refusal_ids(&full),
+        [RefusalId::NoRoom],
+        "nothing leaves any more"
+    );
     // The data that the new member has already received needs no more space.
     full.node.data.free_bytes = 60_000_000;
     assert_eq!(refusal_ids(&full), Vec::<RefusalId>::new());
@@ -395,7 +403,10 @@ fn a_second_voter_is_not_added_beside_a_single_one() {
     // The failed member of a cluster of two was removed by hand.
     let alone = |version| with_version(state(vec![healthy(1)]), version);
     for learners_are_safe in ["3.4.23", "3.5.30"] {
-        assert_eq!(refusal_ids(&alone(learners_are_safe)), Vec::<RefusalId>::new());
+        assert_eq!(
+            refusal_ids(&alone(learners_are_safe)),
+            Vec::<RefusalId>::new()
+        );
     }
     assert_eq!(refusal_ids(&alone("3.5.16")), [RefusalId::VoterBesideOne]);
     let by_choice = Options {
@@ -456,7 +467,11 @@ fn versions_and_flags_are_checked_against_the_release_table() {
         state.node.etcd_version = image.parse().ok();
         // As a variable, a removed setting causes only a warning.
         state.node.settings = EtcdConfig::from_command([flag], ["ETCD_PROXY=off"]);
-        assert_eq!(refusal_ids(&state), Vec::from_iter(expected), "{cluster} {image}");
+        assert_eq!(
+            refusal_ids(&state),
+            Vec::from_iter(expected),
+            "{cluster} {image}"
+        );
     }
     assert!(
         !with_version(incident(), "3.6.3")
@@ -547,7 +562,11 @@ fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
     diagnosis::testing::crash_loop(target, &[line]);
     assert_eq!(refusal_ids(&state), [RefusalId::WouldFail]);
     state.observation.members[1].listed = None;
-    assert_eq!(refusal_ids(&state), [RefusalId::WouldFail], "removed by hand");
+    assert_eq!(
+        refusal_ids(&state),
+        [RefusalId::WouldFail],
+        "removed by hand"
+    );
     for old_id in [Some(id(2)), None] {
         let run = "r".to_owned();
         state.unfinished_run = Some(UnfinishedRun { run, old_id });

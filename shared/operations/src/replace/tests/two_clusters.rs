@@ -86,7 +86,10 @@ fn initial_cluster_is_compared_with_the_member_list() {
     };
     let (own, other) = ("etcd-n2=https://10.0.0.2:2382", "etcd-n1=https://10.0.0.1");
     assert_eq!(classify(own), InitialPeers::None);
-    assert_eq!(classify(&format!("{own},{other}:2380")), InitialPeers::Listed);
+    assert_eq!(
+        classify(&format!("{own},{other}:2380")),
+        InitialPeers::Listed
+    );
     let unlisted = InitialPeers::Unlisted("https://10.0.0.1:2382".to_owned());
     assert_eq!(classify(&format!("{own},{other}:2382")), unlisted);
 }

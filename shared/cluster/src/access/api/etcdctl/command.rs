@@ -53,8 +53,10 @@ pub fn conflicting_endpoints<'a>(
 ) -> Option<&'a str> {
     let variable_value = environment.get("ETCDCTL_ENDPOINTS")?;
     let is_loopback = |host: &str| matches!(host, "127.0.0.1" | "::1" | "localhost");
-    let reaches_endpoint = Endpoint::parse(variable_value, endpoint.tls)
-        .is_ok_and(|configured| configured.authority() == endpoint.authority() || is_pod_endpoint && is_loopback(&configured.host));
+    let reaches_endpoint = Endpoint::parse(variable_value, endpoint.tls).is_ok_and(|configured| {
+        configured.authority() == endpoint.authority()
+            || is_pod_endpoint && is_loopback(&configured.host)
+    });
     (variable_value.contains(',') || !reaches_endpoint).then_some(variable_value)
 }
 
@@ -82,7 +84,8 @@ mod tests {
             ),
         ];
         for (variable_value, is_pod_endpoint, conflicts) in cases {
-            let variable_value = variable_value.map(|variable_value| ("ETCDCTL_ENDPOINTS".to_owned(), variable_value.to_owned()));
+            let variable_value = variable_value
+                .map(|variable_value| ("ETCDCTL_ENDPOINTS".to_owned(), variable_value.to_owned()));
             let environment = variable_value.into_iter().collect();
             let got = conflicting_endpoints(&environment, &endpoint, is_pod_endpoint).is_some();
             assert_eq!(got, conflicts, "{environment:?} {is_pod_endpoint}");

@@ -80,7 +80,10 @@ mod tests {
         assert_eq!(error.message, "https://a:2379 refused the connection");
         let error = failure("x", &exec_output(Some(1), "Error: etcdserver: no leader\n"));
         assert_eq!(error.kind, ProbeErrorKind::NoLeader);
-        let error = failure("x", &exec_output(Some(1), "Error: context deadline exceeded\n"));
+        let error = failure(
+            "x",
+            &exec_output(Some(1), "Error: context deadline exceeded\n"),
+        );
         assert_eq!(error.kind, ProbeErrorKind::NoAnswer);
         assert!(
             error.message.ends_with("context deadline exceeded"),

@@ -84,7 +84,8 @@ struct EndpointEntry<T> {
 fn entry_for<T: for<'de> Deserialize<'de>>(text: &str, endpoint: &str) -> Result<T, String> {
     let entries: Vec<EndpointEntry<T>> = parse_json(text)?;
     let is_only_entry = entries.len() == 1;
-    entries.into_iter()
+    entries
+        .into_iter()
         .find(|entry| is_only_entry || entry.endpoint.trim_end_matches('/') == endpoint)
         .map(|entry| entry.value)
         .ok_or_else(|| format!("etcdctl returned no result for {endpoint}"))
@@ -99,7 +100,8 @@ pub fn has_entry(text: &str, endpoint: &str) -> bool {
 /// Whether the output of `endpoint health` reports this endpoint as healthy.
 pub fn is_healthy(text: &str, endpoint: &str) -> bool {
     parse_json::<Vec<serde_json::Value>>(text).is_ok_and(|entries| {
-        entries.iter()
+        entries
+            .iter()
             .any(|entry| entry["endpoint"] == endpoint && entry["health"] == true)
     })
 }

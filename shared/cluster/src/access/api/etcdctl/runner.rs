@@ -230,7 +230,12 @@ impl PodEtcdctl {
     /// Returns the batched status if the member also passed `endpoint health`, a linearizable read.
     async fn healthy_status(&self, name: &str) -> Option<Status> {
         let endpoints = self.batch_endpoints();
-        let is_first = self.batch.served_endpoints.lock().ok()?.insert(name.to_owned());
+        let is_first = self
+            .batch
+            .served_endpoints
+            .lock()
+            .ok()?
+            .insert(name.to_owned());
         if !is_first || !endpoints.iter().any(|endpoint| endpoint == name) {
             return None;
         }

@@ -264,14 +264,8 @@ pub fn spawn(
                 Ok((containers, _)) => {
                     for inspect in containers {
                         let certificates = options.read_certificates;
-                        observe_container(
-                            &target,
-                            inspect,
-                            certificates,
-                            &configs,
-                            &processes,
-                        )
-                        .await;
+                        observe_container(&target, inspect, certificates, &configs, &processes)
+                            .await;
                     }
                 }
                 Err(error) => {
@@ -309,7 +303,9 @@ pub async fn collect_endpoints(
         certificates.extend(container.tls);
         let wait = if seeds.is_empty() {
             None
-        } else if seeds.iter().any(|seed| !seed.tls) || client_certificate::is_confirmed(&certificates) {
+        } else if seeds.iter().any(|seed| !seed.tls)
+            || client_certificate::is_confirmed(&certificates)
+        {
             Some(LATE_ENGINE_WAIT)
         } else {
             let is_usable = certificates.iter().any(TlsMaterial::has_valid_certificate);
@@ -448,7 +444,10 @@ mod tests {
     use super::*;
 
     /// The engines answer further apart than [`LATE_ENGINE_WAIT`], and a last one never does.
-    async fn chosen_certificate(arrivals: &[&TlsMaterial], confirm_timeout: Duration) -> Option<TlsMaterial> {
+    async fn chosen_certificate(
+        arrivals: &[&TlsMaterial],
+        confirm_timeout: Duration,
+    ) -> Option<TlsMaterial> {
         let (sender, mut configs) = mpsc::unbounded_channel();
         let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
         let engines = async {
@@ -458,10 +457,8 @@ mod tests {
                 tokio::time::sleep(LATE_ENGINE_WAIT * 2).await;
             }
         };
-        let ((seeds, tls), ()) = tokio::join!(
-            collect_endpoints(&mut configs, confirm_timeout),
-            engines
-        );
+        let ((seeds, tls), ()) =
+            tokio::join!(collect_endpoints(&mut configs, confirm_timeout), engines);
         assert_eq!(seeds.len(), 1);
         tls
     }

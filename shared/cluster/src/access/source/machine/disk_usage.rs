@@ -51,7 +51,9 @@ pub(super) async fn read(
             .any(|data_path| ancestors(data_path, "/").contains(&entry.path.as_str()))
     };
     file_system.largest = entries.filter(|entry| !holds_data(entry)).collect();
-    file_system.largest.sort_by_key(|entry| Reverse(entry.bytes));
+    file_system
+        .largest
+        .sort_by_key(|entry| Reverse(entry.bytes));
     file_system.largest.truncate(MAX_ENTRIES);
     Some(file_system)
 }
@@ -70,7 +72,11 @@ fn ancestors<'a>(path: &'a str, mount_point: &str) -> Vec<&'a str> {
 
 /// Returns the sizes of a directory's entries of 1 MiB or more, and whether `du` succeeded.
 /// Subdirectories in `measured_dirs` are skipped, because each has its own call.
-async fn measure(machine: &dyn Machine, directory: &str, measured_dirs: &[&str]) -> (Vec<DiskEntry>, bool) {
+async fn measure(
+    machine: &dyn Machine,
+    directory: &str,
+    measured_dirs: &[&str],
+) -> (Vec<DiskEntry>, bool) {
     let mut command = vec![
         "timeout",
         DU_TIMEOUT_SECONDS,
@@ -80,7 +86,10 @@ async fn measure(machine: &dyn Machine, directory: &str, measured_dirs: &[&str])
         "-d1",
         "-t1M",
     ];
-    for subdirectory in measured_dirs.iter().filter(|other| other.len() > directory.len()) {
+    for subdirectory in measured_dirs
+        .iter()
+        .filter(|other| other.len() > directory.len())
+    {
         command.extend(["--exclude", subdirectory]);
     }
     command.push(directory);

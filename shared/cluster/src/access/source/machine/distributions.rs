@@ -104,7 +104,13 @@ async fn with_systemd_unit(
         distribution: installation.and_then(|installation| installation.distribution),
         file: unit.get("FragmentPath").to_owned(),
         unit: Some(unit.name().to_owned()),
-        certificates: find_client_certificate_paths(machine, "", &service.environment, &service.config).await,
+        certificates: find_client_certificate_paths(
+            machine,
+            "",
+            &service.environment,
+            &service.config,
+        )
+        .await,
         config: service.config,
     })
 }
@@ -303,7 +309,13 @@ async fn from_running_process(machine: &dyn Machine, search: Search) -> Option<I
             .filter(|_| is_service(&server))
             .map(|unit| format!("{unit}.service")),
         file: format!("/proc/{}", server.pid),
-        certificates: find_client_certificate_paths(machine, &root, &server.environment, &server.config).await,
+        certificates: find_client_certificate_paths(
+            machine,
+            &root,
+            &server.environment,
+            &server.config,
+        )
+        .await,
         config: server.config,
     })
 }

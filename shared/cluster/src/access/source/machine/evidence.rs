@@ -34,11 +34,15 @@ pub async fn processes(
         pod_logs(machine),
         observe_service(machine, installation)
     );
-    let (mut running, container_ids) = (running.unwrap_or_default(), container_ids.unwrap_or_default());
+    let (mut running, container_ids) = (
+        running.unwrap_or_default(),
+        container_ids.unwrap_or_default(),
+    );
     running.retain(|server| is_same_cluster(&server.config));
 
     let containers = join_all(
-        container_ids.iter()
+        container_ids
+            .iter()
             .map(|id| observe_container(machine, id, &running)),
     )
     .await;

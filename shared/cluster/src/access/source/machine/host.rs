@@ -164,12 +164,7 @@ async fn certificates(
         key: None,
         ca: Some(path),
     }));
-    let files = join_all(
-        to_load
-            .iter()
-            .map(|paths| load_certificate(machine, paths)),
-    )
-    .await;
+    let files = join_all(to_load.iter().map(|paths| load_certificate(machine, paths))).await;
     let mut empty_paths = Vec::new();
     for (paths, file) in to_load.iter().zip(&files) {
         let path = paths.path.to_owned();
@@ -206,7 +201,9 @@ async fn load_certificate(
     let (text, has_ca_key) = tokio::join!(machine.read_text(paths.path), has_ca_key);
     let text = text.ok()?;
     let chain = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
-    let mut chain: Vec<_> = chain.filter_map(|der| certificate_facts(&der).ok()).collect();
+    let mut chain: Vec<_> = chain
+        .filter_map(|der| certificate_facts(&der).ok())
+        .collect();
     // A bundle can keep an expired CA beside its successor.
     if paths.role == CertificateRole::Ca {
         chain.sort_by_key(|facts| std::cmp::Reverse(facts.not_after));

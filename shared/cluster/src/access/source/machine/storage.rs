@@ -111,11 +111,7 @@ async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
         .is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
-async fn unit_context(
-    machine: &dyn Machine,
-    name: &str,
-    data_dir: &str,
-) -> Option<ProcessContext> {
+async fn unit_context(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<ProcessContext> {
     let unit = Unit::list(machine, &[name]).await.ok()?.pop()?;
     let is_set = |property| !matches!(unit.get(property), "" | "no");
     if SANDBOX_SETTINGS.into_iter().any(is_set)
@@ -144,7 +140,8 @@ async fn container_context(
         .unwrap_or_default()
         .split('/');
     let is_non_root_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
-    let is_remapped = directories.any(|name| name.contains('.') && name.split('.').all(is_non_root_id));
+    let is_remapped =
+        directories.any(|name| name.contains('.') && name.split('.').all(is_non_root_id));
     let user = container["Config"]["User"]
         .as_str()
         .and_then(|user| user.split(':').next());
@@ -156,10 +153,7 @@ async fn container_context(
     })
 }
 
-async fn pod_context(
-    machine: &dyn Machine,
-    installation: &Installation,
-) -> Option<ProcessContext> {
+async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Option<ProcessContext> {
     if installation.manifest_directory().is_none() {
         // RKE2 mounts the directory at the same path.
         return Some(ProcessContext {
@@ -168,7 +162,10 @@ async fn pod_context(
         });
     }
     let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
-    let container = spec.containers.iter().find(|container| container.name == "etcd")?;
+    let container = spec
+        .containers
+        .iter()
+        .find(|container| container.name == "etcd")?;
     let mounts = container.volume_mounts.iter().flatten().filter_map(|mount| {
         let volume = spec.volumes.iter().flatten().find(|volume| volume.name == mount.name)?;
         let source = volume.host_path.as_ref().filter(|_| mount.sub_path.is_none())?;
@@ -204,7 +201,8 @@ async fn ownership(
         OWNER_LACKS_ACCESS,
     )
     .await?;
-    let inaccessible_file = find_inaccessible(machine, &etcd_dirs, "2", &user, OWNER_LACKS_ACCESS).await?;
+    let inaccessible_file =
+        find_inaccessible(machine, &etcd_dirs, "2", &user, OWNER_LACKS_ACCESS).await?;
     Some(Ownership {
         obstacle: inaccessible_data_dir.or(inaccessible_file),
         closed_parent: find_inaccessible(machine, parents, "0", &user, OTHERS_CANNOT_ENTER).await?,

@@ -71,7 +71,9 @@ async fn attach_host_facts(
             .kubelet
             .as_ref()
             .and_then(|facts| facts.last_termination.as_ref());
-        if let Some(termination) = termination.filter(|termination| termination.reason.as_deref() == Some("OOMKilled")) {
+        if let Some(termination) =
+            termination.filter(|termination| termination.reason.as_deref() == Some("OOMKilled"))
+        {
             (process.oom_killed, process.finished_at) = (true, termination.finished_at);
         }
         process.host = Some(host);

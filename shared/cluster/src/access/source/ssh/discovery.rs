@@ -58,13 +58,20 @@ pub struct SshDiscovery<'a> {
 
 impl SshDiscovery<'_> {
     /// Visits all nodes, given the names and addresses that Kubernetes or the cache knows.
-    pub async fn run(&self, known_nodes: &[(String, String)]) -> Result<Vec<NodeVisit>, ShownError> {
-        let targets = targets(&self.settings.ssh, known_nodes).map_err(invalid_destination_error)?;
+    pub async fn run(
+        &self,
+        known_nodes: &[(String, String)],
+    ) -> Result<Vec<NodeVisit>, ShownError> {
+        let targets =
+            targets(&self.settings.ssh, known_nodes).map_err(invalid_destination_error)?;
         self.settings.nodes.forget_failures();
         let port_probe = PortProbe::default();
         let mut visits = self.visit_all(targets, &port_probe).await;
         if known_nodes.is_empty() {
-            let targets = self.other_nodes(&visits).await.map_err(invalid_destination_error)?;
+            let targets = self
+                .other_nodes(&visits)
+                .await
+                .map_err(invalid_destination_error)?;
             for mut visit in self.visit_all(targets, &port_probe).await {
                 visit.node.is_from_member_list = true;
                 visits.push(visit);
@@ -99,7 +106,8 @@ impl SshDiscovery<'_> {
             address,
         } = target;
         let previous_connection = self.settings.nodes.machine(&destination.to_string());
-        let machine = match previous_connection.filter(|machine| machine.check_connection().is_ok()) {
+        let machine = match previous_connection.filter(|machine| machine.check_connection().is_ok())
+        {
             Some(machine) => Ok(machine),
             None => {
                 let ports_time_out = port_probe.silence(
@@ -349,7 +357,8 @@ async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
 /// have expired, when no client can get the member list.
 async fn connected_peers(visit: &NodeVisit) -> Option<Vec<String>> {
     let config = &visit.node.installation.as_ref()?.config;
-    let own_endpoint = Endpoint::parse(config.urls("initial-advertise-peer-urls").first()?, true).ok()?;
+    let own_endpoint =
+        Endpoint::parse(config.urls("initial-advertise-peer-urls").first()?, true).ok()?;
     let port = format!(":{}", own_endpoint.port);
     let command = ["ss", "-Htnp", "state", "established", "dport", "=", &port];
     let output = visit.node.machine.as_ref().ok()?.run(&command).await.ok()?;
@@ -422,7 +431,8 @@ fn targets(args: &[SshArg], known_nodes: &[(String, String)]) -> Result<Vec<SshT
             target_name == name || target.destination.host == *address
         });
         if let Some(explicit_target) = explicit_target {
-            (explicit_target.node_name, explicit_target.address) = (Some(name.clone()), Some(address.clone()));
+            (explicit_target.node_name, explicit_target.address) =
+                (Some(name.clone()), Some(address.clone()));
         } else if let Some(pattern) = pattern_for(args, name) {
             targets.push(SshTarget {
                 destination: pattern.expand(name, address)?,
@@ -461,7 +471,8 @@ mod tests {
         ];
         let args = args.map(|arg| arg.parse().unwrap());
         let known_nodes = [("a", 1), ("b", 2), ("c", 3), ("d", 4)];
-        let known_nodes = known_nodes.map(|(name, host)| (name.to_owned(), format!("10.0.0.{host}")));
+        let known_nodes =
+            known_nodes.map(|(name, host)| (name.to_owned(), format!("10.0.0.{host}")));
         let found: Vec<String> = targets(&args, &known_nodes)
             .unwrap()
             .into_iter()
