@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
 use diagnosis::model::MetricSample;
-use engine::journal::{Entry, JOURNAL, Outcome, definition_in, load_all};
+use engine::journal::{Entry, JOURNAL_FILE, Outcome, load_definition, load_runs};
 use node::view::{LockHolder, MemberDefinition, RunRecord};
 use serde_json::Value;
 
@@ -47,16 +47,16 @@ fn read(path: PathBuf) -> String {
 
 #[test]
 fn an_unfinished_run_matches_its_record_and_lock_on_the_node() {
-    let run = load_all(&fixture("replace")).unwrap().remove(0);
+    let run = load_runs(&fixture("replace")).unwrap().remove(0);
     assert!(run.is_unfinished());
-    for line in read(run.folder.join(JOURNAL)).lines() {
+    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
         parse_whole::<Entry>(line);
     }
     let record: RunRecord = parse_whole(&read(fixture("node-run.json")));
     let lock: LockHolder = parse_whole(&read(fixture("node-lock.json")));
     assert_eq!((&record.run, record.old_id), (&run.run, run.old_id));
     assert!(run.tokens.contains(&lock.token));
-    assert_eq!(definition_in(&run.folder).unwrap(), Some(record.saved));
+    assert_eq!(load_definition(&run.folder).unwrap(), Some(record.saved));
 }
 
 #[test]
@@ -91,8 +91,8 @@ fn the_definition_of_a_systemd_member_is_read() {
 /// First written by commit d111a45.
 #[test]
 fn the_journal_of_a_recovery_is_read() {
-    let run = load_all(&fixture("../format-recovery")).unwrap().remove(0);
-    for line in read(run.folder.join(JOURNAL)).lines() {
+    let run = load_runs(&fixture("../format-recovery")).unwrap().remove(0);
+    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
         parse_whole::<Entry>(line);
     }
     assert_eq!(run.operation, engine::Kind::Recover);
@@ -103,8 +103,8 @@ fn the_journal_of_a_recovery_is_read() {
 /// Commit 65de3b7 added the operation and the choices to the journal.
 #[test]
 fn the_journal_of_a_removal_is_read() {
-    let runs = load_all(&fixture("../format-operations")).unwrap();
-    for line in read(runs[0].folder.join(JOURNAL)).lines() {
+    let runs = load_runs(&fixture("../format-operations")).unwrap();
+    for line in read(runs[0].folder.join(JOURNAL_FILE)).lines() {
         parse_whole::<Entry>(line);
     }
     assert_eq!(runs[0].operation, engine::Kind::Remove);
@@ -114,8 +114,8 @@ fn the_journal_of_a_removal_is_read() {
 /// First written by commit a1786ac.
 #[test]
 fn the_journal_of_a_promotion_is_read() {
-    let runs = load_all(&fixture("../format-promotion")).unwrap();
-    for line in read(runs[0].folder.join(JOURNAL)).lines() {
+    let runs = load_runs(&fixture("../format-promotion")).unwrap();
+    for line in read(runs[0].folder.join(JOURNAL_FILE)).lines() {
         parse_whole::<Entry>(line);
     }
     assert_eq!(runs[0].operation, engine::Kind::Promote);
@@ -125,10 +125,10 @@ fn the_journal_of_a_promotion_is_read() {
 /// First written by commit 0f8f6239. The container's inspect data and script were shortened.
 #[test]
 fn the_records_of_a_raised_quota_are_read() {
-    let runs = load_all(&fixture("../format-quota")).unwrap();
+    let runs = load_runs(&fixture("../format-quota")).unwrap();
     assert_eq!(runs[1].outcome, Some(Outcome::Raised));
     for run in runs {
-        for line in read(run.folder.join(JOURNAL)).lines() {
+        for line in read(run.folder.join(JOURNAL_FILE)).lines() {
             parse_whole::<Entry>(line);
         }
         parse_whole::<operations::defrag::QuotaRecord>(&read(run.folder.join("quota.json")));

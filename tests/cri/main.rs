@@ -35,7 +35,7 @@ async fn where_no_runtime_listens_nothing_is_known() {
 }
 
 async fn runs(socket: &Path, labels: &[(&str, &str)]) -> Option<bool> {
-    machine::cri::runs(
+    machine::cri::is_running(
         &LocalMachine::new(Default::default()),
         socket.to_str()?,
         labels,

@@ -26,7 +26,7 @@ fn etcds_own_requests_are_told_from_writes_and_a_forced_removal_from_a_requested
         etcd.etcdctl(&["alarm", "list"]);
         etcd.stop();
         let (unused, id) = history(&data);
-        assert_eq!(unused.first_start(id), Some(2), "{release}");
+        assert_eq!(unused.first_start_term(id), Some(2), "{release}");
         assert!(unused.has_caught_up() && !unused.has_writes(), "{release}");
 
         let etcd = Etcd::start(release, &data, &[]);

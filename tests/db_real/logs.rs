@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use db_report::{FilesReport, InspectOptions, Verdict, inspect, wal_identity, wal_identity_of};
+use db_report::{FilesReport, InspectOptions, Verdict, inspect, parse_wal_identity, wal_identity};
 
 use crate::etcd::{Etcd, copy_dir, db_of};
 use crate::shapes::{kubernetes, value};
@@ -331,7 +331,11 @@ fn a_broken_segment_that_nobody_needs_keeps_etcd_from_starting_until_it_is_moved
         let report = look(&data);
         assert_eq!(report.verdict, Verdict::Damaged, "{release}");
         let log = report.wal.unwrap();
-        assert!(!log.is_damaged_from_start(), "{release}: {:?}", log.faults);
+        assert!(
+            !log.has_damage_in_needed_segments(),
+            "{release}: {:?}",
+            log.faults
+        );
         let ended = Etcd::try_on(release, &data);
         assert!(!ended.is_up, "{release}");
         assert!(ended.output.contains("crc mismatch"), "{}", ended.output);
@@ -358,8 +362,8 @@ fn the_log_tells_whose_it_is() {
     assert_eq!(identity.member_id, id("member_id"));
     assert_eq!(identity.cluster_id, id("cluster_id"));
     let bytes = fs::read(newest_segment(&data)).unwrap();
-    assert_eq!(wal_identity_of(&bytes[..512]).unwrap(), identity);
-    assert!(wal_identity_of(b"no segment").is_err());
+    assert_eq!(parse_wal_identity(&bytes[..512]).unwrap(), identity);
+    assert!(parse_wal_identity(b"no segment").is_err());
     assert!(wal_identity(dir.path()).is_err());
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use diagnosis::model::Observation;
-use diagnosis::testing::procedures::about_process;
+use diagnosis::testing::procedures::process_commands;
 use lab::{OF_THE_MACHINE, Output, PATIENCE, Run, until, user_command};
 
 const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -67,7 +67,7 @@ impl Operator {
     /// Checks that the test has run every command for which it is cited as evidence.
     pub fn assert_evidence(&self, test: &str) {
         assert_eq!(
-            diagnosis::evidence::left_out(test, &self.ran.lock().unwrap()),
+            diagnosis::evidence::claimed_but_not_run(test, &self.ran.lock().unwrap()),
             [""; 0]
         );
     }
@@ -82,7 +82,7 @@ impl Operator {
     pub fn about_process(&self) -> Vec<String> {
         let observation: Observation =
             serde_json::from_value(self.health("-o json").json()["observation"].take()).unwrap();
-        about_process(&observation, &observation.members[0])
+        process_commands(&observation, &observation.members[0])
     }
 
     fn health(&self, flags: &str) -> Output {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use base::shell::quote;
-use diagnosis::evidence::{caveat, in_text};
+use diagnosis::evidence::{caveat, commands_in_text};
 use diagnosis::model::{Distribution, Remedy};
 use diagnosis::testing::procedures::{all, catalogue_remedies};
 use lab::setup::{EtcdBinaries, EtcdRelease};
@@ -60,9 +60,9 @@ fn catalogue(lab: &ServiceLab, operator: &Operator) {
     let etcdutl = lab.install(0, &etcdutl).unwrap();
     operator.succeed(&on_node("etcdctl snapshot save FILE; mkdir -p copy/member/snap; head -c -32 FILE > copy/member/snap/db"));
     let remedies = catalogue_remedies();
-    let commands = remedies
-        .iter()
-        .flat_map(|(_, it)| in_text(&it.text).chain(it.commands.iter().map(String::as_str)));
+    let commands = remedies.iter().flat_map(|(_, it)| {
+        commands_in_text(&it.text).chain(it.commands.iter().map(String::as_str))
+    });
     for command in BTreeSet::from_iter(commands) {
         let arguments = match command {
             // Other scenarios run these.
@@ -150,7 +150,11 @@ fn cgroup_driver(lab: &ServiceLab, operator: &Operator) {
 
 fn compressed_snapshot(lab: &ServiceLab, operator: &Operator) {
     let steps = procedure(Distribution::K3s, "recovery").text;
-    let unpack = on_node(in_text(&steps).find(|it| it.contains("unzip")).unwrap());
+    let unpack = on_node(
+        commands_in_text(&steps)
+            .find(|it| it.contains("unzip"))
+            .unwrap(),
+    );
     let shell = |script: &str| {
         lab.shell(
             0,

@@ -569,7 +569,7 @@ pub fn a_certificate_that_has_expired(stand: &Stand) {
 #[test]
 fn a_learner_is_promoted_only_when_it_has_caught_up() {
     use diagnosis::blockers::Candidate;
-    use diagnosis::testing::{answered, at, cluster, status};
+    use diagnosis::testing::{answered, cluster, member_mut, status};
     use diagnosis::view::{ClusterView, Target};
 
     for (index, is_refused) in [(1, true), (status(1).raft_index, false)] {
@@ -577,10 +577,10 @@ fn a_learner_is_promoted_only_when_it_has_caught_up() {
         progress.is_learner = true;
         progress.raft_index = index;
         progress.raft_applied_index = index;
-        let learner = at(&mut observation, 3);
+        let learner = member_mut(&mut observation, 3);
         learner.listed.as_mut().unwrap().is_learner = true;
         learner.status = answered(progress);
-        let target = Target::of(learner.listed.as_ref(), None);
+        let target = Target::new(learner.listed.as_ref(), None);
         let blockers = Candidate::new(ClusterView::new(&observation), target).promotion_blockers();
         let ids: Vec<_> = blockers.iter().map(|it| it.id.as_str()).collect();
         assert_eq!(ids.contains(&"learner-not-ready"), is_refused, "{ids:?}");

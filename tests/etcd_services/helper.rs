@@ -46,7 +46,7 @@ fn a_member_is_replaced_with_the_arm64_helper() {
 #[test]
 fn a_helper_that_cannot_detach_changes_nothing() {
     let operator = Operator::new("detach", [Etcdadm; 3]);
-    let helper = HelperSource::default().program(std::env::consts::ARCH);
+    let helper = HelperSource::default().load_binary(std::env::consts::ARCH);
     let helper = arm64::with_own_path(&helper.unwrap(), "/proc/self/nil").unwrap();
     let path = operator.lab.directory().join("helper");
     fs::write(&path, helper).unwrap();

@@ -42,7 +42,7 @@ impl Deny {
         }
         Err(
             ShownError::failed("the dependencies violate a rule in deny.toml")
-                .hinted("see the output of cargo-deny above"),
+                .with_hint("see the output of cargo-deny above"),
         )
     }
 }

@@ -98,7 +98,8 @@ fn unusable(path: &Path, error: io::Error) -> ShownError {
     let shown =
         ShownError::failed(format!("\"{}\" cannot be written", path.display())).caused_by(error);
     if is_closed {
-        return shown.hinted("run it as root, or choose a writable directory with `--prefix DIR`");
+        return shown
+            .with_hint("run it as root, or choose a writable directory with `--prefix DIR`");
     }
     shown
 }
@@ -118,7 +119,7 @@ fn default_prefix() -> Result<PathBuf, ShownError> {
     std::env::home_dir()
         .map(|home| home.join(".local"))
         .ok_or_else(|| {
-            ShownError::usage("cannot find the home directory").hinted("give `--prefix DIR`")
+            ShownError::usage("cannot find the home directory").with_hint("give `--prefix DIR`")
         })
 }
 
@@ -146,7 +147,7 @@ fn build(printer: Printer) -> Result<PathBuf, ShownError> {
     if status.success() {
         Ok(root().join("target/release"))
     } else {
-        Err(ShownError::failed("the build failed").hinted("see cargo's output above"))
+        Err(ShownError::failed("the build failed").with_hint("see cargo's output above"))
     }
 }
 

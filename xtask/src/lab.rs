@@ -206,7 +206,7 @@ impl Break {
             .position(|node| node.name == self.node)
             .ok_or_else(|| {
                 ShownError::usage(format!("no node \"{}\" in the lab", self.node))
-                    .hinted("list the nodes with `cargo xtask lab status`")
+                    .with_hint("list the nodes with `cargo xtask lab status`")
             })?;
         lab.break_(fault, node)?;
         printer.note(&format!("{}: {}", self.node, fault.what));

@@ -17,7 +17,7 @@ pub async fn confirm(
         return Err(ShownError::refused(
             "this changes containers, and there is no terminal to ask for confirmation",
         )
-        .hinted("add `--yes` to continue without confirmation"));
+        .with_hint("add `--yes` to continue without confirmation"));
     }
     printer.prompt(&format!("{question} [y/N] "));
     let (sender, answer) = tokio::sync::oneshot::channel();

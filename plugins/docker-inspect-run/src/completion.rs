@@ -38,7 +38,7 @@ fn container_candidates(words: &[OsString]) -> Vec<CompletionCandidate> {
     let Some(engine) = engine else {
         return Vec::new();
     };
-    let cache = NameCache::of(engine.host());
+    let cache = NameCache::for_engine(engine.host());
     let names = match (run_with_timeout(list_containers(&engine)), cache) {
         (Some(names), cache) => {
             // An error message would only disturb the prompt.

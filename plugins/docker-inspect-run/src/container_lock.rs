@@ -26,7 +26,7 @@ pub fn acquire(engine: &str, container: &str) -> Result<ContainerLock, ShownErro
         {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(
                 ShownError::refused(format!("another run is in progress for \"{container}\""))
-                    .hinted("wait for it to finish, then run this command again"),
+                    .with_hint("wait for it to finish, then run this command again"),
             ),
             // Without abstract sockets, concurrent runs cannot be excluded.
             other => Ok(ContainerLock {
@@ -42,7 +42,7 @@ pub fn acquire(engine: &str, container: &str) -> Result<ContainerLock, ShownErro
 }
 
 /// Returns an eight-digit id of this machine, which records where a run began.
-pub fn this_machine() -> String {
+pub fn local_machine_id() -> String {
     let id = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
     format!("{:08x}", hash(&(id.trim(), machine_name())) & 0xffff_ffff)
 }
@@ -72,9 +72,9 @@ mod tests {
 
     #[test]
     fn the_machine_id_is_eight_stable_hex_digits() {
-        let machine = this_machine();
+        let machine = local_machine_id();
         assert_eq!(machine.len(), 8);
-        assert_eq!(machine, this_machine());
+        assert_eq!(machine, local_machine_id());
         assert!(machine.bytes().all(|b| b.is_ascii_hexdigit()));
     }
 }

@@ -3,7 +3,7 @@
 
 use base::error::ShownError;
 use cli::output::Printer;
-use containers::inspect::{Source, diff, prepare};
+use containers::inspect::{InspectSource, diff, edit_container};
 
 use crate::args::Cli;
 use crate::{gather, new_image};
@@ -12,7 +12,7 @@ use crate::{gather, new_image};
 pub async fn show(
     cli: &Cli,
     other: Option<&str>,
-    sources: Vec<Source>,
+    sources: Vec<InspectSource>,
     printer: Printer,
 ) -> Result<(), ShownError> {
     let mut sources = sources.into_iter();
@@ -23,8 +23,8 @@ pub async fn show(
     };
     let changes = cli.change.changes()?;
     let left = source.clone();
-    let mut prepared = prepare(source, &changes, cli.output.fresh_volumes)?;
-    if changes.image.is_some() && !gather::is_saved(&cli.input) {
+    let mut prepared = edit_container(source, &changes, cli.output.fresh_volumes)?;
+    if changes.image.is_some() && !gather::reads_saved_output(&cli.input) {
         let engine = gather::engine(&cli.engine)?;
         new_image::apply(&engine, &mut prepared, &changes, printer).await?;
     }
@@ -41,7 +41,7 @@ pub async fn show(
     if lines.is_empty() {
         printer.note("no difference");
     } else {
-        printer.exact(&lines.join("\n"));
+        printer.raw_data(&lines.join("\n"));
     }
     Ok(())
 }

@@ -5,7 +5,8 @@
 use base::error::ShownError;
 use cli::output::Printer;
 use containers::recreate::{
-    Cancellation, Leftover, Resolution, kept_name, leftovers, recover, refuse_last_copy, resolution,
+    Cancellation, Leftover, Resolution, choose_resolution, final_old_name, leftovers, recover,
+    refuse_last_copy,
 };
 use docker_client::Engine;
 
@@ -28,8 +29,8 @@ pub async fn recover_interrupted_run(
     let mut keeps_new_container = false;
     let is_remote = leftover_containers
         .iter()
-        .any(|leftover| leftover.origin().1 != container_lock::this_machine());
-    let started_at = first.origin().0;
+        .any(|leftover| leftover.stamp_and_machine().1 != container_lock::local_machine_id());
+    let started_at = first.stamp_and_machine().0;
     if is_remote {
         require_take_over(name, started_at, cli)?;
     }
@@ -39,13 +40,13 @@ pub async fn recover_interrupted_run(
     );
     let mut question = is_remote.then_some("Has the run on the other machine stopped?");
     match first {
-        Leftover::Unused(_) => {
+        Leftover::UnstartedNew(_) => {
             refuse_last_copy(engine, name, &leftover_containers).await?;
             printer.note(&format!(
                 "{run_description}: removing the container that it created and never started"
             ));
         }
-        Leftover::InFlight(old) => match resolution(engine, old).await? {
+        Leftover::OldContainer(old) => match choose_resolution(engine, old).await? {
             Resolution::RollBack => {
                 printer.note(&format!(
                     "{run_description}: the old container will be restored first"
@@ -56,7 +57,7 @@ pub async fn recover_interrupted_run(
                 keeps_new_container = true;
                 printer.note(&format!(
                     "{run_description}, and the current container is left running; the old one is stopped and kept as \"{}\"",
-                    kept_name(&old.name, &old.time)
+                    final_old_name(&old.name, &old.time)
                 ));
             }
         },
@@ -77,7 +78,7 @@ fn require_take_over(name: &str, started_at: &str, cli: &Cli) -> Result<(), Show
     Err(ShownError::refused(format!(
         "a run for \"{name}\" that began at {started_at} on another machine may still be in progress"
     ))
-    .hinted(
+    .with_hint(
         "if you are sure that it has stopped, add `--take-over`, or omit `--yes` to confirm interactively",
     ))
 }

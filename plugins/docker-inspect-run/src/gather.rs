@@ -7,7 +7,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use base::error::{Kind, ShownError};
-use containers::inspect::{MAX_SAVED_BYTES, Source, parse_containers, parse_images};
+use containers::inspect::{InspectSource, MAX_SAVED_BYTES, parse_containers, parse_images};
 use docker_client::{Engine, Environment, resolve};
 
 use crate::args::{Cli, EngineArgs, Input};
@@ -19,33 +19,37 @@ pub fn engine(args: &EngineArgs) -> Result<Engine, ShownError> {
 }
 
 /// Reads the inspect data of the requested containers.
-pub async fn sources(cli: &Cli) -> Result<Vec<Source>, ShownError> {
-    if is_saved(&cli.input) {
+pub async fn sources(cli: &Cli) -> Result<Vec<InspectSource>, ShownError> {
+    if reads_saved_output(&cli.input) {
         return read_saved(&cli.input);
     }
     if cli.input.image_file.is_some() {
         return Err(ShownError::usage("--image-file requires --file or -")
-            .hinted("omit it to read the image from the engine"));
+            .with_hint("omit it to read the image from the engine"));
     }
     let engine = engine(&cli.engine)?;
     if cli.input.all {
-        return Ok(Source::fetch_all(&engine).await?);
+        return Ok(InspectSource::fetch_all(&engine).await?);
     }
     let names = &cli.input.containers;
     if names.is_empty() {
         return Err(ShownError::usage("no container was specified")
-            .hinted("pass a container name or `--all`; list the names with `docker ps --all`"));
+            .with_hint("pass a container name or `--all`; list the names with `docker ps --all`"));
     }
-    Ok(Source::fetch_many(&engine, names).await?)
+    Ok(InspectSource::fetch_many(&engine, names).await?)
 }
 
 /// Whether the data comes from a file or stdin.
-pub fn is_saved(input: &Input) -> bool {
+pub fn reads_saved_output(input: &Input) -> bool {
     input.file.is_some() || input.containers == ["-"]
 }
 
 /// Finds the container that `--diff OTHER` names: first in the file, then on the engine.
-pub async fn diff_target(cli: &Cli, source: &Source, name: &str) -> Result<Source, ShownError> {
+pub async fn diff_target(
+    cli: &Cli,
+    source: &InspectSource,
+    name: &str,
+) -> Result<InspectSource, ShownError> {
     if let Some(file) = cli.input.file.as_deref().filter(|file| !is_stdin(file)) {
         let source_id = source.container.get("Id");
         let all = from_file(file, &cli.input)?;
@@ -56,10 +60,10 @@ pub async fn diff_target(cli: &Cli, source: &Source, name: &str) -> Result<Sourc
             return Ok(found);
         }
     }
-    Ok(Source::fetch(&engine(&cli.engine)?, name).await?)
+    Ok(InspectSource::fetch(&engine(&cli.engine)?, name).await?)
 }
 
-fn read_saved(input: &Input) -> Result<Vec<Source>, ShownError> {
+fn read_saved(input: &Input) -> Result<Vec<InspectSource>, ShownError> {
     let file = input.file.as_deref().unwrap_or(Path::new("-"));
     let origin = origin(file);
     let mut sources = from_file(file, input)?;
@@ -91,7 +95,7 @@ fn read_saved(input: &Input) -> Result<Vec<Source>, ShownError> {
 }
 
 /// Reads a file's containers, with the images in it and in `--image-file`.
-fn from_file(file: &Path, input: &Input) -> Result<Vec<Source>, ShownError> {
+fn from_file(file: &Path, input: &Input) -> Result<Vec<InspectSource>, ShownError> {
     let images = match &input.image_file {
         Some(file) => parse_images(&read_limited(file)?, &origin(file))?,
         None => Vec::new(),

@@ -10,7 +10,7 @@ use cli::output::Printer;
 use cli::system::link_program;
 
 use crate::names::{KUBECTL_FILE, NAMES};
-use crate::plugin_call::{METADATA, PLUGIN_NAME, is_own_metadata};
+use crate::plugin_call::{METADATA_COMMAND, PLUGIN_NAME, is_this_plugins_metadata};
 
 /// Links this binary into docker's plugin directory under the name that docker requires.
 pub fn install(
@@ -26,7 +26,7 @@ pub fn install(
     let create_error = |path: &Path, error: std::io::Error| {
         ShownError::failed(format!("cannot create \"{}\"", path.display()))
             .caused_by(error)
-            .hinted(
+            .with_hint(
                 "choose another Docker plugin directory with `--dir`, such as \
                  /usr/local/lib/docker/cli-plugins",
             )
@@ -53,7 +53,7 @@ pub fn install(
                 "\"{}\" already exists and is a different binary",
                 link.display()
             ))
-            .hinted("check that file, move it elsewhere, and try again"));
+            .with_hint("check that file, move it elsewhere, and try again"));
         }
     }
     let program = stable_link_target(&program, &link, std::env::var_os("PATH").as_deref());
@@ -64,8 +64,8 @@ pub fn install(
 
 /// Checks a plugin's metadata to find out whether it is an earlier version of this one.
 fn is_this_plugin(plugin: &Path) -> bool {
-    let answer = Command::new(plugin).arg(METADATA).output();
-    answer.is_ok_and(|output| is_own_metadata(&output.stdout))
+    let answer = Command::new(plugin).arg(METADATA_COMMAND).output();
+    answer.is_ok_and(|output| is_this_plugins_metadata(&output.stdout))
 }
 
 /// Chooses a link target that survives upgrades. krew and other package managers delete each version's

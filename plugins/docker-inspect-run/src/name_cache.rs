@@ -16,7 +16,7 @@ pub struct NameCache {
 
 impl NameCache {
     /// Returns an engine's cache, which is in `$XDG_CACHE_HOME/docker-inspect-run/containers`.
-    pub fn of(engine: &str) -> Option<Self> {
+    pub fn for_engine(engine: &str) -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
         let folder = etcetera::BaseStrategy::cache_dir(&base).join("docker-inspect-run/containers");
         Some(Self::in_directory(&folder, engine))

@@ -4,12 +4,12 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use cli::invocation::Names;
+use cli::invocation::ProgramNames;
 
 use crate::plugin_call::PLUGIN_NAME;
 
 /// The program's names as a kubectl plugin and as a standalone binary.
-pub const NAMES: Names = Names {
+pub const NAMES: ProgramNames = ProgramNames {
     plugin: "kubectl docker-inspect-run",
     file: "docker-inspect-run",
 };

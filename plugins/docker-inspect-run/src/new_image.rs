@@ -3,7 +3,7 @@
 
 use base::error::ShownError;
 use cli::output::Printer;
-use containers::inspect::{Changes, Difference, EditedContainer, diff, with_image};
+use containers::inspect::{Changes, Difference, EditedContainer, diff, predict_with_image};
 use docker_client::{Engine, EngineError};
 
 /// Replaces the old image's defaults with those of `--image`, if the engine has that image. Returns the
@@ -27,7 +27,7 @@ pub async fn apply(
         }
         Err(error) => return Err(error.into()),
     };
-    let predicted = with_image(&prepared.source, &prepared.request, &image);
+    let predicted = predict_with_image(&prepared.source, &prepared.request, &image);
     let mut differences = diff(&prepared.source, &predicted);
     // The user asked for these differences.
     differences.retain(|difference| !matches!(difference.field.as_str(), "Image" | "Config.Image"));

@@ -9,7 +9,7 @@ use std::path::Path;
 pub const PLUGIN_NAME: &str = "inspectrun";
 
 /// The subcommand with which docker requests a plugin's metadata.
-pub const METADATA: &str = "docker-cli-plugin-metadata";
+pub const METADATA_COMMAND: &str = "docker-cli-plugin-metadata";
 
 /// Who made this plugin, as docker shows it.
 const VENDOR: &str = "kubectl-etcd";
@@ -29,7 +29,7 @@ const OPTIONS_WITH_VALUE: [&str; 9] = [
 
 /// The purpose for which this program was invoked.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Call {
+pub enum PluginCall {
     /// `docker-cli-plugin-metadata`.
     Metadata,
     /// `__complete`, with the words so far. The last word is incomplete.
@@ -39,14 +39,14 @@ pub enum Call {
 }
 
 /// Parses an invocation by a user, or by docker as its plugin.
-pub fn parse_call(argv: Vec<OsString>) -> Call {
+pub fn parse_call(argv: Vec<OsString>) -> PluginCall {
     let words: Vec<String> = argv
         .iter()
         .skip(1)
         .map(|word| word.to_string_lossy().into_owned())
         .collect();
     match words.first().map(String::as_str) {
-        Some(METADATA) => return Call::Metadata,
+        Some(METADATA_COMMAND) => return PluginCall::Metadata,
         Some("__complete" | "__completeNoDesc") => {
             let mut rest: Vec<OsString> = argv.into_iter().skip(2).collect();
             // The word under the cursor may be the beginning of a container of that name.
@@ -55,7 +55,7 @@ pub fn parse_call(argv: Vec<OsString>) -> Call {
             {
                 rest.remove(index);
             }
-            return Call::Complete(rest);
+            return PluginCall::Complete(rest);
         }
         _ => {}
     }
@@ -78,7 +78,7 @@ pub fn parse_call(argv: Vec<OsString>) -> Call {
             }
         }
     }
-    Call::Run(argv)
+    PluginCall::Run(argv)
 }
 
 /// Returns the position of the plugin's name, which follows docker's options.
@@ -112,7 +112,7 @@ pub fn metadata() -> String {
 }
 
 /// Whether the metadata belongs to any version of this plugin.
-pub fn is_own_metadata(response: &[u8]) -> bool {
+pub fn is_this_plugins_metadata(response: &[u8]) -> bool {
     serde_json::from_slice(response)
         .is_ok_and(|response: serde_json::Value| response["Vendor"] == VENDOR)
 }
@@ -123,18 +123,18 @@ mod tests {
 
     #[test]
     fn this_plugin_is_recognised_by_its_vendor() {
-        assert!(is_own_metadata(metadata().as_bytes()));
+        assert!(is_this_plugins_metadata(metadata().as_bytes()));
         for other in ["", "theirs", r#"{"SchemaVersion":"0.1.0","Vendor":"x"}"#] {
-            assert!(!is_own_metadata(other.as_bytes()), "{other}");
+            assert!(!is_this_plugins_metadata(other.as_bytes()), "{other}");
         }
     }
 
-    fn call(words: &[&str]) -> Call {
+    fn call(words: &[&str]) -> PluginCall {
         parse_call(words.iter().map(OsString::from).collect())
     }
 
-    fn run(words: &[&str]) -> Call {
-        Call::Run(words.iter().map(OsString::from).collect())
+    fn run(words: &[&str]) -> PluginCall {
+        PluginCall::Run(words.iter().map(OsString::from).collect())
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod tests {
         let plugin = "/x/docker-inspectrun";
         assert_eq!(
             call(&[plugin, "docker-cli-plugin-metadata"]),
-            Call::Metadata
+            PluginCall::Metadata
         );
         assert_eq!(
             call(&[plugin, "--context", "c", "-H", "h", "inspectrun", "web"]),
@@ -167,7 +167,7 @@ mod tests {
         );
         assert_eq!(
             call(&[plugin, "__complete", "inspectrun", "--all", "we"]),
-            Call::Complete(vec!["--all".into(), "we".into()])
+            PluginCall::Complete(vec!["--all".into(), "we".into()])
         );
     }
 }

@@ -5,15 +5,16 @@ use base::error::ShownError;
 use base::terminal::{visible, visible_json};
 use cli::output::Printer;
 use containers::inspect::{
-    Changed, EditedContainer, InspectError, Loss, Request, RunSpec, ShellStyle, Source, Verb, argv,
-    compose, mask_entry, mask_text, prepare, redact, run_spec, shell,
+    AppliedChange, CreateRequest, EditedContainer, InspectError, InspectSource, Loss, RunSpec,
+    ShellStyle, Verb, argv, compose, edit_container, mask_entry, mask_text, redact, run_spec,
+    shell,
 };
 
 use crate::args::{Cli, Format};
 
 /// Prints the containers in the requested format, and warns about each loss, which is a setting
 /// that the format cannot express. With `--strict`, a loss that affects the container is an error.
-pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), ShownError> {
+pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result<(), ShownError> {
     let changes = cli.change.changes()?;
     let is_list = cli.input.all || sources.len() != 1;
     let mut texts = Vec::new();
@@ -25,7 +26,7 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
             mut request,
             changed,
             ..
-        } = match prepare(source, &changes, cli.output.fresh_volumes) {
+        } = match edit_container(source, &changes, cli.output.fresh_volumes) {
             Err(error @ InspectError::NoImage { .. }) if is_list && !cli.output.strict => {
                 printer.warning(&format!("{error}; it is skipped"));
                 continue;
@@ -57,7 +58,8 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
                 .first()
                 .map(|(_, engine)| engine.clone())
                 .unwrap_or_default();
-            let requests: Vec<Request> = requests.into_iter().map(|(request, _)| request).collect();
+            let requests: Vec<CreateRequest> =
+                requests.into_iter().map(|(request, _)| request).collect();
             let (text, compose_losses) = compose(&requests, &engine, cli.output.redact);
             losses.extend(
                 compose_losses
@@ -76,16 +78,16 @@ pub fn print(cli: &Cli, sources: Vec<Source>, printer: Printer) -> Result<(), Sh
         return Err(ShownError::failed(format!(
             "the command cannot express {serious_losses} of the container's fields (listed above)"
         ))
-        .hinted("omit `--strict` to print it anyway"));
+        .with_hint("omit `--strict` to print it anyway"));
     }
     if !text.is_empty() {
-        printer.exact(&text);
+        printer.raw_data(&text);
     }
     Ok(())
 }
 
 /// Renders one container in any format except Compose, and updates `spec.losses` for that format.
-fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) -> String {
+fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut RunSpec) -> String {
     let verb = if cli.output.create {
         Verb::Create
     } else {
@@ -133,7 +135,7 @@ fn render(cli: &Cli, request: &Request, all_networks: bool, spec: &mut RunSpec) 
 
 /// Prints the changes to stderr. Secrets are always masked: the user knows the new value and does not
 /// need the old one.
-pub fn print_changes(changed: &[Changed], printer: Printer) {
+pub fn print_changes(changed: &[AppliedChange], printer: Printer) {
     for change in changed {
         let mask = |text: &str| match change.field.as_str() {
             "Config.Env" | "Config.Labels" => mask_entry(text),

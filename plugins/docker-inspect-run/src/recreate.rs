@@ -6,10 +6,10 @@ use std::time::Duration;
 use base::error::ShownError;
 use base::terminal::visible;
 use cli::output::{Printer, Steps};
-use containers::inspect::{Changes, Source, prepare};
+use containers::inspect::{Changes, InspectSource, edit_container};
 use containers::recreate::{
-    Plan, assigned_ports, check_owner, dependents, files_outside_volumes, is_done, original_name,
-    recreate as recreate_container,
+    Plan, assigned_ports, check_owner, dependents, files_outside_volumes, is_already_applied,
+    original_name, recreate as recreate_container,
 };
 use docker_client::Engine;
 use serde_json::Value;
@@ -44,14 +44,14 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     )?;
     let keeps_new_container =
         earlier_run::recover_interrupted_run(&engine, &name, cli, plan_printer, &stop).await?;
-    if keeps_new_container && is_done(&engine, &name, &changes).await? {
+    if keeps_new_container && is_already_applied(&engine, &name, &changes).await? {
         printer.note("the earlier run already made this change");
         let name = cli.change.name.as_ref().unwrap_or(&name);
         printer.data(&format!("container/{name} recreated"));
         return Ok(());
     }
     let inspected = engine.inspect_named(&name).await?;
-    let source = Source::fetch(&engine, text(&inspected, "Id")).await?;
+    let source = InspectSource::fetch(&engine, text(&inspected, "Id")).await?;
     if let Some(warning) = check_owner(&source.container, cli.act.remove_old)? {
         printer.warning(&visible(&warning));
     }
@@ -69,8 +69,8 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if !cli.act.yes {
         ask::confirm(&format!("Re-create \"{}\"?", plan.name), printer, &stop).await?;
     }
-    let outcome = recreate_container(&engine, &plan, &|step| steps.next(step), &stop).await;
-    steps.done();
+    let outcome = recreate_container(&engine, &plan, &|step| steps.start_step(step), &stop).await;
+    steps.finish();
     let outcome = outcome?;
     for warning in &outcome.warnings {
         printer.warning(&visible(warning));
@@ -104,12 +104,12 @@ fn engine_identity(info: &Value, host: &str) -> String {
 async fn build_plan(
     engine: &Engine,
     cli: &Cli,
-    source: Source,
+    source: InspectSource,
     changes: &Changes,
     printer: Printer,
 ) -> Result<Plan, ShownError> {
     let old = source.clone();
-    let mut prepared = prepare(source, changes, cli.output.fresh_volumes)?;
+    let mut prepared = edit_container(source, changes, cli.output.fresh_volumes)?;
     print_changes(&prepared.changed, printer);
     for difference in new_image::apply(engine, &mut prepared, changes, printer).await? {
         printer.note(&format!("changed by the new image: {}", difference.line));
@@ -124,16 +124,16 @@ async fn build_plan(
     plan.fresh_volumes = cli.output.fresh_volumes;
     plan.remove_old = cli.act.remove_old;
     plan.start |= cli.act.start;
-    plan.by = container_lock::this_machine();
-    plan.stay_up = Duration::from_secs(cli.act.stay_up);
-    plan.healthy_within = cli.act.wait.map(Duration::from_secs);
+    plan.machine_id = container_lock::local_machine_id();
+    plan.min_uptime = Duration::from_secs(cli.act.stay_up);
+    plan.health_timeout = cli.act.wait.map(Duration::from_secs);
     Ok(plan)
 }
 
 /// Refuses if other containers depend on this one, unless `--allow-references` is set.
 async fn refuse_references(
     engine: &Engine,
-    source: &Source,
+    source: &InspectSource,
     cli: &Cli,
     printer: Printer,
 ) -> Result<(), ShownError> {
@@ -150,7 +150,7 @@ async fn refuse_references(
     }
     Err(
         ShownError::refused(format!("other containers refer to this one: {list}"))
-            .hinted("add `--allow-references` to continue, then re-create those containers"),
+            .with_hint("add `--allow-references` to continue, then re-create those containers"),
     )
 }
 
@@ -185,7 +185,7 @@ async fn warn_of_data_loss(
             "\"{name}\" was created with --rm, so the data outside its volumes is lost when it \
              stops: {list}"
         ))
-        .hinted(format!(
+        .with_hint(format!(
             "save it with `docker cp` or `docker commit {name}`; to discard it, add `--remove-old`, or omit `--yes` to confirm interactively"
         )));
     }
@@ -199,7 +199,7 @@ fn print_plan(plan: &Plan, printer: Printer) {
     printer.note(&format!(
         "\"{}\" will be {}; a new container from image \"{}\" will replace it",
         plan.name,
-        match (plan.up, plan.remove_old) {
+        match (plan.was_running, plan.remove_old) {
             (true, false) => "stopped and kept",
             (true, true) => "stopped, and removed at the end",
             (false, false) => "kept",

@@ -3,7 +3,7 @@
 
 use base::error::ShownError;
 use cli::output::{Printer, Steps};
-use containers::recreate::removable;
+use containers::recreate::removable_old_versions;
 
 use crate::args::{Cli, Format};
 use crate::{ask, gather, signals};
@@ -13,14 +13,14 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if has_unrelated_flags(cli)? {
         return Err(
             ShownError::usage("--remove-old cannot be combined with these flags")
-                .hinted("run `--remove-old` separately, or add `--recreate`"),
+                .with_hint("run `--remove-old` separately, or add `--recreate`"),
         );
     }
     if cli.input.containers.is_empty() {
         return Err(ShownError::usage("--remove-old requires a container name"));
     }
     let engine = gather::engine(&cli.engine)?;
-    let names = removable(&engine, &cli.input.containers, &|text| {
+    let names = removable_old_versions(&engine, &cli.input.containers, &|text| {
         printer.warning(text)
     })
     .await?;

@@ -11,7 +11,7 @@ use cli::output::Printer;
 
 use crate::args::{Cli, Command};
 use crate::names::{KUBECTL_FILE, NAMES, invoked_name};
-use crate::plugin_call::{Call, metadata, parse_call};
+use crate::plugin_call::{PluginCall, metadata, parse_call};
 use crate::{completion, diff, exit, gather, install, print, recreate, remove_old};
 
 pub fn command() -> clap::Command {
@@ -25,12 +25,12 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
         return print_completions(&words);
     }
     let argv = match parse_call(argv) {
-        Call::Metadata => {
-            Printer::new(true, true).exact(&metadata());
+        PluginCall::Metadata => {
+            Printer::new(true, true).raw_data(&metadata());
             return ExitCode::SUCCESS;
         }
-        Call::Complete(words) => return print_completions(&words),
-        Call::Run(argv) => argv,
+        PluginCall::Complete(words) => return print_completions(&words),
+        PluginCall::Run(argv) => argv,
     };
     // Examples use the invoked name, because krew installs no `docker-inspect-run` command.
     let with_invoked_names = |text: &str| text.replace(NAMES.file, &name);
@@ -96,6 +96,6 @@ fn completion_words(argv: &[OsString]) -> Option<Vec<OsString>> {
 }
 
 fn print_completions(words: &[OsString]) -> ExitCode {
-    Printer::new(true, true).exact(&completion::complete(words));
+    Printer::new(true, true).raw_data(&completion::complete(words));
     ExitCode::SUCCESS
 }

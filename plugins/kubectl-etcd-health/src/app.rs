@@ -6,7 +6,7 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser};
-use cli::invocation::{Names, PLUGINS, examples_with_invoked_names, with_invoked_names};
+use cli::invocation::{PLUGINS, ProgramNames, examples_with_invoked_names, with_invoked_names};
 use cli::output::{Printer, PrinterArgs};
 
 use crate::commands::{self, Command as Subcommand};
@@ -36,7 +36,7 @@ struct App {
 }
 
 /// The names under which this plugin can be invoked.
-pub const NAMES: Names = PLUGINS[0];
+pub const NAMES: ProgramNames = PLUGINS[0];
 
 /// The text of `-h`. The generated help lists every access flag, which takes several screens.
 const SHORT_HELP: &str = include_str!("short_help.txt");
@@ -67,11 +67,12 @@ pub fn command() -> Command {
 pub fn run() -> u8 {
     let argv: Vec<OsString> = std::env::args_os().collect();
     if let Some(words) = cli::completion::requested_words(&argv) {
-        let text = cli::completion::complete(completion::command(App::command(), &words), &words);
-        Printer::new(true, true).exact(&text);
+        let text =
+            cli::completion::complete(completion::with_completers(App::command(), &words), &words);
+        Printer::new(true, true).raw_data(&text);
         return exit::HEALTHY;
     }
-    let name = NAMES.remember(argv.first().map(OsString::as_os_str));
+    let name = NAMES.record_invoked_name(argv.first().map(OsString::as_os_str));
     let mut command = examples_with_invoked_names(App::command()).bin_name(name);
     if argv.iter().any(|word| word == "-h") {
         command = command.override_help(with_invoked_names(SHORT_HELP).into_owned());
@@ -95,7 +96,7 @@ pub fn run() -> u8 {
         Ok(code) => code,
         Err(error) => {
             printer.error(&error);
-            exit::of_error(error.kind())
+            exit::code_for_error(error.kind())
         }
     }
 }

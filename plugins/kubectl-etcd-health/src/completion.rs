@@ -10,7 +10,7 @@ use cli::completion::attach;
 use cluster::completion::{access_flags, ids};
 
 /// Adds value completers to the command tree. `words` is the command line typed so far.
-pub fn command(tree: Command, words: &[OsString]) -> Command {
+pub fn with_completers(tree: Command, words: &[OsString]) -> Command {
     attach(tree, &|id| match id {
         "id" => Some(ArgValueCandidates::new(ids)),
         _ => access_flags(id, words),

@@ -18,7 +18,7 @@ pub const DEGRADED: u8 = 4;
 /// No quorum.
 pub const QUORUM_LOST: u8 = 5;
 
-pub fn of_verdict(verdict: Verdict) -> u8 {
+pub fn code_for_verdict(verdict: Verdict) -> u8 {
     match verdict {
         Verdict::Healthy => HEALTHY,
         Verdict::Unknown => UNKNOWN,
@@ -28,7 +28,7 @@ pub fn of_verdict(verdict: Verdict) -> u8 {
     }
 }
 
-pub fn of_error(kind: Kind) -> u8 {
+pub fn code_for_error(kind: Kind) -> u8 {
     match kind {
         Kind::Usage => USAGE,
         Kind::Unknown | Kind::Failed | Kind::Refused | Kind::Interrupted => UNKNOWN,

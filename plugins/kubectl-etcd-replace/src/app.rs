@@ -5,7 +5,7 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser};
-use cli::invocation::{Names, PLUGINS, examples_with_invoked_names};
+use cli::invocation::{PLUGINS, ProgramNames, examples_with_invoked_names};
 use cli::output::{Printer, PrinterArgs};
 
 use crate::commands::{self, Command as Subcommand};
@@ -31,7 +31,7 @@ struct App {
     command: Subcommand,
 }
 
-pub const NAMES: Names = PLUGINS[1];
+pub const NAMES: ProgramNames = PLUGINS[1];
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,10 +57,10 @@ pub fn run() -> u8 {
     let argv: Vec<OsString> = std::env::args_os().collect();
     if let Some(words) = cli::completion::requested_words(&argv) {
         let text = cli::completion::complete(completion::command(App::command(), &words), &words);
-        Printer::new(true, true).exact(&text);
+        Printer::new(true, true).raw_data(&text);
         return exit::DONE;
     }
-    let name = NAMES.remember(argv.first().map(OsString::as_os_str));
+    let name = NAMES.record_invoked_name(argv.first().map(OsString::as_os_str));
     let parsed = examples_with_invoked_names(App::command())
         .bin_name(name)
         .try_get_matches()

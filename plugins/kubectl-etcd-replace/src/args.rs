@@ -13,10 +13,10 @@ use cluster::access::args::AccessArgs;
 use cluster::access::{self, parse_duration};
 use diagnosis::model::RefusalId;
 use engine::command::Mode;
-use engine::interrupt::unless_stopped;
+use engine::interrupt::cancel_on_interrupt;
 use engine::journal::runs_directory;
 use engine::output::Format;
-use engine::{Choices, Environment, Network, Options};
+use engine::{Choices, Environment, NetworkBackend, Options};
 
 use crate::overrides::{self, Overrides};
 
@@ -81,7 +81,7 @@ impl ModeArgs {
 }
 
 /// Adds the remaining flags of a replacement as hidden ones, because earlier releases accepted them.
-pub fn accept_released_flags(command: clap::Command) -> clap::Command {
+pub fn accept_legacy_flags(command: clap::Command) -> clap::Command {
     let all = ReplaceArgs::augment_args(clap::Command::new("node"));
     let mut missing: Vec<_> = all.get_arguments().cloned().collect();
     missing.retain(|flag| command.get_arguments().all(|own| own != flag));
@@ -113,7 +113,7 @@ impl RunArgs {
                 request_timeout: self.access.kube.request_timeout,
                 ..Choices::default()
             },
-            runs: runs_directory()?,
+            runs_dir: runs_directory()?,
             aside_dir: None,
             access_flags: self.access.to_flags(),
         })
@@ -136,12 +136,12 @@ pub fn environment(
         options,
         settings: access::settings(&access)?,
         printer,
-        backend: Rc::new(Network),
+        backend: Rc::new(NetworkBackend),
     })
 }
 
 /// Opens an operation, which changes nothing, while a spinner is shown and Ctrl-C is handled.
-pub async fn open<O>(
+pub async fn open_with_spinner<O>(
     environment: Environment,
     open: impl AsyncFnOnce(Environment) -> Result<O, ShownError>,
 ) -> Result<O, ShownError> {
@@ -149,7 +149,7 @@ pub async fn open<O>(
     let shows_spinner = environment.settings.ssh.is_empty();
     let _spinner =
         shows_spinner.then(|| environment.printer.progress("checking the members", None));
-    unless_stopped(open(environment)).await
+    cancel_on_interrupt(open(environment)).await
 }
 
 /// An absolute path without trailing slashes. It is text, because the node may run another operating

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use ::rehearsal::{
-    ClusterSpec, Directory, Rehearsal, RehearsalOptions, Report, disable_restarts, leftovers,
-    new_id, removal_commands, remove as remove_all,
+    ClusterSpec, Rehearsal, RehearsalDirectory, RehearsalOptions, Report, disable_restarts,
+    leftovers, new_id, removal_commands, remove as remove_all,
 };
 use base::error::ShownError;
 use cli::output::Printer;
@@ -47,7 +47,7 @@ pub async fn run_and_clean_up(
     // This contacts the engine first, so nothing is created if it is unreachable.
     remove_abandoned(setup).await?;
     let id = new_id();
-    let folder = Directory::make(&setup.root, &id, setup.engine.host())?;
+    let folder = RehearsalDirectory::create(&setup.root, &id, setup.engine.host())?;
     let ending = tokio::select! {
         ending = rehearse(setup, &folder, &id, spec, options) => Some(ending),
         () = shutdown_signal() => None,
@@ -59,7 +59,7 @@ pub async fn run_and_clean_up(
         None => exit::STOPPED,
     };
     if setup.keep && ending.is_some() && !matches!(ending, Some(Err(_))) {
-        folder.keep()?;
+        folder.mark_kept()?;
         drop(folder);
         print_kept_note(setup, &id);
         if let Err(error) = disable_restarts(&setup.engine, &id).await {
@@ -80,7 +80,7 @@ pub async fn run_and_clean_up(
     match ending {
         Some(Ok(Ending::Finished(mut report))) => {
             report.kept = setup.keep;
-            show::rehearsal(printer, setup.output, &report)?;
+            show::print_rehearsal(printer, setup.output, &report)?;
             Ok(code)
         }
         Some(Err(error)) => Err(error),
@@ -96,7 +96,7 @@ enum Ending {
 
 async fn rehearse(
     setup: &RehearsalSetup,
-    folder: &Directory,
+    folder: &RehearsalDirectory,
     id: &str,
     spec: ClusterSpec,
     options: RehearsalOptions,
@@ -112,7 +112,7 @@ async fn rehearse(
     }
     let began = Instant::now();
     let mut replacement =
-        Replacement::open(rehearsal.environment(printer), &rehearsal.member()).await?;
+        Replacement::open(rehearsal.environment(printer), &rehearsal.target_member()).await?;
     Ok(match run_operation(setup, &mut replacement).await {
         Ok(_) => Ending::Finished(Box::new(
             rehearsal.report(&replacement.context.run(), began.elapsed())?,
@@ -136,7 +136,7 @@ async fn recover(setup: &RehearsalSetup, rehearsal: &Rehearsal) -> Result<u8, Sh
     report.next = vec![format!(
         "All {keys} acknowledged keys were found in the recovered cluster."
     )];
-    output::report(printer, setup.output, &report, began.elapsed())?;
+    output::print_report(printer, setup.output, &report, began.elapsed())?;
     Ok(exit::DONE)
 }
 
@@ -145,11 +145,11 @@ async fn run_operation(
     setup: &RehearsalSetup,
     operation: &mut impl Operation,
 ) -> Result<engine::Report, u8> {
-    let plan = Plan::of(operation);
+    let plan = Plan::for_operation(operation);
     if setup.output == Format::Text {
-        output::plan(setup.printer, &plan);
+        output::print_plan(setup.printer, &plan);
     }
-    output::refusals(setup.printer, &plan.summary.refusals);
+    output::print_refusals(setup.printer, &plan.summary.refusals);
     if plan.is_refused() {
         return Err(exit::REFUSED);
     }
@@ -163,7 +163,7 @@ async fn remove_abandoned(setup: &RehearsalSetup) -> Result<(), ShownError> {
     let found = leftovers(engine, &setup.root).await?;
     for id in found.ended {
         // It may have been taken by another process meanwhile.
-        let Ok(folder) = Directory::take(&setup.root, &id) else {
+        let Ok(folder) = RehearsalDirectory::lock_existing(&setup.root, &id) else {
             continue;
         };
         printer.warning(&format!(
@@ -189,7 +189,11 @@ async fn remove_abandoned(setup: &RehearsalSetup) -> Result<(), ShownError> {
     Ok(())
 }
 
-async fn tear_down(setup: &RehearsalSetup, folder: Directory, id: &str) -> Result<(), ShownError> {
+async fn tear_down(
+    setup: &RehearsalSetup,
+    folder: RehearsalDirectory,
+    id: &str,
+) -> Result<(), ShownError> {
     // A helper container that is still running keeps its volume in use.
     crate::helpers::remove_helpers(setup.printer).await;
     let removed = remove_all(&setup.engine, id).await?;
@@ -226,10 +230,10 @@ pub async fn remove(
         return Err(if known.is_empty() {
             error
         } else {
-            error.hinted(format!("kept are: {}", known.join(", ")))
+            error.with_hint(format!("kept are: {}", known.join(", ")))
         });
     }
-    let folder = Directory::take(root, id)?;
+    let folder = RehearsalDirectory::lock_existing(root, id)?;
     let removed = remove_all(engine, id).await?;
     folder.remove()?;
     printer.data(&format!("removed the rehearsal {id}: {removed}"));

@@ -8,12 +8,16 @@ use base::human::human_time;
 use cli::output::{Printer, Style};
 use engine::Table;
 use engine::journal::Run;
-pub use engine::output::{Format, data, refusals};
+pub use engine::output::{Format, print_data, print_refusals};
 
 /// Prints the result of a rehearsal.
-pub fn rehearsal(printer: Printer, format: Format, report: &Report) -> Result<(), ShownError> {
+pub fn print_rehearsal(
+    printer: Printer,
+    format: Format,
+    report: &Report,
+) -> Result<(), ShownError> {
     if format != Format::Text {
-        return data(printer, format, report);
+        return print_data(printer, format, report);
     }
     let mut text = format!(
         "{} the replacement of a member of {}, etcd {}, {} MB: replaced and verified in {:.1} s\n",
@@ -43,7 +47,7 @@ pub fn rehearsal(printer: Printer, format: Format, report: &Report) -> Result<()
     Ok(())
 }
 
-pub fn runs(printer: Printer, runs: &[Run]) {
+pub fn print_runs(printer: Printer, runs: &[Run]) {
     let row = |run: &Run| {
         vec![
             run.run.clone(),
@@ -68,5 +72,5 @@ pub fn runs(printer: Printer, runs: &[Run]) {
         ],
         rows: runs.iter().map(row).collect(),
     };
-    printer.data(&engine::output::table(printer, &table));
+    printer.data(&engine::output::format_table(printer, &table));
 }

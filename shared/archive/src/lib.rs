@@ -11,6 +11,6 @@ mod tests;
 mod unpack;
 mod walk;
 
-pub use temporary::Temporary;
+pub use temporary::TemporarySnapshot;
 pub use unpack::unpack;
 pub use walk::{Stream, Visitor, walk};

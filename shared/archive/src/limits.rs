@@ -16,7 +16,7 @@ const MAX_DIRECTORY_DEPTH: usize = 64;
 
 /// Counts a bundle's bytes and entries against the limits, including those of nested archives.
 #[derive(Default)]
-pub(crate) struct Usage {
+pub(crate) struct LimitTracker {
     /// The size of the input before decompression.
     stored_bytes: Cell<u64>,
     unpacked_bytes: Cell<u64>,
@@ -25,7 +25,7 @@ pub(crate) struct Usage {
     exceeded: OnceCell<String>,
 }
 
-impl Usage {
+impl LimitTracker {
     pub(crate) fn add_stored(&self, bytes: u64) {
         self.stored_bytes
             .set(self.stored_bytes.get().saturating_add(bytes));
@@ -86,9 +86,9 @@ impl Usage {
 }
 
 /// A reader that reports the size of each read to a function, which can refuse it.
-pub(crate) struct Metered<R, F>(pub(crate) R, pub(crate) F);
+pub(crate) struct MeteredReader<R, F>(pub(crate) R, pub(crate) F);
 
-impl<R: Read, F: Fn(u64) -> io::Result<()>> Read for Metered<R, F> {
+impl<R: Read, F: Fn(u64) -> io::Result<()>> Read for MeteredReader<R, F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let bytes = self.0.read(buffer)?;
         (self.1)(bytes as u64).map(|()| bytes)

@@ -7,22 +7,22 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 use tempfile::NamedTempFile;
 
-use crate::unpack::{Format, extract, failure};
+use crate::unpack::{Format, extract, unpack_error};
 
 /// A private file in the system's temporary directory. It is removed on drop.
-pub struct Temporary {
+pub struct TemporarySnapshot {
     path: PathBuf,
     /// Keeps the file open and in place until this value is dropped.
     _file: Box<dyn Send + Sync>,
 }
 
-impl Temporary {
+impl TemporarySnapshot {
     /// Unpacks the snapshot in `archive`. Returns `None` if that is not a zip or gzip file.
     ///
     /// # Errors
     /// The archive is damaged, exceeds a limit or does not have exactly one snapshot, or the disk is full.
     pub fn unpack(archive: &Path) -> Result<Option<Self>, ShownError> {
-        let Some(format) = Format::of(archive) else {
+        let Some(format) = Format::detect(archive) else {
             return Ok(None);
         };
         let unpack = || -> std::io::Result<_> {
@@ -34,7 +34,7 @@ impl Temporary {
                 _file: Box::new((file, name)),
             }))
         };
-        unpack().map_err(|error| failure(archive, &error))
+        unpack().map_err(|error| unpack_error(archive, &error))
     }
 
     pub fn path(&self) -> &Path {

@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::write::{DeflateEncoder, GzEncoder};
 use rawzip::{CompressionMethod, ZipArchiveWriter};
 
-use crate::{Temporary, unpack};
+use crate::{TemporarySnapshot, unpack};
 
 /// Builds two bbolt meta pages with a magic number, a page size and the page count `pages`.
 fn database(pages: u64) -> Vec<u8> {
@@ -111,7 +111,7 @@ fn a_corrupt_archive_never_unpacks_to_wrong_data() {
 fn a_temporary_snapshot_is_removed_on_drop() {
     let archive = tempfile::NamedTempFile::new().unwrap();
     fs::write(&archive, gzip(&database(2))).unwrap();
-    let copy = Temporary::unpack(archive.path()).unwrap().unwrap();
+    let copy = TemporarySnapshot::unpack(archive.path()).unwrap().unwrap();
     assert_eq!(fs::read(copy.path()).unwrap(), database(2));
     let name = fs::read_link(copy.path()).unwrap_or_else(|_| copy.path().to_owned());
     drop(copy);

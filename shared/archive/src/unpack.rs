@@ -31,7 +31,7 @@ pub(crate) enum Format {
 
 impl Format {
     /// Detects the format from the file's magic number.
-    pub(crate) fn of(path: &Path) -> Option<Self> {
+    pub(crate) fn detect(path: &Path) -> Option<Self> {
         // Opening a named pipe would block.
         fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
         let mut head = [0; 4];
@@ -51,7 +51,7 @@ impl Format {
 /// The archive is damaged, exceeds a limit or does not have exactly one snapshot, or the disk is full.
 /// No file is left.
 pub fn unpack(archive: &Path, to: &Path) -> Result<bool, ShownError> {
-    let Some(format) = Format::of(archive) else {
+    let Some(format) = Format::detect(archive) else {
         return Ok(false);
     };
     let unpack = || {
@@ -64,11 +64,11 @@ pub fn unpack(archive: &Path, to: &Path) -> Result<bool, ShownError> {
     };
     unpack().map(|()| true).map_err(|error| {
         let _ = fs::remove_file(to);
-        failure(archive, &error)
+        unpack_error(archive, &error)
     })
 }
 
-pub(crate) fn failure(archive: &Path, error: &io::Error) -> ShownError {
+pub(crate) fn unpack_error(archive: &Path, error: &io::Error) -> ShownError {
     ShownError::unknown(format!("cannot unpack \"{}\"", archive.display())).caused_by(error)
 }
 
@@ -92,7 +92,7 @@ pub(crate) fn extract(
             let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
             let entry = snapshot_entry(&zip, &mut buffer)?;
             space.check(entry.0.uncompressed_size_hint())?;
-            copy_snapshot(open(&zip, entry)?, to, &space)
+            copy_snapshot(open_zip_entry(&zip, entry)?, to, &space)
         }
     }
 }
@@ -112,7 +112,7 @@ fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
         let entry = (record.wayfinder(), record.compression_method());
         // RKE1's state file holds the cluster's private keys, so it is not even decompressed.
         let is_skipped = record.is_dir() || record.file_path().as_ref().ends_with(b".rkestate");
-        if !is_skipped && declared_bytes(&read_head(&mut open(zip, entry)?)?).is_some() {
+        if !is_skipped && declared_bytes(&read_head(&mut open_zip_entry(zip, entry)?)?).is_some() {
             snapshots.push(entry);
         }
     }
@@ -122,7 +122,7 @@ fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
 }
 
 /// Opens a zip entry. The reader verifies the size and the checksum at the end.
-pub(crate) fn open(zip: &Zip, (wayfinder, method): Entry) -> io::Result<impl Read> {
+pub(crate) fn open_zip_entry(zip: &Zip, (wayfinder, method): Entry) -> io::Result<impl Read> {
     let entry = zip.get_entry(wayfinder).map_err(io::Error::other)?;
     let reader: Box<dyn Read> = match method {
         CompressionMethod::STORE => Box::new(entry.reader()),

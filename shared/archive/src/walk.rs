@@ -11,8 +11,8 @@ use flate2::read::MultiGzDecoder;
 use lzma_rust2::XzReader;
 use rawzip::ZipArchive;
 
-use crate::limits::{Metered, Usage};
-use crate::unpack::{Format, open};
+use crate::limits::{LimitTracker, MeteredReader};
+use crate::unpack::{Format, open_zip_entry};
 
 const START_BYTES: usize = 32 << 10;
 /// Enough for the 64 MiB dictionary of `xz -9`.
@@ -34,7 +34,7 @@ impl<'r> Stream<'r> {
     }
 
     /// Returns the first 32 KiB without consuming them.
-    pub fn start(&self) -> &[u8] {
+    pub fn peek(&self) -> &[u8] {
         self.0.get_ref().0.get_ref()
     }
 }
@@ -62,7 +62,7 @@ pub trait Visitor {
 /// # Errors
 /// The input is unreadable, damaged or beyond a limit.
 pub fn walk(input: &Path, visitor: &mut dyn Visitor) -> io::Result<()> {
-    let usage = Usage::default();
+    let usage = LimitTracker::default();
     let mut walker = Walker {
         usage: &usage,
         visitor,
@@ -80,7 +80,7 @@ pub fn walk(input: &Path, visitor: &mut dyn Visitor) -> io::Result<()> {
 }
 
 struct Walker<'w> {
-    usage: &'w Usage,
+    usage: &'w LimitTracker,
     visitor: &'w mut dyn Visitor,
 }
 
@@ -91,7 +91,7 @@ impl Walker<'_> {
             usage.add_stored(bytes);
             Ok(())
         };
-        self.walk_stream(&mut Metered(reader, count), "", 0)
+        self.walk_stream(&mut MeteredReader(reader, count), "", 0)
     }
 
     fn walk_directory(&mut self, directory: &Path, path: &str, depth: usize) -> io::Result<()> {
@@ -124,7 +124,7 @@ impl Walker<'_> {
         let bytes = file.metadata()?.len();
         self.usage.check_size(bytes)?;
         self.usage.add_stored(bytes);
-        match Format::of(disk_path) {
+        match Format::detect(disk_path) {
             Some(Format::Zip) => self.walk_zip(file, path),
             _ => self.walk_stream(&mut file, path, 0),
         }
@@ -133,7 +133,7 @@ impl Walker<'_> {
     /// Decompresses a stream if necessary, and visits it. `nesting` counts the archives around it.
     fn walk_stream(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
         let stream = Stream::new(reader)?;
-        let decoder: Box<dyn Read> = match stream.start() {
+        let decoder: Box<dyn Read> = match stream.peek() {
             [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(stream)),
             [0xfd, b'7', b'z', b'X', b'Z', ..] => Box::new(XzReader::new_mem_limit(
                 BufReader::new(stream),
@@ -143,7 +143,7 @@ impl Walker<'_> {
             _ => return self.walk_decompressed(stream, path, nesting),
         };
         let usage = self.usage;
-        let mut decoder = Metered(decoder, |bytes| usage.add_unpacked(bytes));
+        let mut decoder = MeteredReader(decoder, |bytes| usage.add_unpacked(bytes));
         self.walk_decompressed(Stream::new(&mut decoder)?, path, nesting)
     }
 
@@ -154,7 +154,7 @@ impl Walker<'_> {
         nesting: usize,
     ) -> io::Result<()> {
         // A tar header has its magic string at byte 257.
-        if !matches!(stream.start().get(257..263), Some(b"ustar\0" | b"ustar ")) {
+        if !matches!(stream.peek().get(257..263), Some(b"ustar\0" | b"ustar ")) {
             self.visitor.file(path, &mut stream);
             return Ok(());
         }
@@ -166,7 +166,7 @@ impl Walker<'_> {
     fn walk_tar(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
         let (usage, allowed_bytes) = (self.usage, Cell::new(TAR_HEADER_BYTES));
         usage.check_nesting(nesting)?;
-        let mut archive = tar::Archive::new(Metered(reader, |bytes| {
+        let mut archive = tar::Archive::new(MeteredReader(reader, |bytes| {
             let before = allowed_bytes.replace(allowed_bytes.get().saturating_sub(bytes));
             usage.require(
                 bytes <= before,
@@ -205,14 +205,15 @@ impl Walker<'_> {
             usage.check_size(bytes)?;
             let path = join(path, record.file_path().as_ref());
             if bytes > 0 && !record.mode().is_symlink() && self.wants(&path) {
-                let result = open(&zip, (record.wayfinder(), record.compression_method()))
-                    .and_then(|reader| {
-                        self.walk_stream(
-                            &mut Metered(reader, |bytes| usage.add_unpacked(bytes)),
-                            &path,
-                            1,
-                        )
-                    });
+                let result =
+                    open_zip_entry(&zip, (record.wayfinder(), record.compression_method()))
+                        .and_then(|reader| {
+                            self.walk_stream(
+                                &mut MeteredReader(reader, |bytes| usage.add_unpacked(bytes)),
+                                &path,
+                                1,
+                            )
+                        });
                 self.report_entry_error(&path, result)?;
             }
         }

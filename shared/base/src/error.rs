@@ -89,14 +89,14 @@ impl ShownError {
 
     /// Adds a hint that tells the user what to do next.
     #[must_use]
-    pub fn hinted(mut self, hint: impl Into<String>) -> Self {
+    pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.hints.push(hint.into());
         self
     }
 
     /// Puts the name of the failed step in front of the sentence.
     #[must_use]
-    pub fn prefixed(mut self, step: impl fmt::Display) -> Self {
+    pub fn with_prefix(mut self, step: impl fmt::Display) -> Self {
         self.message = format!("{step}: {}", self.message);
         self
     }

@@ -20,7 +20,7 @@ pub fn controls_terminal(c: char) -> bool {
 }
 
 /// Formats a count with its noun, as in `1 line` or `2 lines`.
-pub fn counted(count: u64, noun: &str) -> String {
+pub fn pluralize(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 /// The pause between two attempts.
-pub const PAUSE: Duration = Duration::from_millis(250);
+pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Allows attempts for a number of seconds, and at least one attempt for every five of them. Fast
 /// failures therefore do not shorten the period, and attempts that time out still get repeated.
@@ -28,7 +28,7 @@ impl Retry {
     }
 
     /// Whether another attempt is allowed. Each call counts as one.
-    pub fn again(&mut self) -> bool {
+    pub fn next_attempt(&mut self) -> bool {
         self.next_attempt_at(Instant::now())
     }
 

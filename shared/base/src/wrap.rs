@@ -7,22 +7,22 @@ const MIN_COLUMNS: usize = 40;
 
 /// The width available for text. It is unlimited if the output is not a terminal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Room(Option<usize>);
+pub struct TextWidth(Option<usize>);
 
-impl Room {
+impl TextWidth {
     /// `None` means an unlimited width.
-    pub fn of(columns: Option<usize>) -> Self {
+    pub fn new(columns: Option<usize>) -> Self {
         Self(columns.filter(|columns| *columns >= MIN_COLUMNS))
     }
 
     /// Whether a line of this width fits.
-    pub fn takes(self, columns: usize) -> bool {
+    pub fn fits(self, columns: usize) -> bool {
         self.0.is_none_or(|max_width| columns <= max_width)
     }
 
     /// Wraps text at spaces to fit beside the indentation. Long words stay whole, because a split path
     /// or address cannot be copied.
-    pub fn lines(self, text: &str, indentation: usize) -> Vec<String> {
+    pub fn wrap(self, text: &str, indentation: usize) -> Vec<String> {
         let Some(max_width) = self
             .0
             .map(|max_width| max_width.saturating_sub(indentation))
@@ -68,10 +68,10 @@ mod tests {
 
     #[test]
     fn text_wraps_at_spaces_and_long_words_are_not_split() {
-        let max_width = Room::of(Some(40));
+        let max_width = TextWidth::new(Some(40));
         let text = "the database refers to one page twice: https://example.org/a/very/long/address/of/a/page ends";
         assert_eq!(
-            max_width.lines(text, 10),
+            max_width.wrap(text, 10),
             [
                 "the database refers to one",
                 "page twice:",
@@ -79,12 +79,12 @@ mod tests {
                 "ends"
             ]
         );
-        assert_eq!(max_width.lines("one\ntwo", 0), ["one", "two"]);
+        assert_eq!(max_width.wrap("one\ntwo", 0), ["one", "two"]);
     }
 
     #[test]
     fn a_list_item_stays_indented() {
-        let lines = Room::of(Some(40)).lines("- restart it now", 30);
+        let lines = TextWidth::new(Some(40)).wrap("- restart it now", 30);
         assert_eq!(lines, ["- restart", "  it now"]);
     }
 
@@ -93,7 +93,7 @@ mod tests {
         let text = "word ".repeat(100);
         // A terminal reports 0 if it does not know its width.
         for columns in [None, Some(0)] {
-            let lines = Room::of(columns).lines(&text, 10);
+            let lines = TextWidth::new(columns).wrap(&text, 10);
             assert_eq!(lines.len(), 1);
             assert_eq!(lines[0], text);
         }

@@ -15,7 +15,7 @@ use std::sync::OnceLock;
 use clap::Command;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Names {
+pub struct ProgramNames {
     /// The kubectl command, such as `kubectl etcd-health`.
     pub plugin: &'static str,
     /// The binary's name, such as `kubectl-etcd_health`.
@@ -23,12 +23,12 @@ pub struct Names {
 }
 
 /// Both plugins, because each mentions the other in its output.
-pub const PLUGINS: [Names; 2] = [
-    Names {
+pub const PLUGINS: [ProgramNames; 2] = [
+    ProgramNames {
         plugin: "kubectl etcd-health",
         file: "kubectl-etcd_health",
     },
-    Names {
+    ProgramNames {
         plugin: "kubectl etcd-replace",
         file: "kubectl-etcd_replace",
     },
@@ -37,9 +37,9 @@ pub const PLUGINS: [Names; 2] = [
 /// Whether this process was run without kubectl. Unset counts as false.
 static RUNS_WITHOUT_KUBECTL: OnceLock<bool> = OnceLock::new();
 
-impl Names {
+impl ProgramNames {
     /// Returns the name that this process was invoked by, and records it for all later output.
-    pub fn remember(&self, argv0: Option<&OsStr>) -> &'static str {
+    pub fn record_invoked_name(&self, argv0: Option<&OsStr>) -> &'static str {
         let on_path = which::which(self.file).ok();
         let direct = !is_plugin_call(argv0.unwrap_or_default(), on_path);
         // Only tests call this twice. The first result is kept.

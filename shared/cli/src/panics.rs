@@ -42,7 +42,7 @@ fn internal_error(location: Option<&Location<'_>>) -> ShownError {
         "internal error (version {}, {position})",
         env!("CARGO_PKG_VERSION")
     ))
-    .hinted("this is a bug; please report this message and the command that you ran")
+    .with_hint("this is a bug; please report this message and the command that you ran")
 }
 
 /// Strips the build machine's registry directory from a dependency's source path.

@@ -86,7 +86,11 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
     // If this context is cached, the clusters of other contexts are irrelevant.
     let context_topologies: Vec<Topology> = topologies
         .iter()
-        .filter(|topology| current.as_ref().is_some_and(|c| topology.is_of(c)))
+        .filter(|topology| {
+            current
+                .as_ref()
+                .is_some_and(|c| topology.matches_context(c))
+        })
         .cloned()
         .collect();
     let topologies = if context_topologies.is_empty() {

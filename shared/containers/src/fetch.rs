@@ -4,16 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use docker_client::{Engine, EngineError, Reply, segment};
+use docker_client::{Engine, EngineError, Reply, escape_segment};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Map, Value};
 
-use crate::inspect::{EngineFacts, Source, names_image, referred_ids};
+use crate::inspect::{EngineFacts, InspectSource, referred_ids, refers_to_image};
 
 /// Over ssh, each call needs its own channel.
 const MAX_CONCURRENT_CALLS: usize = 8;
 
-impl Source {
+impl InspectSource {
     /// Fetches each container's inspect data, actual image and engine defaults, in the given order.
     pub async fn fetch_many(
         engine: &Engine,
@@ -44,7 +44,7 @@ async fn fetch_sources(
     engine: &Engine,
     containers: &[String],
     skip_missing: bool,
-) -> Result<Vec<Source>, EngineError> {
+) -> Result<Vec<InspectSource>, EngineError> {
     let inspects = async {
         let replies: Vec<Option<Reply>> = stream::iter(containers)
             .map(async |name| match engine.inspect_reply(name).await {
@@ -80,17 +80,17 @@ async fn fetch_sources(
         }
         let image = images.get(text(&container, "Image")).cloned().flatten();
         let image_now = match (&image, container.pointer("/Config/Image")) {
-            (Some(image), Some(Value::String(reference))) if !names_image(reference, image) => {
+            (Some(image), Some(Value::String(reference))) if !refers_to_image(reference, image) => {
                 image_id(engine, reference).await?
             }
             _ => None,
         };
-        sources.push(Source {
+        sources.push(InspectSource {
             container,
             image,
-            image_now,
+            current_image_id: image_now,
             engine: facts,
-            names: names.clone(),
+            names_by_id: names.clone(),
         });
     }
     Ok(sources)
@@ -101,7 +101,7 @@ async fn fetch_sources(
 async fn add_bounding_capabilities(engine: &Engine, container: &mut Value) {
     let path = format!(
         "/v4.0.0/libpod/containers/{}/json",
-        segment(text(container, "Id"))
+        escape_segment(text(container, "Id"))
     );
     if let Ok(native) = engine.get_json(&path).await
         && let Some(fields) = container.as_object_mut()

@@ -10,17 +10,18 @@ mod progress;
 mod text;
 
 pub use etcd_files::{
-    Alarm, AlarmKind, BboltVersions, BucketUse, CheckOptions, ConfState, DbError, DbReport,
-    DbState, EntryPosition, EtcdMessage, Fault, FaultKind, FileFault, FileFaultKind, FileSource,
-    FilesKind, FilesReport, HardState, HashKv, HashOptions, HashOutcome, Identity, InspectOptions,
-    KeyContent, LostData, LostResource, Member, Meta, MetaFault, MetaPage, OlderState, Part, Place,
-    PrefixUse, Progress, RaftSnapshot, Resource, SegmentReport, Severity, Sizes, SnapshotError,
-    SnapshotSum, SnapshotVerifier, Source, Step, Trailer, V2Content, Verdict, WalIdentity,
-    WalIdentityError, WalReport, check_file, check_source, check_wal, compare_with_log, inspect,
-    inspect_bytes, read_v2_content, segment_name, wal_identity, wal_identity_of,
+    Alarm, AlarmKind, BboltVersions, BucketUse, CheckOptions, CheckPhase, ConfState, DbError,
+    DbReport, DbState, EntryPosition, EtcdMessage, Fault, FaultKind, FaultLocation, FileFault,
+    FileFaultKind, FileSource, FilesKind, FilesReport, HardState, HashKv, HashOptions, HashOutcome,
+    Identity, InspectOptions, KeyContent, LostData, LostResource, Member, Meta, MetaFault,
+    MetaPage, OlderState, PrefixUse, Progress, RaftSnapshot, Resource, SegmentReport, Severity,
+    Sizes, SnapshotError, SnapshotSum, SnapshotVerifier, Source, Trailer, TreePathStep, V2Content,
+    Verdict, WalIdentity, WalIdentityError, WalReport, check_file, check_source, check_wal,
+    compare_with_log, database_file_size, inspect, parse_segment_name, parse_wal_identity,
+    read_v2_content, wal_identity,
 };
 pub use exit::exit_code;
 pub use json::render_json;
 pub use next::next_steps;
-pub use progress::follow;
+pub use progress::progress_callback;
 pub use text::render;

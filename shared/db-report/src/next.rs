@@ -66,7 +66,7 @@ impl<'a> LogState<'a> {
         let is_damage = |severity| severity == Severity::Damage;
         let wal = report.wal.as_ref();
         let files_disagree = report.faults.iter().any(|fault| is_damage(fault.severity));
-        if files_disagree || wal.is_some_and(WalReport::is_damaged_from_start) {
+        if files_disagree || wal.is_some_and(WalReport::has_damage_in_needed_segments) {
             return Self::Damaged;
         }
         let newest = report.raft_snapshots.last();

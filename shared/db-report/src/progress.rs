@@ -2,13 +2,13 @@
 
 //! Shows the progress of a check in a progress bar.
 
-use etcd_files::{Part, Progress};
+use etcd_files::{CheckPhase, Progress};
 use indicatif::ProgressBar;
 
 /// Returns a callback that shows each phase of a check in `bar`.
-pub fn follow(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
+pub fn progress_callback(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
     move |progress| match progress {
-        Progress::Begins { part, bytes } => {
+        Progress::PhaseStarted { part, bytes } => {
             bar.set_message(phase_label(part));
             bar.set_length(bytes);
             bar.set_position(0);
@@ -17,18 +17,18 @@ pub fn follow(bar: &ProgressBar) -> impl Fn(Progress) + Sync {
     }
 }
 
-fn phase_label(part: Part) -> &'static str {
+fn phase_label(part: CheckPhase) -> &'static str {
     match part {
-        Part::Pages => "reading the pages",
-        Part::PagesAgain => "reading the pages again, in etcd's order",
-        Part::Keys => "counting the keys",
-        Part::Hash => "computing the hash",
-        Part::Lost => "searching for lost keys",
-        Part::Readable => "comparing with the readable keys",
-        Part::OlderState => "reading the state before the last commit",
-        Part::Unlinked => "searching the unlinked pages",
-        Part::Log => "reading the WAL",
-        Part::AllPages => "searching every page",
-        Part::Writing => "writing the database",
+        CheckPhase::Pages => "reading the pages",
+        CheckPhase::PagesAgain => "reading the pages again, in etcd's order",
+        CheckPhase::Keys => "counting the keys",
+        CheckPhase::Hash => "computing the hash",
+        CheckPhase::Lost => "searching for lost keys",
+        CheckPhase::Readable => "comparing with the readable keys",
+        CheckPhase::OlderState => "reading the state before the last commit",
+        CheckPhase::Unlinked => "searching the unlinked pages",
+        CheckPhase::Log => "reading the WAL",
+        CheckPhase::AllPages => "searching every page",
+        CheckPhase::Writing => "writing the database",
     }
 }

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use base::human::{counted, human_bytes};
+use base::human::{human_bytes, pluralize};
 use cli::output::Style;
 use etcd_files::{
     DbReport, DbState, EtcdMessage, Fault, FileFault, FilesReport, HashOutcome, KeyContent,
@@ -454,7 +454,7 @@ fn render_wal(out: &mut String, wal: &WalReport) {
         1,
         &format!(
             "{}, {} written",
-            counted(wal.segments.len() as u64, "segment"),
+            pluralize(wal.segments.len() as u64, "segment"),
             bytes(used)
         ),
     );
@@ -518,7 +518,7 @@ fn verdict_span(verdict: Verdict) -> Span<'static> {
         Verdict::Warning | Verdict::Unknown => Style::Warning,
         Verdict::Damaged => Style::Bad,
     };
-    (Some(style), verdict.word())
+    (Some(style), verdict.as_str())
 }
 
 fn severity_span(severity: Severity) -> Span<'static> {

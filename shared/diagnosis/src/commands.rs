@@ -11,7 +11,7 @@ use crate::model::{
     ProcessState, Via,
 };
 use crate::releases::ETCDCTL_API_VARIABLE;
-use crate::script::{bracketed, chain_if_any};
+use crate::script::{bracket_ipv6, chain_if_any};
 
 /// etcdctl's flags and their environment variables. Commands set the variable, because etcdctl rejects
 /// a flag whose variable is also exported (pkg/flags/flag.go, verifyEnv).
@@ -77,16 +77,16 @@ pub struct Commands<'a>(pub &'a Observation);
 impl Commands<'_> {
     /// `kubectl etcd-health …` with the access flags in use.
     pub fn health_command(&self) -> String {
-        self.ours("kubectl etcd-health")
+        self.with_access_flags("kubectl etcd-health")
     }
 
     pub fn defrag_command(&self) -> String {
-        self.ours("kubectl etcd-replace defrag")
+        self.with_access_flags("kubectl etcd-replace defrag")
     }
 
     /// Builds our `snapshot` command without `--via api-exec`, which cannot send a snapshot.
     pub(crate) fn snapshot_command(&self) -> String {
-        self.ours("kubectl etcd-replace snapshot")
+        self.with_access_flags("kubectl etcd-replace snapshot")
             .replace(" --via api-exec", "")
     }
 
@@ -104,7 +104,7 @@ impl Commands<'_> {
     }
 
     /// Appends the access flags in use, such as `--ssh`, to a plugin command.
-    pub(crate) fn ours(&self, command: &str) -> String {
+    pub(crate) fn with_access_flags(&self, command: &str) -> String {
         let mut words = vec![command.to_owned()];
         words.extend(self.0.access.flags.iter().cloned());
         words.join(" ")
@@ -119,7 +119,9 @@ impl Commands<'_> {
     /// fills in each address, and ssh chooses the user.
     pub(crate) fn over_ssh(&self, command: &str) -> String {
         let via = self.0.access.via;
-        let command = self.ours(command).replace(&format!(" --via {via}"), "");
+        let command = self
+            .with_access_flags(command)
+            .replace(&format!(" --via {via}"), "");
         format!("{command} --ssh '{{address}}'")
     }
 
@@ -171,7 +173,7 @@ impl Commands<'_> {
         };
         let user = other.rfind('@').map_or("", |end| &other[..=end]);
         match other.rsplit_once(':').map(|(_, port)| port.parse::<u16>()) {
-            Some(Ok(port)) => format!("ssh://{user}{}:{port}", bracketed(host)),
+            Some(Ok(port)) => format!("ssh://{user}{}:{port}", bracket_ipv6(host)),
             _ => format!("{user}{host}"),
         }
     }
@@ -482,7 +484,7 @@ impl Commands<'_> {
     }
 
     /// Returns the commands that save this member's snapshot in the current directory.
-    pub(crate) fn backup(&self, member: &MemberObservation) -> Vec<String> {
+    pub(crate) fn backup_commands(&self, member: &MemberObservation) -> Vec<String> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
         let name = member.label.replace(|c: char| !is_plain(c), "_");
         let mut commands = self.snapshot(member.id(), format!("{name}.snapshot").as_ref());

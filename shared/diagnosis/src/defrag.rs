@@ -27,7 +27,7 @@ impl MemberView<'_> {
     /// The bytes in use. Directly after a compaction, etcd can report far too many.
     pub fn bytes_in_use(&self) -> u64 {
         let in_use = self
-            .seen
+            .observed
             .status
             .value()
             .map(|status| status.db_size_in_use_bytes);
@@ -38,7 +38,7 @@ impl MemberView<'_> {
     /// `None` if the quota is disabled, or the member did not respond.
     pub fn quota_bytes(&self) -> Option<u64> {
         Some(
-            quota_bytes(self, self.seen.status.value()?)?
+            quota_bytes(self, self.observed.status.value()?)?
                 .0
                 .unsigned_abs(),
         )
@@ -61,13 +61,13 @@ impl MemberView<'_> {
 
     /// Whether at least a tenth of the database file is free.
     pub fn may_shrink(&self) -> bool {
-        self.seen.status.value().is_some_and(may_shrink)
+        self.observed.status.value().is_some_and(may_shrink)
     }
 
     /// Whether the health check reports a finding that a defragmentation of this member may
     /// resolve.
     pub fn needs_defrag(&self) -> bool {
-        let status = self.seen.status.value();
+        let status = self.observed.status.value();
         status.is_some_and(|status| {
             self.is_at_quota()
                 || is_fragmented(status)
@@ -82,14 +82,14 @@ impl MemberView<'_> {
     /// Whether any client is defragmenting the member. Early releases of 3.4 and 3.5 lack this
     /// metric.
     fn is_being_defragmented(&self) -> bool {
-        let metrics = self.seen.metrics.value();
+        let metrics = self.observed.metrics.value();
         metrics.and_then(|it| it.now.values.get("etcd_disk_defrag_inflight")) > Some(&0.0)
     }
 
     /// Whether the kubelet could kill the member during a defragmentation on a slow disk.
     pub fn defrag_may_outlast_probe(&self) -> bool {
         let has_probe = self
-            .seen
+            .observed
             .process
             .as_ref()
             .is_none_or(|process| process.is_kubelet_managed());
@@ -107,8 +107,12 @@ impl ClusterView<'_> {
     /// Whether a member is so far behind that it could be sent a snapshot.
     pub fn is_behind(&self, member: &MemberView<'_>) -> bool {
         let applied =
-            |member: &MemberView<'_>| Some(member.seen.status.value()?.raft_applied_index);
-        let newest = self.own().filter_map(applied).max().unwrap_or(0);
+            |member: &MemberView<'_>| Some(member.observed.status.value()?.raft_applied_index);
+        let newest = self
+            .responding_members()
+            .filter_map(applied)
+            .max()
+            .unwrap_or(0);
         applied(member).is_none_or(|own| newest - own.min(newest) > MAX_LAG_ENTRIES)
     }
 
@@ -120,18 +124,20 @@ impl ClusterView<'_> {
 
     /// Whether a learner would keep raising the alarm after the voters are defragmented.
     pub(crate) fn is_full_learner(&self, member: &MemberView<'_>) -> bool {
-        member.seen.is_learner()
+        member.observed.is_learner()
             && member.is_nearly_full()
             && (self.has_nospace_alarm() || member.may_shrink())
     }
 
-    pub(crate) fn full_learner(&self) -> Option<Refusal> {
-        let learner = self.own().find(|member| self.is_full_learner(member))?;
+    pub(crate) fn full_learner_refusal(&self) -> Option<Refusal> {
+        let learner = self
+            .responding_members()
+            .find(|member| self.is_full_learner(member))?;
         let sentence = format!(
             "the learner {} has used over 90% of its quota, and etcd cannot defragment a learner",
             learner.label()
         );
-        let (remedy, commands) = match self.removal(learner)? {
+        let (remedy, commands) = match self.try_remove_command(learner)? {
             Ok(command) => (
                 "Remove it, and then defragment. It has no vote, and it can join again afterwards."
                     .to_owned(),
@@ -145,21 +151,22 @@ impl ClusterView<'_> {
                 blocker.commands,
             ),
         };
-        Some(Refusal::new(RefusalId::LearnerFull, sentence, remedy).with(commands))
+        Some(Refusal::new(RefusalId::LearnerFull, sentence, remedy).with_commands(commands))
     }
 
     /// Names the members whose size the health check reports, but which a defragmentation does not
     /// help.
-    pub fn left_by_defrag(&self) -> Option<String> {
+    pub fn remaining_size_warning(&self) -> Option<String> {
         let is_left = |member: &&MemberView<'_>| match member.needs_defrag() {
-            true => member.seen.is_learner(),
+            true => member.observed.is_learner(),
             false => member
-                .seen
+                .observed
                 .status
                 .value()
                 .is_some_and(|it| is_near_quota(member, it)),
         };
-        let names = Some(labels(self.own().filter(is_left))).filter(|names| !names.is_empty())?;
+        let names = Some(labels(self.responding_members().filter(is_left)))
+            .filter(|names| !names.is_empty())?;
         Some(format!(
             "The size of {names} still needs attention, because a defragmentation shrinks neither \
              live data nor a learner. `kubectl etcd-health` has the details."
@@ -177,7 +184,9 @@ impl ClusterView<'_> {
             let remedy = "Wait for that to finish, and schedule only one job for each cluster.";
             return vec![Refusal::new(RefusalId::AnotherReplace, sentence, remedy)];
         }
-        if let Some(lost) = quorum::lost(&Candidate::new(self.clone(), Target::default())) {
+        if let Some(lost) =
+            quorum::no_quorum_refusal(&Candidate::new(self.clone(), Target::default()))
+        {
             return vec![lost];
         }
         let health = || [self.commands().health_command()];
@@ -188,8 +197,9 @@ impl ClusterView<'_> {
                 "a member serves nothing while it is defragmented or restarted, and these are not healthy: {unhealthy}"
             );
             let remedy = "Repair or remove them first.";
-            blockers
-                .push(Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with(health()));
+            blockers.push(
+                Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with_commands(health()),
+            );
         }
         if self
             .alarms()
@@ -200,31 +210,35 @@ impl ClusterView<'_> {
                 "a CORRUPT alarm is active",
                 "Repair the member whose data differs first.",
             );
-            blockers
-                .push(Refusal::new(RefusalId::CorruptSurvivor, sentence, remedy).with(health()));
+            blockers.push(
+                Refusal::new(RefusalId::CorruptSurvivor, sentence, remedy).with_commands(health()),
+            );
         }
         let mut healthy = self.voters().filter(|member| member.health.is_healthy());
-        if let Some(error) = healthy.find_map(|m| m.seen.status.error().or(m.seen.alarms.error())) {
+        if let Some(error) =
+            healthy.find_map(|m| m.observed.status.error().or(m.observed.alarms.error()))
+        {
             let sentence = format!(
                 "the size or the alarms of a member are unknown: {}",
                 error.message
             );
             blockers.push(
                 Refusal::new(RefusalId::MemberUnhealthy, sentence, "Check that member.")
-                    .with(health()),
+                    .with_commands(health()),
             );
         }
-        blockers.extend(self.full_learner());
+        blockers.extend(self.full_learner_refusal());
         // During the alarm, a member that differs can only be replaced after the defragmentation.
         if !self.has_nospace_alarm() {
-            blockers.extend(Candidate::new(self.clone(), Target::default()).disagreement());
+            blockers
+                .extend(Candidate::new(self.clone(), Target::default()).data_mismatch_refusal());
         }
         blockers.extend(self.voters().find_map(|member| self.defrag_defect(member)));
         blockers
     }
 
     fn defrag_defect(&self, member: &MemberView<'_>) -> Option<Refusal> {
-        let version = member.seen.version()?;
+        let version = member.observed.version()?;
         let defects = [
             (
                 DEFRAG_CORRUPTS_DATA,
@@ -266,6 +280,6 @@ impl ClusterView<'_> {
             "Use ssh or a client certificate, or run the command on the node.",
         );
         let command = self.commands().over_ssh("kubectl etcd-replace defrag");
-        (self.quorum.voters == 1).then(|| refusal.with([command]))
+        (self.quorum.voters == 1).then(|| refusal.with_commands([command]))
     }
 }

@@ -32,7 +32,7 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
     if !near.is_empty() {
         error = error.caused_by(format!("similar ids: {}", near.join(", ")));
     }
-    Err(error.hinted("list all of them with `kubectl etcd-health explain --list`"))
+    Err(error.with_hint("list all of them with `kubectl etcd-health explain --list`"))
 }
 
 /// Every id with its title, rules first.

@@ -22,7 +22,7 @@ fn fsync_totals(sample: &MetricSample) -> Option<(f64, f64)> {
 
 /// Returns the seconds and the number of the syncs between the member's two samples, if any.
 fn recent_fsync_totals(member: &MemberView<'_>) -> Option<(f64, f64)> {
-    let metrics = member.seen.metrics.value()?;
+    let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let is_same_process = (now.process_start_seconds - before.process_start_seconds).abs() < 1.0;
     let (before, now) = (fsync_totals(before)?, fsync_totals(now)?);
@@ -35,7 +35,7 @@ impl<'a> ClusterView<'a> {
     pub fn fsync_time(&self, member: &MemberView<'_>) -> Option<Duration> {
         let (seconds, count) = match self.voters().any(|it| recent_fsync_totals(it).is_some()) {
             true => recent_fsync_totals(member)?,
-            false => fsync_totals(&member.seen.metrics.value()?.now)?,
+            false => fsync_totals(&member.observed.metrics.value()?.now)?,
         };
         Duration::try_from_secs_f64(seconds / count).ok()
     }
@@ -83,7 +83,7 @@ impl<'a> ClusterView<'a> {
         self.voters_except_leader()
             .filter(|it| self.reason_not_to_lead(it).is_none() && is_suitable(it))
             .min_by_key(|it| {
-                let read_ms = it.seen.linearizable_read.took_ms().unwrap_or(f64::MAX);
+                let read_ms = it.observed.linearizable_read.took_ms().unwrap_or(f64::MAX);
                 (self.fsync_time(it).unwrap_or(Duration::MAX), read_ms as u64)
             })
     }
@@ -92,15 +92,22 @@ impl<'a> ClusterView<'a> {
     /// be chosen.
     pub fn leadership_blocker(&self, successor: Option<&MemberView<'_>>) -> Option<Refusal> {
         let candidate = Candidate::new(self.clone(), Target::default());
-        if let Some(blocker) = quorum::lost(&candidate).or_else(|| candidate.disagreement()) {
+        if let Some(blocker) =
+            quorum::no_quorum_refusal(&candidate).or_else(|| candidate.data_mismatch_refusal())
+        {
             return Some(blocker);
         }
         let health = self.commands().health_command();
-        if !self.current_leader().is_some_and(|leader| leader.is_own) {
+        if !self
+            .current_leader()
+            .is_some_and(|leader| leader.answers_as_listed)
+        {
             let sentence = "only the leader can hand over its role, and it does not respond";
             let remedy = "Check that this machine can reach it. If it is down, the other members \
                           elect a leader themselves.";
-            return Some(Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with([health]));
+            return Some(
+                Refusal::new(RefusalId::MemberUnhealthy, sentence, remedy).with_commands([health]),
+            );
         }
         let reason = match successor {
             Some(member) => self.reason_not_to_lead(member)?,
@@ -120,7 +127,7 @@ impl<'a> ClusterView<'a> {
             None => ("A transfer needs a second healthy voting member.", health),
         };
         let sentence = format!("the leadership cannot be moved, because {reason}");
-        Some(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with([command]))
+        Some(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([command]))
     }
 
     /// The fastest suitable follower and the command that makes it lead, unless that would be refused.
@@ -134,9 +141,9 @@ impl<'a> ClusterView<'a> {
     }
 
     fn move_leader_to(&self, member: &MemberView<'_>) -> String {
-        let name = quote(&member.name_to_replace());
+        let name = quote(&member.cli_name());
         self.commands()
-            .ours(&format!("kubectl etcd-replace move-leader {name}"))
+            .with_access_flags(&format!("kubectl etcd-replace move-leader {name}"))
     }
 }
 
@@ -193,16 +200,16 @@ mod tests {
     #[test]
     fn an_unfit_member_is_refused_and_another_is_offered() {
         let faults: [fn(&mut Observation); 4] = [
-            |it| silence(at(it, 2), ProbeErrorKind::DialTimeout),
-            |it| at(it, 2).listed.as_mut().unwrap().is_learner = true,
+            |it| fail_all_probes(member_mut(it, 2), ProbeErrorKind::DialTimeout),
+            |it| member_mut(it, 2).listed.as_mut().unwrap().is_learner = true,
             |it| {
-                at(it, 1).alarms = answered(vec![Alarm {
+                member_mut(it, 1).alarms = answered(vec![Alarm {
                     member_id: id(2),
                     kind: AlarmKind::Corrupt,
                 }])
             },
             |it| {
-                if let Probe::Answered { value, .. } = &mut at(it, 2).status {
+                if let Probe::Answered { value, .. } = &mut member_mut(it, 2).status {
                     value.raft_applied_index -= 2000;
                 }
             },
@@ -223,7 +230,7 @@ mod tests {
         let refusal = |it: &Observation| ClusterView::new(it).leadership_blocker(None).unwrap().id;
         assert_eq!(refusal(&cluster(1)), RefusalId::NoSuccessor);
         let mut observation = cluster(3);
-        silence(at(&mut observation, 1), ProbeErrorKind::DialTimeout);
+        fail_all_probes(member_mut(&mut observation, 1), ProbeErrorKind::DialTimeout);
         assert_eq!(refusal(&observation), RefusalId::MemberUnhealthy);
     }
 }

@@ -44,7 +44,7 @@ pub fn parse_size(text: &str) -> Option<u64> {
 }
 
 /// The quota with which these settings would start etcd. `None` if it is disabled or not a number.
-pub fn configured(config: &EtcdConfig) -> Option<u64> {
+pub fn configured_bytes(config: &EtcdConfig) -> Option<u64> {
     let bytes = config.get(FLAG).map_or(Some(0), |text| text.parse().ok())?;
     Some(if bytes == 0 { DEFAULT_BYTES } else { bytes })
 }
@@ -55,7 +55,7 @@ fn format_size(bytes: u64) -> String {
 
 /// The disk space and memory that a member's node has for a larger database.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Room {
+pub struct NodeCapacity {
     pub disk_free_bytes: u64,
     /// `None` if it could not be read.
     pub memory_available_bytes: Option<u64>,
@@ -67,19 +67,19 @@ impl MemberView<'_> {
     /// The quota of the running process, which can differ from that in its settings.
     pub fn reported_quota(&self) -> Option<u64> {
         let status =
-            Some(self.seen.status.value()?.db_size_quota_bytes).filter(|bytes| *bytes != 0);
+            Some(self.observed.status.value()?.db_size_quota_bytes).filter(|bytes| *bytes != 0);
         let bytes = status.or_else(|| self.gauge("etcd_server_quota_backend_bytes"))?;
         u64::try_from(bytes).ok().filter(|bytes| *bytes > 0)
     }
 
     fn gauge(&self, name: &str) -> Option<i64> {
-        Some(*self.seen.metrics.value()?.now.values.get(name)? as i64)
+        Some(*self.observed.metrics.value()?.now.values.get(name)? as i64)
     }
 
     fn was_just_compacted(&self) -> bool {
-        let hashed = self.seen.hash_kv.value().map(|it| it.compact_revision);
+        let hashed = self.observed.hash_kv.value().map(|it| it.compact_revision);
         let compacted = hashed.or_else(|| self.gauge("etcd_debugging_mvcc_compact_revision"));
-        let both = compacted.zip(self.seen.status.value());
+        let both = compacted.zip(self.observed.status.value());
         both.is_some_and(|(compacted, status)| {
             compacted > 0 && status.header.revision - compacted <= FEW_REVISIONS
         })
@@ -92,7 +92,7 @@ impl MemberView<'_> {
     }
 
     /// Returns the refusals if the member's database could not grow to `bytes`.
-    pub fn room_blockers(&self, bytes: u64, capacity: Room) -> Vec<Refusal> {
+    pub fn capacity_blockers(&self, bytes: u64, capacity: NodeCapacity) -> Vec<Refusal> {
         let (name, quota) = (self.label(), format_size(bytes));
         let growth = bytes.saturating_sub(self.database_bytes());
         let (free, needed) = (capacity.disk_free_bytes, growth + DISK_MARGIN_BYTES);
@@ -159,7 +159,7 @@ impl ClusterView<'_> {
     }
 
     /// The refusal to disarm the alarm. `only` is the member to which the run was limited.
-    pub fn over_quota(
+    pub fn over_quota_refusal(
         &self,
         only: Option<MemberId>,
         contents: Option<&Contents>,
@@ -173,7 +173,7 @@ impl ClusterView<'_> {
             let refusal = Refusal::new(RefusalId::OverQuota, sentence, "Defragment them too.");
             return full()
                 .next()
-                .map(|_| refusal.with([self.commands().defrag_command()]));
+                .map(|_| refusal.with_commands([self.commands().defrag_command()]));
         };
         let alarm = match self.has_nospace_alarm() {
             true => "stays active",
@@ -186,7 +186,7 @@ impl ClusterView<'_> {
             format_size(member.quota_bytes()?)
         );
         let Remedy { text, commands, .. } = self.full_quota_remedy("No key was deleted.", contents);
-        Some(Refusal::new(RefusalId::OverQuota, sentence, text).with(commands))
+        Some(Refusal::new(RefusalId::OverQuota, sentence, text).with_commands(commands))
     }
 
     fn full_quota_remedy(&self, reason: &str, contents: Option<&Contents>) -> Remedy {
@@ -229,7 +229,7 @@ impl ClusterView<'_> {
             ),
             None => Remedy::new(
                 "Next, check what fills the database, and delete what you do not need.",
-                [self.commands().ours("kubectl etcd-health top")],
+                [self.commands().with_access_flags("kubectl etcd-health top")],
             ),
         }
     }
@@ -258,7 +258,7 @@ impl ClusterView<'_> {
     fn reaches_nodes(&self) -> bool {
         let is_pod = |member: &MemberView<'_>| {
             member
-                .seen
+                .observed
                 .process
                 .as_ref()
                 .is_some_and(|it| it.is_kubelet_managed())
@@ -268,7 +268,7 @@ impl ClusterView<'_> {
             Via::Local => self.quorum.voters == 1,
             _ => self
                 .voters()
-                .all(|it| it.seen.process.is_some() && !is_pod(it)),
+                .all(|it| it.observed.process.is_some() && !is_pod(it)),
         }
     }
 
@@ -282,14 +282,14 @@ impl ClusterView<'_> {
             bytes / factor
         );
         match self.reaches_nodes() {
-            true => self.commands().ours(&command),
+            true => self.commands().with_access_flags(&command),
             false => self.commands().over_ssh(&command),
         }
     }
 
     /// The distribution, if it generates etcd's settings at every start.
     fn quota_owner(&self) -> Option<Distribution> {
-        let mut processes = self.voters().filter_map(|it| it.seen.process.as_ref());
+        let mut processes = self.voters().filter_map(|it| it.observed.process.as_ref());
         self.observation.distribution().filter(|it| match it {
             Distribution::Kubeadm | Distribution::Etcdadm | Distribution::Rke1 => false,
             Distribution::Kubespray => processes.any(|it| it.kind == ProcessKind::DockerContainer),
@@ -311,7 +311,7 @@ impl ClusterView<'_> {
             format!("the quota cannot be raised automatically: {why}"),
             self.manual_quota_instructions(bytes),
         )
-        .with([self.commands().defrag_command()])
+        .with_commands([self.commands().defrag_command()])
     }
 
     /// Returns the reason to refuse a quota of `bytes`, in addition to the blockers of a
@@ -349,13 +349,13 @@ impl ClusterView<'_> {
                 ),
                 "Choose a larger one.",
             );
-            return Some(refusal.with([self.quota_command(self.suggested_quota())]));
+            return Some(refusal.with_commands([self.quota_command(self.suggested_quota())]));
         }
         if !self.reaches_nodes() {
             let sentence = "raising the quota needs access to the node of every member";
             return Some(
                 Refusal::new(RefusalId::NodeUnreachable, sentence, "Use ssh.")
-                    .with([self.quota_command(bytes)]),
+                    .with_commands([self.quota_command(bytes)]),
             );
         }
         let name = pending.find(|it| it.reported_quota().is_none())?.label();
@@ -383,12 +383,12 @@ impl ClusterView<'_> {
         );
         Some(
             Refusal::new(RefusalId::MemberUnhealthy, sentence, "Repair them first.")
-                .with([self.commands().health_command()]),
+                .with_commands([self.commands().health_command()]),
         )
     }
 
     /// Says what would undo the new quota, and how to prevent that.
-    pub fn permanent_quota(&self, bytes: u64) -> String {
+    pub fn quota_persistence_note(&self, bytes: u64) -> String {
         let (undoer, setting) = match self.observation.distribution() {
             Some(Distribution::Kubeadm) => (
                 "An upgrade with kubeadm",

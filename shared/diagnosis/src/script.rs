@@ -31,7 +31,7 @@ pub(crate) fn bash(lines: &[String]) -> String {
 }
 
 /// Formats a host for use in a URL.
-pub(crate) fn bracketed(host: &str) -> String {
+pub(crate) fn bracket_ipv6(host: &str) -> String {
     match host.contains(':') {
         true => format!("[{host}]"),
         false => host.to_owned(),

@@ -238,7 +238,7 @@ pub fn cluster(size: usize) -> Observation {
 }
 
 /// Returns the member `etcd-n{index}`. Members are numbered from 1.
-pub fn at(observation: &mut Observation, index: usize) -> &mut MemberObservation {
+pub fn member_mut(observation: &mut Observation, index: usize) -> &mut MemberObservation {
     let label = format!("etcd-n{index}");
     observation
         .members
@@ -247,7 +247,7 @@ pub fn at(observation: &mut Observation, index: usize) -> &mut MemberObservation
         .unwrap()
 }
 
-pub fn silence(member: &mut MemberObservation, kind: ProbeErrorKind) {
+pub fn fail_all_probes(member: &mut MemberObservation, kind: ProbeErrorKind) {
     let message = format!("{kind:?} at {}", member.endpoint.as_deref().unwrap_or(""));
     member.status = Probe::failed(kind, &message);
     member.linearizable_read = Probe::failed(kind, &message);
@@ -274,7 +274,7 @@ pub fn isolate(member: &mut MemberObservation) {
 
 /// Puts the member's container into a crash loop with this log.
 pub fn crash_loop(member: &mut MemberObservation, log: &[&str]) {
-    silence(member, ProbeErrorKind::Refused);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     let process = member.process.as_mut().unwrap();
     process.state = ProcessState::Restarting;
     process.state_text = "Restarting (2) 9 seconds ago".to_owned();
@@ -295,12 +295,12 @@ pub fn findings(observation: Observation) -> Vec<Finding> {
     assess(observation).findings
 }
 
-pub fn ids(assessment: &Assessment) -> Vec<&str> {
+pub fn finding_ids(assessment: &Assessment) -> Vec<&str> {
     assessment.findings.iter().map(|f| f.id.as_str()).collect()
 }
 
 /// Returns the id of the worst finding, or an empty string.
-pub fn top(observation: Observation) -> String {
+pub fn top_finding_id(observation: Observation) -> String {
     findings(observation)
         .first()
         .map(|f| f.id.to_string())

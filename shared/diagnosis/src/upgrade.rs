@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
-use base::human::counted;
+use base::human::pluralize;
 use serde::Serialize;
 
 use crate::model::{Assessment, EtcdConfig, Verdict, Version};
@@ -339,7 +339,7 @@ impl UpgradeReport {
 
     fn check_v2(&mut self, target: UpgradeTarget, v2: &V2Store, data: &DataDirectory) {
         if v2.wal_requests > 0 {
-            self.add_blocker(item("v2-wal", format!("the WAL contains {} that etcd {target} cannot replay", counted(v2.wal_requests, "v2 request")), "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot."));
+            self.add_blocker(item("v2-wal", format!("the WAL contains {} that etcd {target} cannot replay", pluralize(v2.wal_requests, "v2 request")), "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot."));
         }
         if !target.checks_v2_store() {
             return;
@@ -349,7 +349,7 @@ impl UpgradeReport {
                 "v2-keys",
                 format!(
                     "the v2 store contains {}, so etcd {target} would not start",
-                    counted(v2.keys, "key")
+                    pluralize(v2.keys, "key")
                 ),
                 V2_KEYS_REMEDY,
             ));
@@ -394,7 +394,7 @@ mod tests {
     use super::*;
     use crate::model::{MemberObservation, ProbeErrorKind};
     use crate::rules::assess;
-    use crate::testing::{answered, at, cluster, silence, status};
+    use crate::testing::{answered, cluster, fail_all_probes, member_mut, status};
 
     fn check(
         version: &str,
@@ -407,7 +407,7 @@ mod tests {
             status.version = version.parse().unwrap();
             member.status = answered(status);
         }
-        change(at(&mut observation, 2));
+        change(member_mut(&mut observation, 2));
         check_cluster(&assess(observation), target.parse().unwrap())
     }
 
@@ -468,7 +468,7 @@ mod tests {
     #[test]
     fn unreadable_versions_and_flags_are_listed_as_not_checked() {
         let report = check("3.5.32", "3.6", |member| {
-            silence(member, ProbeErrorKind::DialTimeout);
+            fail_all_probes(member, ProbeErrorKind::DialTimeout);
             member.process = None;
         });
         assert_eq!(ids(&report.blockers), ["unhealthy"]);

@@ -11,7 +11,7 @@ use futures_util::{Stream, StreamExt as _};
 use http::Method;
 use serde_json::Value;
 
-use super::engine::{query, segment};
+use super::engine::{escape_segment, query};
 use super::tar_entries::{self, ArchiveEntry};
 use super::{Engine, EngineError};
 
@@ -20,10 +20,10 @@ impl Engine {
     pub async fn file_size(&self, container: &str, path: &str) -> Result<u64, EngineError> {
         let url = format!(
             "/containers/{}/archive{}",
-            segment(container),
+            escape_segment(container),
             query([("path", path)])
         );
-        let headers = match self.http.head(&url, self.deadline).await {
+        let headers = match self.http.head(&url, self.call_timeout).await {
             // A HEAD response has no body, so the engine's message is unavailable.
             Err(EngineError::NotFound { .. }) => {
                 return Err(EngineError::NotFound {
@@ -53,12 +53,12 @@ impl Engine {
         container: &str,
         path: &str,
     ) -> Result<impl Stream<Item = Result<Bytes, EngineError>> + use<>, EngineError> {
-        let docker = self.bollard(self.deadline).await?;
+        let docker = self.bollard(self.call_timeout).await?;
         let options = DownloadFromContainerOptionsBuilder::default()
             .path(path)
             .build();
         let engine = self.clone();
-        let container = segment(container);
+        let container = escape_segment(container);
         Ok(docker
             .download_from_container(&container, Some(options))
             .map(move |chunk| chunk.map_err(|error| engine.bollard_error("archive", error))))
@@ -90,7 +90,9 @@ impl Engine {
                 why: error.to_string(),
             })
         };
-        self.http.with_timeout("archive", self.deadline, work).await
+        self.http
+            .with_timeout("archive", self.call_timeout, work)
+            .await
     }
 
     /// Streams a tar archive into the directory `path`. `deadline` covers the whole upload.
@@ -107,7 +109,7 @@ impl Engine {
             .build();
         let result = docker
             .upload_to_container(
-                &segment(container),
+                &escape_segment(container),
                 Some(options),
                 bollard::body_try_stream(tar),
             )
@@ -122,13 +124,13 @@ impl Engine {
         path: &str,
         tar: Bytes,
     ) -> Result<(), EngineError> {
-        let docker = self.bollard(self.deadline).await?;
+        let docker = self.bollard(self.call_timeout).await?;
         let options = UploadToContainerOptionsBuilder::default()
             .path(path)
             .build();
         let body = bollard::body_full(tar);
         let result = docker
-            .upload_to_container(&segment(container), Some(options), body)
+            .upload_to_container(&escape_segment(container), Some(options), body)
             .await;
         result.map_err(|error| self.bollard_error("archive", error))
     }

@@ -7,7 +7,7 @@ use bollard::query_parameters::AttachContainerOptionsBuilder;
 use futures_util::StreamExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 
-use super::engine::segment;
+use super::engine::escape_segment;
 use super::{Engine, EngineError};
 
 impl Engine {
@@ -17,7 +17,7 @@ impl Engine {
         &self,
         container: &str,
     ) -> Result<(DuplexStream, Pin<Box<dyn AsyncWrite + Send>>), EngineError> {
-        let docker = self.bollard(self.deadline).await?;
+        let docker = self.bollard(self.call_timeout).await?;
         let options = AttachContainerOptionsBuilder::default()
             .stream(true)
             .stdin(true)
@@ -25,7 +25,7 @@ impl Engine {
             .stderr(true)
             .build();
         let attached = docker
-            .attach_container(&segment(container), Some(options))
+            .attach_container(&escape_segment(container), Some(options))
             .await
             .map_err(|error| self.bollard_error("attach", error))?;
         let (output, task_end) = tokio::io::duplex(256 << 10);

@@ -45,7 +45,7 @@ impl Engine {
             Error::RequestTimeoutError => EngineError::TimedOut {
                 host: self.host().to_owned(),
                 what: what.to_owned(),
-                seconds: self.deadline.as_secs(),
+                seconds: self.call_timeout.as_secs(),
             },
             other => match self.http.transport_error(&other) {
                 EngineError::Connection { why, .. }

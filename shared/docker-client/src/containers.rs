@@ -4,7 +4,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::engine::{query, segment};
+use super::engine::{escape_segment, query};
 use super::{ApiVersion, Engine, EngineError, Reply};
 
 /// The newest API that distinguishes a requested MAC address from a generated one. API 1.52 removed
@@ -94,21 +94,24 @@ impl Engine {
     /// Returns the raw `docker image inspect` object for a reference or a `sha256:` ID.
     pub async fn inspect_image(&self, image: &str) -> Result<Value, EngineError> {
         // Slashes stay unescaped, because the engine's route matches the rest of the path.
-        let image: Vec<String> = image.split('/').map(segment).collect();
+        let image: Vec<String> = image.split('/').map(escape_segment).collect();
         self.get_object(&format!("/images/{}/json", image.join("/")))
             .await
     }
 
     /// Returns the raw `docker network inspect` object for a name or ID.
     pub async fn inspect_network(&self, network: &str) -> Result<Value, EngineError> {
-        self.get_object(&format!("/networks/{}", segment(network)))
+        self.get_object(&format!("/networks/{}", escape_segment(network)))
             .await
     }
 
     /// Lists the changes to a container's file system, as `docker diff` does. Volumes are excluded.
     pub async fn changed_files(&self, container: &str) -> Result<Value, EngineError> {
-        self.get_json(&format!("/containers/{}/changes", segment(container)))
-            .await
+        self.get_json(&format!(
+            "/containers/{}/changes",
+            escape_segment(container)
+        ))
+        .await
     }
 
     async fn get_object(&self, path: &str) -> Result<Value, EngineError> {

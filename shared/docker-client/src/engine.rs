@@ -23,7 +23,7 @@ const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 pub struct Engine {
     pub(super) http: Http,
-    pub(super) deadline: Duration,
+    pub(super) call_timeout: Duration,
     version: Arc<OnceCell<ApiVersion>>,
 }
 
@@ -50,32 +50,32 @@ impl Engine {
         let http = Http::new(endpoint, limit)?;
         Ok(Self {
             http,
-            deadline: DEFAULT_CALL_TIMEOUT,
+            call_timeout: DEFAULT_CALL_TIMEOUT,
             version: Arc::new(OnceCell::new()),
         })
     }
 
     /// Creates a client that calls `open` for each connection. `name` appears in messages.
-    pub fn through<F>(name: String, open: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub fn with_tunnel<F>(name: String, open: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = std::io::Result<Box<dyn TunnelStream>>> + Send + 'static,
     {
-        let connector = Connector::through(
+        let connector = Connector::with_tunnel(
             name,
             Box::new(move || Box::pin(open())),
             DEFAULT_CONNECT_TIMEOUT,
         );
         Self {
-            http: Http::over(connector),
-            deadline: DEFAULT_CALL_TIMEOUT,
+            http: Http::with_connector(connector),
+            call_timeout: DEFAULT_CALL_TIMEOUT,
             version: Arc::default(),
         }
     }
 
     /// Sets the timeout of each call.
     #[must_use]
-    pub fn with_deadline(mut self, deadline: Duration) -> Self {
-        self.deadline = deadline;
+    pub fn with_call_timeout(mut self, deadline: Duration) -> Self {
+        self.call_timeout = deadline;
         self
     }
 
@@ -92,7 +92,7 @@ impl Engine {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Reply, EngineError> {
-        self.http.json(method, path, body, self.deadline).await
+        self.http.json(method, path, body, self.call_timeout).await
     }
 
     pub async fn get_json(&self, path: &str) -> Result<Value, EngineError> {
@@ -123,7 +123,7 @@ impl Engine {
     pub async fn api_version(&self) -> Result<ApiVersion, EngineError> {
         self.version
             .get_or_try_init(async || {
-                let reported = self.http.ping(self.deadline).await?;
+                let reported = self.http.ping(self.call_timeout).await?;
                 reported.ok_or_else(|| EngineError::NotAnEngine {
                     host: self.host().to_owned(),
                     why: "it reports no API version".to_owned(),
@@ -140,7 +140,7 @@ impl Engine {
 }
 
 /// Escapes one segment of a path, such as a container's name typed by a user.
-pub fn segment(text: &str) -> String {
+pub fn escape_segment(text: &str) -> String {
     url::form_urlencoded::byte_serialize(text.as_bytes())
         .collect::<String>()
         .replace('+', "%20")

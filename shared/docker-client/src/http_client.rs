@@ -42,10 +42,10 @@ mod bollard_body {
 
 impl Http {
     pub(super) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
-        Connector::new(endpoint, connect_timeout).map(Self::over)
+        Connector::new(endpoint, connect_timeout).map(Self::with_connector)
     }
 
-    pub(super) fn over(connector: Connector) -> Self {
+    pub(super) fn with_connector(connector: Connector) -> Self {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(Duration::from_secs(20))

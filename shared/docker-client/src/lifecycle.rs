@@ -10,11 +10,11 @@ use bollard::query_parameters::{
 use futures_util::StreamExt as _;
 use serde_json::{Value, json};
 
-use super::engine::{query, segment};
+use super::engine::{escape_segment, query};
 use super::{Engine, EngineError};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Created {
+pub struct CreatedContainer {
     pub id: String,
     /// The engine's warnings, for example about a limit that the kernel does not support.
     pub warnings: Vec<String>,
@@ -34,17 +34,18 @@ impl Engine {
         &self,
         name: Option<&str>,
         request: &Value,
-    ) -> Result<Created, EngineError> {
-        self.create_container_for(None, name, request).await
+    ) -> Result<CreatedContainer, EngineError> {
+        self.create_container_for_platform(None, name, request)
+            .await
     }
 
     /// Creates a container for a platform, such as `linux/arm64`, that need not be the engine's.
-    pub async fn create_container_for(
+    pub async fn create_container_for_platform(
         &self,
         platform: Option<&str>,
         name: Option<&str>,
         request: &Value,
-    ) -> Result<Created, EngineError> {
+    ) -> Result<CreatedContainer, EngineError> {
         let name = name.map(|name| ("name", name));
         let platform = platform.map(|platform| ("platform", platform));
         let path = format!(
@@ -60,7 +61,7 @@ impl Engine {
         };
         let warnings = reply.get("Warnings").and_then(Value::as_array);
         let warnings = warnings.into_iter().flatten().filter_map(Value::as_str);
-        Ok(Created {
+        Ok(CreatedContainer {
             id: id.to_owned(),
             warnings: warnings.map(str::to_owned).collect(),
         })
@@ -68,8 +69,10 @@ impl Engine {
 
     /// Starts a container unless it is already running.
     pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
-        let docker = self.bollard(self.deadline).await?;
-        let result = docker.start_container(&segment(container), None).await;
+        let docker = self.bollard(self.call_timeout).await?;
+        let result = docker
+            .start_container(&escape_segment(container), None)
+            .await;
         result.map_err(|error| self.bollard_error("start", error))
     }
 
@@ -82,21 +85,23 @@ impl Engine {
     ) -> Result<(), EngineError> {
         // The engine responds only after the container has stopped.
         let wait = grace.unwrap_or(Duration::from_secs(3600));
-        let docker = self.bollard(wait + self.deadline).await?;
+        let docker = self.bollard(wait + self.call_timeout).await?;
         let mut options = StopContainerOptionsBuilder::default();
         if let Some(grace) = grace {
             options = options.t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
         }
         let result = docker
-            .stop_container(&segment(container), Some(options.build()))
+            .stop_container(&escape_segment(container), Some(options.build()))
             .await;
         result.map_err(|error| self.bollard_error("stop", error))
     }
 
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
-        let docker = self.bollard(self.deadline).await?;
+        let docker = self.bollard(self.call_timeout).await?;
         let options = RenameContainerOptionsBuilder::default().name(name).build();
-        let result = docker.rename_container(&segment(container), options).await;
+        let result = docker
+            .rename_container(&escape_segment(container), options)
+            .await;
         result.map_err(|error| self.bollard_error("rename", error))
     }
 
@@ -107,13 +112,13 @@ impl Engine {
         volumes: bool,
         force: bool,
     ) -> Result<(), EngineError> {
-        let docker = self.bollard(self.deadline).await?;
+        let docker = self.bollard(self.call_timeout).await?;
         let options = RemoveContainerOptionsBuilder::default()
             .v(volumes)
             .force(force)
             .build();
         let result = docker
-            .remove_container(&segment(container), Some(options))
+            .remove_container(&escape_segment(container), Some(options))
             .await;
         result.map_err(|error| self.bollard_error("remove", error))
     }
@@ -135,7 +140,7 @@ impl Engine {
             .condition(condition)
             .build();
         let work = async {
-            let container = segment(container);
+            let container = escape_segment(container);
             let mut responses = docker.wait_container(&container, Some(options));
             match responses.next().await {
                 Some(Ok(response)) => {
@@ -172,7 +177,7 @@ impl Engine {
         let body = json!({
             "RestartPolicy": { "Name": name, "MaximumRetryCount": maximum_retry_count }
         });
-        let path = format!("/containers/{}/update", segment(container));
+        let path = format!("/containers/{}/update", escape_segment(container));
         self.post_json(&path, &body).await.map(drop)
     }
 
@@ -184,7 +189,7 @@ impl Engine {
         endpoint: &Value,
     ) -> Result<(), EngineError> {
         let body = json!({ "Container": container, "EndpointConfig": endpoint });
-        let path = format!("/networks/{}/connect", segment(network));
+        let path = format!("/networks/{}/connect", escape_segment(network));
         self.post_json(&path, &body).await.map(drop)
     }
 }

@@ -36,7 +36,7 @@ impl Engine {
         lines: u32,
         since: Option<Timestamp>,
     ) -> Result<Vec<LogLine>, EngineError> {
-        let docker = self.bollard(self.deadline).await?;
+        let docker = self.bollard(self.call_timeout).await?;
         let mut options = LogsOptionsBuilder::default()
             .stdout(true)
             .stderr(true)
@@ -45,7 +45,7 @@ impl Engine {
         if let Some(since) = since {
             options = options.since(i32::try_from(since.as_second()).unwrap_or(i32::MAX));
         }
-        let container = super::engine::segment(container);
+        let container = super::engine::escape_segment(container);
         let work = async {
             let mut assembler = LineAssembler::default();
             let mut parts = docker.logs(&container, Some(options.build()));
@@ -67,7 +67,9 @@ impl Engine {
             }
             Ok(assembler.finish())
         };
-        self.http.with_timeout("logs", self.deadline, work).await
+        self.http
+            .with_timeout("logs", self.call_timeout, work)
+            .await
     }
 }
 

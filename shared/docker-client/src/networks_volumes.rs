@@ -4,7 +4,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::engine::{query, segment};
+use super::engine::{escape_segment, query};
 use super::{Engine, EngineError};
 
 impl Engine {
@@ -22,7 +22,7 @@ impl Engine {
     /// Removes a network if it exists.
     pub async fn remove_network(&self, network: &str) -> Result<(), EngineError> {
         ignore_not_found(
-            self.delete(&format!("/networks/{}", segment(network)))
+            self.delete(&format!("/networks/{}", escape_segment(network)))
                 .await,
         )
     }
@@ -35,7 +35,10 @@ impl Engine {
 
     /// Removes a volume if it exists.
     pub async fn remove_volume(&self, volume: &str) -> Result<(), EngineError> {
-        ignore_not_found(self.delete(&format!("/volumes/{}", segment(volume))).await)
+        ignore_not_found(
+            self.delete(&format!("/volumes/{}", escape_segment(volume)))
+                .await,
+        )
     }
 
     /// Lists the networks that have a label, given as `key` or `key=value`.

@@ -64,7 +64,7 @@ pub struct Endpoint {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Resolved {
+pub struct ResolvedEngine {
     pub endpoint: Endpoint,
     /// The context's name, which is `default` unless a stored context was selected.
     pub context: String,
@@ -76,7 +76,7 @@ pub struct Resolved {
 pub fn resolve(
     options: &EngineOptions,
     environment: &Environment,
-) -> Result<Resolved, EngineError> {
+) -> Result<ResolvedEngine, EngineError> {
     let config_dir = options
         .config_dir
         .clone()
@@ -109,7 +109,7 @@ pub fn resolve(
         Some(name) => {
             let directory = config_dir.unwrap_or_else(|| PathBuf::from(".docker"));
             let Context { name, host, tls } = load_context(&directory, &name)?;
-            Ok(Resolved {
+            Ok(ResolvedEngine {
                 endpoint: Endpoint { host, tls },
                 context: name,
             })
@@ -125,7 +125,7 @@ pub fn resolve(
                 }
                 _ => None,
             };
-            Ok(Resolved {
+            Ok(ResolvedEngine {
                 endpoint: Endpoint { host, tls },
                 context: "default".to_owned(),
             })

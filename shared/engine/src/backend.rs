@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{self, Access, Settings};
-use node::{NodeRequest, Opened};
+use node::{NodeRequest, OpenOutcome};
 
 #[async_trait(?Send)]
 pub trait Backend {
@@ -17,14 +17,14 @@ pub trait Backend {
         &self,
         request: &NodeRequest<'_>,
         health_command: &str,
-    ) -> Result<Opened, ShownError>;
+    ) -> Result<OpenOutcome, ShownError>;
 }
 
 /// The real cluster that the access flags select.
-pub struct Network;
+pub struct NetworkBackend;
 
 #[async_trait(?Send)]
-impl Backend for Network {
+impl Backend for NetworkBackend {
     async fn access(&self, settings: Settings) -> Result<Access, ShownError> {
         access::open(settings).await
     }
@@ -33,7 +33,7 @@ impl Backend for Network {
         &self,
         request: &NodeRequest<'_>,
         health_command: &str,
-    ) -> Result<Opened, ShownError> {
+    ) -> Result<OpenOutcome, ShownError> {
         node::open(request, health_command).await
     }
 }

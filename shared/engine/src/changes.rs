@@ -6,7 +6,7 @@ use crate::StepId;
 use crate::journal::{Outcome, Run};
 
 /// Describes the changes so far. `has_changed` tells whether the refused step got as far as one.
-pub(crate) fn before_refusal(run: &Run, has_changed: bool) -> String {
+pub(crate) fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
     let count = run.begun.len().saturating_sub(usize::from(!has_changed));
     let mut lines = Vec::new();
     for step in run.begun.iter().take(count) {
@@ -65,7 +65,7 @@ mod tests {
             outcome,
             ..Run::default()
         };
-        before_refusal(&run, has_changed)
+        describe_before_refusal(&run, has_changed)
     }
 
     #[test]

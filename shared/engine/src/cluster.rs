@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use base::retry::{PAUSE, Retry};
+use base::retry::{RETRY_PAUSE, Retry};
 use cluster::access::api::etcdctl::PodEtcdctl;
 use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts};
 use cluster::observe::{ObserveOptions, observe};
@@ -17,7 +17,7 @@ use diagnosis::view::ClusterView;
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
 use net::TlsMaterial;
 use node::view::LockHolder;
-use node::{NodeRequest, Opened};
+use node::{NodeRequest, OpenOutcome};
 use tokio::sync::mpsc;
 
 use crate::lock;
@@ -58,7 +58,7 @@ impl Cluster {
         Self {
             backend,
             settings: Settings {
-                with_neighbours: true,
+                include_other_clusters: true,
                 is_repair: true,
                 ..settings
             },
@@ -80,7 +80,7 @@ impl Cluster {
     }
 
     /// Returns a new handle with the same settings and no cached discovery.
-    pub fn rediscover(&self) -> Self {
+    pub fn clone_without_discovery(&self) -> Self {
         Self::new(Rc::clone(&self.backend), self.settings.clone())
     }
 
@@ -88,7 +88,7 @@ impl Cluster {
         &self,
         request: &NodeRequest<'_>,
         options: &Options,
-    ) -> Result<Opened, ShownError> {
+    ) -> Result<OpenOutcome, ShownError> {
         self.backend.node(request, &options.health_command()).await
     }
 
@@ -99,8 +99,8 @@ impl Cluster {
     ) -> Result<Option<LockHolder>, ShownError> {
         let view = ClusterView::new(observation);
         let mut members = view
-            .own()
-            .filter(|m| m.seen.linearizable_read.value().is_some());
+            .responding_members()
+            .filter(|m| m.observed.linearizable_read.value().is_some());
         let member = members.next().ok_or_else(|| {
             ShownError::unknown("no member answers a linearizable read: the lock cannot be read")
         })?;
@@ -108,7 +108,7 @@ impl Cluster {
     }
 
     /// Returns a certificate verifier for the CA in use, if there is one.
-    pub fn ca(&self) -> Option<Arc<dyn rustls::client::danger::ServerCertVerifier>> {
+    pub fn ca_verifier(&self) -> Option<Arc<dyn rustls::client::danger::ServerCertVerifier>> {
         let discovery = self.discovery.borrow();
         let tls = &discovery
             .as_ref()
@@ -129,7 +129,7 @@ impl Cluster {
     }
 
     /// Whether the API server responded during discovery.
-    pub fn has_api_server(&self) -> bool {
+    pub fn is_api_server_reachable(&self) -> bool {
         let discovery = self.discovery.borrow();
         let kubernetes = discovery
             .as_ref()
@@ -231,17 +231,17 @@ impl Cluster {
                 return Ok(observation);
             }
             // The target may have formed its own cluster while the others are electing a leader.
-            if !retry.again() {
+            if !retry.next_attempt() {
                 return Err(ShownError::failed(format!(
                     "no member of cluster {expected_id} answers any more, only one of cluster {other}"
                 )));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
     /// Asks the members again, HashKV included, and gives each connection much more time.
-    pub async fn observe_slowly(&self) -> Result<Observation, ShownError> {
+    pub async fn observe_with_long_timeout(&self) -> Result<Observation, ShownError> {
         let discovery = self.discovery.borrow().clone();
         let Some(discovery) = discovery else {
             return self.observe_fully().await;
@@ -306,7 +306,7 @@ async fn observe_known_members(
         kubernetes: None,
         expected: ExpectedCluster::default(),
         cache_keys: discovery.cache_keys,
-        silent: SilentHosts::default(),
+        silent_hosts: SilentHosts::default(),
         settings: Arc::new(settings),
     };
     let options = ObserveOptions {

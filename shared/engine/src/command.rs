@@ -32,7 +32,7 @@ pub enum Continuation {
 
 /// Shows the plan, asks for confirmation and runs the operation. A plan without steps succeeds at once.
 pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, ShownError> {
-    let (context, mut plan) = (operation.context(), Plan::of(operation));
+    let (context, mut plan) = (operation.context(), Plan::for_operation(operation));
     let (run, printer) = (context.run(), context.printer);
     if let Some(since) = run.begun_at.map(human_time) {
         printer.note(&format!(
@@ -46,11 +46,11 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
             // Without the manual commands, the plan and the prompt fit on one screen.
             let steps = plan.steps.iter_mut().filter(|_| !mode.dry_run);
             steps.for_each(|step| step.commands.clear());
-            output::plan(printer, &plan);
+            output::print_plan(printer, &plan);
         }
         // Only one document goes to stdout, which is the report if there will be one.
         format if plan.is_refused() || plan.steps.is_empty() || mode.dry_run || !mode.yes => {
-            output::data(printer, format, &plan)?;
+            output::print_data(printer, format, &plan)?;
         }
         _ => {}
     }
@@ -71,7 +71,7 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
 
 /// Continues an unfinished run, which the user has already confirmed.
 pub async fn resume<O: Operation>(operation: &mut O) -> Result<u8, ShownError> {
-    match report_refusals(operation, &Plan::of(operation)) {
+    match report_refusals(operation, &Plan::for_operation(operation)) {
         true => Ok(exit::REFUSED),
         false => execute(operation, Format::Text).await,
     }
@@ -101,7 +101,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
 
 /// Prints the plan's refusals, and returns whether any of them blocks the operation.
 fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
-    output::refusals(operation.context().printer, &plan.summary.refusals);
+    output::print_refusals(operation.context().printer, &plan.summary.refusals);
     if plan.is_refused() {
         suggest_resume(operation);
     }
@@ -139,7 +139,7 @@ async fn execute<O: Operation>(operation: &mut O, format: Format) -> Result<u8, 
         Ok(report) => report,
         Err(halt) => return Ok(report_halt(operation, halt)),
     };
-    output::report(
+    output::print_report(
         operation.context().printer,
         format,
         &report,
@@ -174,7 +174,7 @@ fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
     let is_late_refusal = matches!(halt.failure, Failure::Refused(_)) && halt.step.is_some();
     let code = halt.print(context);
     if is_late_refusal {
-        context.note(&changes::before_refusal(
+        context.note(&changes::describe_before_refusal(
             &context.run(),
             context.has_changed.get(),
         ));
@@ -191,11 +191,11 @@ impl Halt {
     pub fn print(self, context: &Context) -> u8 {
         match (self.failure, self.step) {
             (Failure::Refused(refusals), _) => {
-                output::refusals(context.printer, &refusals);
+                output::print_refusals(context.printer, &refusals);
                 exit::REFUSED
             }
             (Failure::Failed(error) | Failure::LockLost(error), Some(step)) => {
-                context.printer.error(&error.prefixed(step));
+                context.printer.error(&error.with_prefix(step));
                 exit::FAILED
             }
             (Failure::Failed(error) | Failure::LockLost(error), None) => {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use base::error::ShownError;
-use base::retry::PAUSE;
+use base::retry::RETRY_PAUSE;
 use base::stop_flag::StopFlag;
 use cli::output::Printer;
 use cli::system::{machine_name, user_name};
@@ -27,7 +27,7 @@ use node::view::LockHolder;
 
 use self::lease::Lease;
 use self::peers::Peers;
-use crate::journal::{Event, Journal, Run, load_all};
+use crate::journal::{Event, Journal, Run, load_runs};
 use crate::progress::Progress;
 use crate::{Backend, Cluster, Failure, Kind, Options, stamp};
 
@@ -52,22 +52,22 @@ impl Environment {
     }
 
     /// Returns the unfinished runs of one operation, the newest first.
-    pub fn unfinished(&self, operation: Kind) -> Result<Vec<Run>, ShownError> {
-        let mut runs = load_all(&self.options.runs)?;
+    pub fn unfinished_runs(&self, operation: Kind) -> Result<Vec<Run>, ShownError> {
+        let mut runs = load_runs(&self.options.runs_dir)?;
         runs.retain(|run| run.operation == operation && run.is_unfinished());
         Ok(runs)
     }
 
     /// Returns the unfinished run with the operation, cluster and member of `new`, or else `new`.
     pub fn resume_or_begin(&self, new: Run) -> Result<Run, ShownError> {
-        let mut runs = self.unfinished(new.operation)?.into_iter();
+        let mut runs = self.unfinished_runs(new.operation)?.into_iter();
         let found = runs.find(|run| run.cluster == new.cluster && run.old_id == new.old_id);
         Ok(found.unwrap_or(new))
     }
 
     /// Adds the `--ssh` destination that [`Options::remember_node`] appended to the flags of `run`, if
     /// the user has given the other flags again.
-    pub fn reach_node_of(&mut self, run: &Run) {
+    pub fn add_ssh_destination_of(&mut self, run: &Run) {
         if let Some((last, given)) = run.access_flags.split_last()
             && given == self.options.access_flags
             && let Some(destination) = last.strip_prefix("--ssh ")
@@ -87,7 +87,7 @@ pub struct Context {
     pub printer: Printer,
     pub stop: StopFlag,
     /// Identifies this process in the locks.
-    pub holder: LockHolder,
+    pub lock_holder: LockHolder,
     /// The node on which the lock file is written, if the operation changes one node.
     pub node: Option<Rc<dyn MemberManager>>,
     pub(crate) progress: Rc<Progress>,
@@ -129,10 +129,10 @@ impl Run {
 impl Context {
     /// Creates the context of a new run, or of an unfinished one that is resumed.
     pub fn new(cluster: Cluster, options: Options, printer: Printer, mut run: Run) -> Self {
-        run.folder = options.runs.join(&run.run);
+        run.folder = options.runs_dir.join(&run.run);
         let since = run.begun_at.unwrap_or_else(Timestamp::now);
         Self {
-            holder: LockHolder {
+            lock_holder: LockHolder {
                 run: run.run.clone(),
                 who: run.who.clone(),
                 since: since.to_string(),
@@ -161,7 +161,7 @@ impl Context {
     pub fn nested(&self, cluster: Cluster, options: Options, mut run: Run) -> Self {
         run.tokens.extend(self.run().tokens);
         Self {
-            holder: self.holder.clone(),
+            lock_holder: self.lock_holder.clone(),
             stop: self.stop.clone(),
             progress: Rc::clone(&self.progress),
             outer_run: Some(self.resume_name()),
@@ -190,7 +190,7 @@ impl Context {
         if self.journal.is_some() {
             return Ok(());
         }
-        let journal = Journal::open(&self.options.runs, &self.holder.run)?;
+        let journal = Journal::open(&self.options.runs_dir, &self.lock_holder.run)?;
         let (run, stored) = (self.run.get_mut(), Run::load(journal.directory()));
         // The user may have resumed the run in another terminal while this one showed a prompt.
         if run.last_at.is_some() && run.last_at != stored.as_ref().and_then(|run| run.last_at) {
@@ -198,7 +198,7 @@ impl Context {
                 "another process has worked on {} since this command checked it",
                 run.title()
             ))
-            .hinted("run the command again to check the current state"));
+            .with_hint("run the command again to check the current state"));
         }
         if let Some(stored) = stored {
             run.last_at = stored.last_at;
@@ -211,9 +211,9 @@ impl Context {
     /// Records that this process works on the run.
     pub(crate) fn begin(&self) -> Result<(), ShownError> {
         let (run, options) = (self.run(), &self.options);
-        let (token, aside_dir) = (self.holder.token.clone(), options.aside_dir.clone());
+        let (token, aside_dir) = (self.lock_holder.token.clone(), options.aside_dir.clone());
         let (choices, furthest) = (Some(Box::new(options.choices.clone())), run.furthest);
-        self.write(match run.last_at {
+        self.write_event(match run.last_at {
             Some(_) => Event::Resumed {
                 token,
                 aside_dir,
@@ -245,7 +245,7 @@ impl Context {
     }
 
     /// Appends an event to the journal and syncs it.
-    pub fn write(&self, event: Event) -> Result<(), ShownError> {
+    pub fn write_event(&self, event: Event) -> Result<(), ShownError> {
         let entry = self.journal()?.write(event)?;
         self.run.borrow_mut().apply(&entry);
         Ok(())
@@ -282,13 +282,13 @@ impl Context {
             if let Err(error) = self.check_stop() {
                 return error;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
     /// Waits before another attempt, which is sent to another member.
     pub async fn pause(&self) -> Result<(), ShownError> {
-        self.pause_for(PAUSE).await
+        self.pause_for(RETRY_PAUSE).await
     }
 
     pub(crate) async fn pause_for(&self, duration: Duration) -> Result<(), ShownError> {

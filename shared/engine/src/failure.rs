@@ -42,7 +42,7 @@ impl Failure {
     }
 
     /// Fails with the refusals that the user has not overridden, if there are any.
-    pub fn unless_overridden(mut refusals: Vec<Refusal>) -> Result<(), Self> {
+    pub fn check_refusals(mut refusals: Vec<Refusal>) -> Result<(), Self> {
         refusals.retain(|refusal| !refusal.overridden);
         match refusals.is_empty() {
             true => Ok(()),

@@ -9,7 +9,7 @@ use base::error::{Kind, ShownError};
 use cli::system::shutdown_signal;
 
 /// Runs `work`, which must change nothing, until Ctrl-C. The program can then still remove its helpers.
-pub async fn unless_stopped<T>(
+pub async fn cancel_on_interrupt<T>(
     work: impl Future<Output = Result<T, ShownError>>,
 ) -> Result<T, ShownError> {
     run_until_interrupt(work, "stopped by Ctrl-C: nothing was changed").await

@@ -29,7 +29,7 @@ pub mod run;
 mod step_id;
 pub mod target;
 
-pub use backend::{Backend, Network};
+pub use backend::{Backend, NetworkBackend};
 pub use base::stamp::stamp;
 pub use cluster::Cluster;
 pub use context::{Context, Environment};

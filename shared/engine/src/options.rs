@@ -32,7 +32,7 @@ pub struct Choices {
 impl Choices {
     /// Adds the choices with which a run was started. A value that was given again takes precedence.
     #[must_use]
-    pub fn or(self, earlier: Self) -> Self {
+    pub fn merge_with_earlier(self, earlier: Self) -> Self {
         fn union<T: Ord>(mut all: Vec<T>, more: Vec<T>) -> Vec<T> {
             all.extend(more);
             all.sort();
@@ -57,7 +57,7 @@ impl Choices {
 pub struct Options {
     pub choices: Choices,
     /// The directory of the journals.
-    pub runs: PathBuf,
+    pub runs_dir: PathBuf,
     /// A directory on another file system of the node, to which the old data is moved.
     pub aside_dir: Option<String>,
     /// The access flags, quoted for a shell.
@@ -77,12 +77,12 @@ impl Options {
     }
 
     /// How long a step may wait for a member.
-    pub fn wait(&self) -> Duration {
+    pub fn wait_timeout(&self) -> Duration {
         self.choices.wait.unwrap_or(DEFAULT_WAIT)
     }
 
     pub fn snapshot_dir(&self) -> PathBuf {
-        let beside_journals = || self.runs.with_file_name("snapshots");
+        let beside_journals = || self.runs_dir.with_file_name("snapshots");
         let chosen = self.choices.snapshot_dir.clone();
         chosen.unwrap_or_else(beside_journals)
     }
@@ -212,11 +212,14 @@ mod tests {
             wait: Some(Duration::from_secs(5)),
             ..Choices::default()
         };
-        assert_eq!(Choices::default().or(earlier.clone()), earlier);
+        assert_eq!(
+            Choices::default().merge_with_earlier(earlier.clone()),
+            earlier
+        );
         let given = Choices {
             wait: Some(DEFAULT_WAIT),
             ..earlier.clone()
         };
-        assert_eq!(given.clone().or(earlier), given);
+        assert_eq!(given.clone().merge_with_earlier(earlier), given);
     }
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use base::error::ShownError;
-use base::wrap::Room;
+use base::wrap::TextWidth;
 use clap::ValueEnum;
 use cli::invocation::with_invoked_names;
 use cli::output::{Printer, Style};
@@ -27,7 +27,11 @@ pub enum Format {
 }
 
 /// Prints a value as YAML, or else as JSON.
-pub fn data(printer: Printer, format: Format, value: &impl Serialize) -> Result<(), ShownError> {
+pub fn print_data(
+    printer: Printer,
+    format: Format,
+    value: &impl Serialize,
+) -> Result<(), ShownError> {
     let serialize_error =
         |error: String| ShownError::failed("cannot write the result").caused_by(error);
     // A writer for each type would make the binary larger.
@@ -41,7 +45,7 @@ pub fn data(printer: Printer, format: Format, value: &impl Serialize) -> Result<
     Ok(())
 }
 
-pub fn refusals(printer: Printer, refusals: &[Refusal]) {
+pub fn print_refusals(printer: Printer, refusals: &[Refusal]) {
     for (index, refusal) in refusals.iter().enumerate() {
         if index > 0 {
             printer.note("");
@@ -57,7 +61,7 @@ pub fn refusals(printer: Printer, refusals: &[Refusal]) {
     }
 }
 
-pub fn plan(printer: Printer, plan: &Plan) {
+pub fn print_plan(printer: Printer, plan: &Plan) {
     let summary = &plan.summary;
     if summary.title.is_empty() {
         return;
@@ -68,7 +72,7 @@ pub fn plan(printer: Printer, plan: &Plan) {
     }];
     lines.extend(fact_lines(printer, &summary.facts));
     if !summary.table.rows.is_empty() {
-        lines.push(format!("\n{}", table(printer, &summary.table)));
+        lines.push(format!("\n{}", format_table(printer, &summary.table)));
     }
     lines.push(String::new());
     for note in &summary.notes {
@@ -96,7 +100,7 @@ pub fn plan(printer: Printer, plan: &Plan) {
     printer.data(&with_invoked_names(lines.join("\n").trim_end()));
 }
 
-pub fn report(
+pub fn print_report(
     printer: Printer,
     format: Format,
     report: &Report,
@@ -124,7 +128,7 @@ pub fn report(
         lines.extend(report.next.iter().map(|text| format!("\n{text}")));
         printer.text(&lines.join("\n"));
     } else {
-        data(printer, format, report)?;
+        print_data(printer, format, report)?;
     }
     for warning in &report.warnings {
         printer.warning(warning);
@@ -142,12 +146,12 @@ fn fact_lines(printer: Printer, facts: &[(&str, String)]) -> Vec<String> {
 
 fn wrap(printer: Printer, text: &str, indent: usize) -> String {
     let columns = printer.stdout_columns().filter(|_| !printer.is_plain());
-    let lines = Room::of(columns).lines(text, indent);
+    let lines = TextWidth::new(columns).wrap(text, indent);
     lines.join(&format!("\n{:indent$}", ""))
 }
 
 /// Formats a table as aligned columns or, with `--plain`, as one sentence per row.
-pub fn table(printer: Printer, table: &Table) -> String {
+pub fn format_table(printer: Printer, table: &Table) -> String {
     let header: Vec<_> = table
         .columns
         .iter()

@@ -59,7 +59,7 @@ pub struct PlannedStep {
 }
 
 impl Plan {
-    pub fn of<O: Operation>(operation: &O) -> Self {
+    pub fn for_operation<O: Operation>(operation: &O) -> Self {
         let mut is_reversible = true;
         let steps = operation.steps().into_iter().map(|step| {
             is_reversible &= step.is_reversible();

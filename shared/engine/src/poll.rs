@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use base::retry::{PAUSE, Retry};
+use base::retry::{RETRY_PAUSE, Retry};
 
 use crate::{Context, Failure, Operation};
 
@@ -18,7 +18,7 @@ pub async fn poll<O: Operation, Problem: Into<Failure>>(
 ) -> Result<(), Failure> {
     let mut retry = Retry::for_seconds(seconds);
     while let Some(problem) = attempt(operation).await? {
-        if !retry.again() {
+        if !retry.next_attempt() {
             return Err(problem.into());
         }
         operation.context().pause().await?;
@@ -37,7 +37,7 @@ impl Context {
         loop {
             match attempt().await {
                 Ok(value) => return Ok(value),
-                Err(error) if began.elapsed() > self.options.wait() => {
+                Err(error) if began.elapsed() > self.options.wait_timeout() => {
                     return Err(ShownError::failed(format!("timed out {activity}"))
                         .caused_by(error.message()));
                 }
@@ -48,7 +48,7 @@ impl Context {
                 Err(_) => {}
             }
             // Short waits are part of an outage, so they are not rounded up to a whole pause.
-            self.pause_for((began.elapsed() / 8).clamp(PAUSE / 8, PAUSE))
+            self.pause_for((began.elapsed() / 8).clamp(RETRY_PAUSE / 8, RETRY_PAUSE))
                 .await?;
         }
     }

@@ -63,7 +63,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O) -> Result<String, Halt> 
             Err(failure) => {
                 // The run keeps its lock file. The key would only delay the next command.
                 if operation.context().is_locked() {
-                    let _ = operation.context().release_key().await;
+                    let _ = operation.context().release_etcd_lock().await;
                 }
                 Err(failure.into())
             }
@@ -99,7 +99,7 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
     let (id, member) = (step.id(), step.member());
     operation.context().check_stop()?;
     operation.checkpoint(id)?;
-    operation.context().write(Event::Step {
+    operation.context().write_event(Event::Step {
         step: id,
         member: member.clone(),
     })?;
@@ -113,7 +113,7 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
     let context = operation.context();
     let line = context.progress.end();
     result?;
-    context.write(Event::Done { step: id, member })?;
+    context.write_event(Event::Done { step: id, member })?;
     line.inspect(|line| context.note(line));
     Ok(())
 }
@@ -131,18 +131,21 @@ async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Fai
     let undone = undone.await;
     if let (Err(_), Failure::Refused(refusals)) = (&undone, &failure) {
         let context = operation.context();
-        output::refusals(context.printer, refusals);
-        context.note(&changes::before_refusal(
+        output::print_refusals(context.printer, refusals);
+        context.note(&changes::describe_before_refusal(
             &context.run(),
             context.has_changed.get(),
         ));
     }
     let failure = undone.err().unwrap_or(failure);
-    operation.context_mut().find_cause(failure).await
+    operation
+        .context_mut()
+        .attribute_to_quorum_loss(failure)
+        .await
 }
 
 async fn finish<O: Operation>(operation: &mut O, outcome: Outcome) -> Result<(), Failure> {
     let context = operation.context_mut();
     context.unlock().await?;
-    Ok(context.write(Event::Finished { outcome })?)
+    Ok(context.write_event(Event::Finished { outcome })?)
 }

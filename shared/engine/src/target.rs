@@ -15,18 +15,18 @@ use crate::{Cluster, endpoints};
 
 /// A member and the process that runs it.
 #[derive(Clone, Debug, Default)]
-pub struct Located {
+pub struct ResolvedTarget {
     pub target: Target,
     /// `None` if no engine or node shows a process.
     pub process: Option<ProcessObservation>,
 }
 
-impl Located {
+impl ResolvedTarget {
     /// Whether `run` concerns this member, which the user called `name`. Other clusters may have a
     /// member of the same name.
-    pub fn is_of(&self, run: &Run, name: &str, cluster: Option<ClusterId>) -> bool {
+    pub fn is_subject_of(&self, run: &Run, name: &str, cluster: Option<ClusterId>) -> bool {
         let is_same = match self.target.name.as_str() {
-            "" => run.is_called(name),
+            "" => run.is_unfinished_with_name(name),
             member => run.member == member,
         };
         is_same && cluster.is_some_and(|id| id.to_string() == run.cluster)
@@ -42,7 +42,7 @@ pub async fn locate(
     name: &str,
     unfinished: Option<&Run>,
     hint: impl Fn(&Observation) -> Option<String>,
-) -> Result<(Observation, String, Located), ShownError> {
+) -> Result<(Observation, String, ResolvedTarget), ShownError> {
     let names = unfinished.map_or([name; 2], |run| [&run.member, &run.named]);
     let find = |observation: &Observation| {
         let [first, second] = names.map(|name| {
@@ -53,7 +53,7 @@ pub async fn locate(
         found.map_err(|error| {
             hint(observation)
                 .into_iter()
-                .fold(error, ShownError::hinted)
+                .fold(error, ShownError::with_hint)
         })
     };
     let mut observation = cluster.observe_fully().await?;
@@ -75,12 +75,16 @@ fn is_known_node(cluster: &Cluster, name: &str) -> bool {
     let mut engines = cluster.settings().docker_hosts.iter();
     let nodes = cluster.settings().nodes.all();
     engines.any(|engine| engine.node.as_deref() == Some(name))
-        || nodes.iter().any(|node| node.is_called(name))
+        || nodes.iter().any(|node| node.has_name(name))
 }
 
 /// Finds the member `name` in an observation. With `is_node`, the access flags name such a node, so
 /// the result is empty instead of an error if it shows no member.
-pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Located, ShownError> {
+pub fn find(
+    observation: &Observation,
+    name: &str,
+    is_node: bool,
+) -> Result<ResolvedTarget, ShownError> {
     let members = &observation.members;
     let mut matching: Vec<&MemberObservation> = members
         .iter()
@@ -88,7 +92,7 @@ pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Loca
         .collect();
     if let Some(distribution) = observation.distribution().filter(|_| matching.is_empty()) {
         matching.extend(members.iter().filter(|member| {
-            let own = Target::of(member.listed.as_ref(), member.process.as_ref()).name;
+            let own = Target::new(member.listed.as_ref(), member.process.as_ref()).name;
             distribution.is_same_node(&own, name) || distribution.is_same_node(name, &own)
         }));
     }
@@ -107,7 +111,7 @@ pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Loca
                 "\"{name}\" names more than one member: {}",
                 labels.join(", ")
             ))
-            .hinted("name it by its id or its peer address"));
+            .with_hint("name it by its id or its peer address"));
         }
     }
     let Some(member) = matching
@@ -117,12 +121,12 @@ pub fn find(observation: &Observation, name: &str, is_node: bool) -> Result<Loca
     else {
         let is_known = is_node || is_kubernetes_node(observation, name);
         return is_known
-            .then(Located::default)
+            .then(ResolvedTarget::default)
             .ok_or_else(|| unknown_name_error(observation, name));
     };
     let process = process_of(member, observation).cloned();
-    Ok(Located {
-        target: Target::of(member.listed.as_ref(), process.as_ref()),
+    Ok(ResolvedTarget {
+        target: Target::new(member.listed.as_ref(), process.as_ref()),
         process,
     })
 }
@@ -178,7 +182,7 @@ fn is_kubernetes_node(observation: &Observation, name: &str) -> bool {
 }
 
 /// Fills the target's missing name and URLs from its settings on the node.
-pub fn complete(target: &mut Target, config: &EtcdConfig) {
+pub fn fill_from_config(target: &mut Target, config: &EtcdConfig) {
     if target.name.is_empty() {
         config
             .get("name")
@@ -270,7 +274,7 @@ fn same_member(a: &MemberObservation, b: &MemberObservation) -> bool {
 }
 
 fn unknown_name_error(observation: &Observation, name: &str) -> ShownError {
-    if let Some(refusal) = ClusterView::new(observation).list_refusal() {
+    if let Some(refusal) = ClusterView::new(observation).unreadable_list_refusal() {
         return refusal.to_error();
     }
     let mut known: Vec<String> = observation
@@ -285,7 +289,7 @@ fn unknown_name_error(observation: &Observation, name: &str) -> ShownError {
     known.dedup();
     let error = ShownError::usage(format!("there is no node or member \"{name}\""));
     if known.is_empty() {
-        return error.hinted("list the members with `kubectl etcd-health`");
+        return error.with_hint("list the members with `kubectl etcd-health`");
     }
-    error.hinted(format!("known are: {}", known.join(", ")))
+    error.with_hint(format!("known are: {}", known.join(", ")))
 }

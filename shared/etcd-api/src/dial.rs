@@ -70,7 +70,7 @@ impl Dialer {
 
     /// Uses a tunnel. TLS still runs end to end and verifies the endpoint's host.
     #[must_use]
-    pub fn over(mut self, factory: Arc<dyn StreamFactory>) -> Self {
+    pub fn with_tunnel(mut self, factory: Arc<dyn StreamFactory>) -> Self {
         self.factory = factory;
         self
     }
@@ -93,7 +93,7 @@ impl Dialer {
     }
 
     /// Opens a stream, with TLS if the endpoint uses it. `h2` requests HTTP/2 by ALPN, as gRPC needs.
-    pub async fn stream(
+    pub async fn open_stream(
         &self,
         endpoint: &Endpoint,
         h2: bool,
@@ -135,7 +135,7 @@ impl Dialer {
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {
         let name = endpoint.to_string();
         let first_error: FirstError = Arc::new(Mutex::new(None));
-        let stream = self.stream(endpoint, true).await?;
+        let stream = self.open_stream(endpoint, true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
         let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {

@@ -75,7 +75,7 @@ fn seconds(duration: Duration) -> String {
 }
 
 impl EtcdError {
-    pub fn class(&self) -> ProbeErrorKind {
+    pub fn probe_error_kind(&self) -> ProbeErrorKind {
         match self {
             Self::BadEndpoint { .. } | Self::Broken { .. } => ProbeErrorKind::Other,
             Self::Refused { .. } => ProbeErrorKind::Refused,
@@ -93,9 +93,9 @@ impl EtcdError {
     }
 
     /// Converts the error to the serialisable form that an observation holds.
-    pub fn probe(&self) -> ProbeError {
+    pub fn to_probe_error(&self) -> ProbeError {
         ProbeError {
-            kind: self.class(),
+            kind: self.probe_error_kind(),
             message: self.to_string(),
         }
     }
@@ -332,7 +332,7 @@ impl Explain for EtcdError {
     }
 
     fn hint(&self) -> Option<String> {
-        Some(match self.class() {
+        Some(match self.probe_error_kind() {
             ProbeErrorKind::UnknownCa => {
                 "specify the CA that signed etcd's certificates with `--cacert FILE`".to_owned()
             }

@@ -26,9 +26,9 @@ pub struct HttpPage {
     /// The server's clock, from its Date header (whole seconds).
     pub date: Option<Timestamp>,
     /// When the response arrived, by the local clock.
-    pub received: Timestamp,
+    pub received_at: Timestamp,
     /// The time from sending the request to receiving the response headers.
-    pub took: Duration,
+    pub latency: Duration,
 }
 
 /// An HTTP/1 connection for sequential requests.
@@ -40,11 +40,14 @@ pub struct HttpConnection {
 
 impl HttpConnection {
     pub async fn open(dialer: &Dialer, endpoint: &Endpoint) -> Result<Self, EtcdError> {
-        Self::over(dialer.stream(endpoint, false).await?, endpoint).await
+        Self::from_stream(dialer.open_stream(endpoint, false).await?, endpoint).await
     }
 
     /// Starts HTTP on an open stream.
-    pub async fn over(stream: Box<dyn Stream>, endpoint: &Endpoint) -> Result<Self, EtcdError> {
+    pub async fn from_stream(
+        stream: Box<dyn Stream>,
+        endpoint: &Endpoint,
+    ) -> Result<Self, EtcdError> {
         let (sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(|error| from_hyper(endpoint, "HTTP", &error))?;
@@ -104,8 +107,8 @@ impl HttpConnection {
             body: String::from_utf8(body.into())
                 .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()),
             date,
-            received,
-            took,
+            received_at: received,
+            latency: took,
         })
     }
 }

@@ -27,5 +27,5 @@ pub use endpoint::{Endpoint, is_loopback_or_wildcard};
 pub use error::EtcdError;
 pub use http::{HttpConnection, HttpPage};
 pub use metrics::parse as parse_metrics;
-pub use status_alarms::alarms_of;
+pub use status_alarms::alarms_from_status;
 pub use tls_probe::{TlsProbe, Trust};

@@ -13,7 +13,7 @@ const ALARMS_IN_STATUS_SINCE: (u32, u32) = (3, 4);
 /// From 3.4, the status errors include every alarm that the member knows, as the text of an
 /// `AlarmMember` (`maintenanceServer.Status` in etcd's v3rpc/maintenance.go). The alarm call goes
 /// through raft instead, so it adds an entry to every member's log and fails without a quorum.
-pub fn alarms_of(status: &Status) -> Option<Vec<Alarm>> {
+pub fn alarms_from_status(status: &Status) -> Option<Vec<Alarm>> {
     let version: Version = status.version.parse().ok()?;
     if (version.major, version.minor) < ALARMS_IN_STATUS_SINCE {
         return None;
@@ -52,7 +52,7 @@ mod tests {
     #[test]
     fn a_status_without_an_alarm_says_that_there_is_none() {
         let leaderless = status("3.4.23", &["etcdserver: no leader"]);
-        assert_eq!(alarms_of(&leaderless), Some(vec![]));
+        assert_eq!(alarms_from_status(&leaderless), Some(vec![]));
     }
 
     #[test]
@@ -73,14 +73,14 @@ mod tests {
             alarm(10_501_334_649_042_878_790, AlarmKind::NoSpace),
             alarm(3, AlarmKind::Corrupt),
         ];
-        assert_eq!(alarms_of(&alarmed), Some(wanted));
+        assert_eq!(alarms_from_status(&alarmed), Some(wanted));
     }
 
     #[test]
     fn an_old_release_and_an_unknown_alarm_have_to_be_asked_for() {
-        assert_eq!(alarms_of(&status("3.3.27", &[])), None);
-        assert_eq!(alarms_of(&status("", &[])), None);
+        assert_eq!(alarms_from_status(&status("3.3.27", &[])), None);
+        assert_eq!(alarms_from_status(&status("", &[])), None);
         let new = status("3.7.0", &["memberID:3 alarm:TOOHOT "]);
-        assert_eq!(alarms_of(&new), None);
+        assert_eq!(alarms_from_status(&new), None);
     }
 }

@@ -50,7 +50,7 @@ impl TlsProbe {
             .set_certificate_verifier(Arc::clone(&recorder) as Arc<dyn ServerCertVerifier>);
         let stream = dialer
             .with_tls(Arc::new(config))
-            .stream(endpoint, false)
+            .open_stream(endpoint, false)
             .await;
         let recorded = recorder
             .chain

@@ -6,10 +6,10 @@
 use super::fault::{Fault, FaultKind, FaultLog, Verdict};
 use super::history::check_revisions;
 use super::layout::Meta;
-use super::lost_data::find_lost;
+use super::lost_data::find_lost_data;
 use super::meta_pages::{meta_pages, read_metas, report_invalid_metas};
 use super::mvcc::HashOptions;
-use super::progress::{Part, Progress};
+use super::progress::{CheckPhase, Progress};
 use super::report::{DbReport, OlderState};
 use super::source::Source;
 use super::state::walk_state;
@@ -72,21 +72,21 @@ pub fn check_source(
     };
     let mut newest_walk = None;
     let begin_phase = |part| {
-        progress(Progress::Begins {
+        progress(Progress::PhaseStarted {
             part,
             bytes: source.len(),
         });
     };
     if let Some(newest) = valid_metas.first() {
-        begin_phase(Part::Pages);
+        begin_phase(CheckPhase::Pages);
         let mut walk = walk_state(source, newest, options.hash, options.threads, progress);
         let is_damaged = walk.faults.is_damaged();
         faults.merge(std::mem::take(&mut walk.faults));
         if is_damaged {
-            begin_phase(Part::Lost);
-            report.lost = Some(find_lost(&walk, options.threads));
+            begin_phase(CheckPhase::Lost);
+            report.lost = Some(find_lost_data(&walk, options.threads));
             report.older_state = valid_metas.get(1).map(|older| {
-                begin_phase(Part::OlderState);
+                begin_phase(CheckPhase::OlderState);
                 let hash = HashOptions::default();
                 let walk = walk_state(source, older, hash, options.threads, progress);
                 OlderState {

@@ -11,8 +11,8 @@ use super::fault::{Fault, FaultKind, Verdict};
 use super::meta_pages::read_metas;
 use super::progress::Progress;
 use super::report::{DbReport, Trailer};
-use super::snapshot::{has_trailer, hash_of};
-use super::source::{FileSource, Prefix, Source as _};
+use super::snapshot::{compute_trailer, has_trailer};
+use super::source::{FileSource, PrefixSource, Source as _};
 
 /// Checks a `db` file or a snapshot. A snapshot's SHA-256 is computed on a separate thread.
 pub fn check_file(
@@ -43,12 +43,12 @@ fn check_file_and_trailer(
     } else {
         file.len()
     };
-    let database = Prefix {
+    let database = PrefixSource {
         source: &file,
         bytes,
     };
     let (mut report, trailer) = std::thread::scope(|scope| {
-        let hash = || hash_of(&file);
+        let hash = || compute_trailer(&file);
         let thread = (is_snapshot && known_trailer.is_none())
             .then(|| Builder::new().spawn_scoped(scope, hash));
         let report = check_source(&database, options, progress);

@@ -5,18 +5,18 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
-pub use crate::files::{Files, find_files, names_in, snapshot_database_index};
+pub use crate::files::{Files, find_files, snapshot_database_index, sorted_file_names};
 pub use crate::layout::{
     BranchElement, BucketHeader, KeyValue, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader,
-    PageKind, Revision, is_blank, misplaced_element, packed_end,
+    PageKind, Revision, is_all_zeros, misplaced_element, packed_end,
 };
-pub use crate::meta_pages::{USUAL_PAGE_BYTES, read_metas};
+pub use crate::meta_pages::{DEFAULT_PAGE_BYTES, read_metas};
 pub use crate::mvcc::resource_of;
 pub use crate::wal::{
     ConfChange, ENTRY_CONF_CHANGE, Frame, FullEntry, Metadata, RecordKind, SnapshotRecord, State,
     encode_frame, frame_at, messages,
 };
-pub use crate::window::Window;
+pub use crate::window::ReadAheadBuffer;
 
 /// Returns a hash for comparing values within this process. Its key is random, because a client can
 /// choose values that have the same checksum.

@@ -37,16 +37,16 @@ mod window;
 pub use database::{CheckOptions, check_source};
 pub use error::DbError;
 pub use fault::{
-    BboltVersions, EtcdMessage, Fault, FaultKind, FileFault, FileFaultKind, Place, Severity, Step,
-    Verdict,
+    BboltVersions, EtcdMessage, Fault, FaultKind, FaultLocation, FileFault, FileFaultKind,
+    Severity, TreePathStep, Verdict,
 };
 pub use file::{check_file, check_streamed};
-pub use files::{InspectOptions, inspect, inspect_bytes};
+pub use files::{InspectOptions, database_file_size, inspect};
 pub use history::compare_with_log;
 pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member};
 pub use layout::{Meta, MetaFault};
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
-pub use progress::{Part, Progress};
+pub use progress::{CheckPhase, Progress};
 pub use raft_snapshot::RaftSnapshot;
 pub use report::{
     BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, MetaPage,
@@ -59,5 +59,5 @@ pub use v2::{V2Content, V2Error, read_v2_content};
 pub use wal::{
     BOOTSTRAP_TERM, ChangeKind, EntryKind, EntryPosition, HardState, LogEntry, MemberChange,
     ReplayStart, SegmentReport, WalHistory, WalIdentity, WalIdentityError, WalReplay, WalReport,
-    WalScan, check_wal, segment_name, wal_identity, wal_identity_of,
+    WalScan, check_wal, parse_segment_name, parse_wal_identity, wal_identity,
 };

@@ -10,7 +10,7 @@ use super::source::Source;
 /// The size of a meta page's header and fields.
 const META_BYTES: usize = 80;
 /// The page size that bbolt assumes if neither meta page is valid.
-pub const USUAL_PAGE_BYTES: u32 = 4096;
+pub const DEFAULT_PAGE_BYTES: u32 = 4096;
 /// The number of pages that are examined to recognise a database.
 const SNIFFED_PAGES: u64 = 64;
 
@@ -25,7 +25,7 @@ pub fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {
         source.read_exact_at(offset, &mut bytes).ok()?;
         Some(bytes)
     };
-    let page_bytes = detect_page_size(read).unwrap_or(USUAL_PAGE_BYTES);
+    let page_bytes = detect_page_size(read).unwrap_or(DEFAULT_PAGE_BYTES);
     let meta = |offset| {
         read(offset).map_or(Err(MetaFault::Missing), |bytes| {
             let meta = Meta::parse(&bytes)?;
@@ -60,10 +60,10 @@ pub(crate) fn report_invalid_metas(
     let page_bytes = metas
         .iter()
         .find_map(|meta| meta.ok())
-        .map_or(USUAL_PAGE_BYTES, |m| m.page_size);
+        .map_or(DEFAULT_PAGE_BYTES, |m| m.page_size);
     let other_is_valid = metas.iter().any(Result::is_ok);
     // bbolt reads one page, then requires two pages, and then reports the first invalid meta.
-    let open_error = if file_bytes < u64::from(USUAL_PAGE_BYTES) {
+    let open_error = if file_bytes < u64::from(DEFAULT_PAGE_BYTES) {
         "invalid database".to_owned()
     } else if file_bytes < 2 * u64::from(page_bytes) {
         "file size too small".to_owned()
@@ -85,7 +85,7 @@ pub(crate) fn report_invalid_metas(
         let messages = if other_is_valid && file_bytes >= 2 * u64::from(page_bytes) {
             Vec::new()
         } else {
-            EtcdMessage::both(&open_error)
+            EtcdMessage::for_all_versions(&open_error)
         };
         faults.push(Fault::new(kind, Some(u64::from(number)), offset).with_messages(messages));
     }
@@ -94,7 +94,7 @@ pub(crate) fn report_invalid_metas(
 /// Returns whether the source may be a bbolt file, however damaged. It must be empty, have the
 /// magic number, or have an early page whose header holds its own id.
 pub(crate) fn looks_like_bbolt(source: &dyn Source) -> bool {
-    let page_bytes = u64::from(USUAL_PAGE_BYTES);
+    let page_bytes = u64::from(DEFAULT_PAGE_BYTES);
     let has_magic = |meta: &Result<Meta, MetaFault>| {
         !matches!(meta, Err(MetaFault::Magic { .. } | MetaFault::Missing))
     };

@@ -6,14 +6,14 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// A phase starts, and will read at most `bytes`.
-    Begins { part: Part, bytes: u64 },
+    PhaseStarted { part: CheckPhase, bytes: u64 },
     /// This many more bytes were read.
     Bytes(u64),
 }
 
 /// The phases of a check. Most files need only a few of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum CheckPhase {
     /// Walking every page in use.
     Pages,
     /// Repeating the walk on one thread.

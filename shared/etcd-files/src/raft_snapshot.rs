@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::fault::{FileFault, FileFaultKind};
 use super::identity::ConfState;
 use super::source::Source;
-use super::window::Window;
+use super::window::ReadAheadBuffer;
 
 /// Bytes hashed at a time.
 const CHUNK_BYTES: u64 = 1024 * 1024;
@@ -88,12 +88,12 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
             let (term, index) = (metadata.term, metadata.index);
             if name != format!("{term:016x}-{index:016x}.snap") {
                 let kind = FileFaultKind::SnapshotName { index, term };
-                snapshot.fault = Some(FileFault::new(kind).of(name));
+                snapshot.fault = Some(FileFault::new(kind).in_file(name));
             }
         }
         Ok(ReadOutcome::Crc { stored, computed }) => {
             let kind = FileFaultKind::SnapshotCrc { stored, computed };
-            snapshot.fault = Some(FileFault::new(kind).of(name).with_messages(&messages));
+            snapshot.fault = Some(FileFault::new(kind).in_file(name).with_messages(&messages));
         }
         Ok(ReadOutcome::Broken(why)) => {
             let kind = FileFaultKind::SnapshotBroken {
@@ -104,13 +104,13 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
                 "snap: empty snapshot",
                 "unexpected EOF",
             ];
-            snapshot.fault = Some(FileFault::new(kind).of(name).with_messages(&messages));
+            snapshot.fault = Some(FileFault::new(kind).in_file(name).with_messages(&messages));
         }
         Err(error) => {
             let kind = FileFaultKind::Unreadable {
                 error: error.to_string(),
             };
-            snapshot.fault = Some(FileFault::new(kind).of(name));
+            snapshot.fault = Some(FileFault::new(kind).in_file(name));
         }
     }
     snapshot
@@ -123,7 +123,7 @@ enum ReadOutcome {
 }
 
 fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
-    let mut window = Window::new(source);
+    let mut window = ReadAheadBuffer::new(source);
     if source.is_empty() {
         return Ok(ReadOutcome::Broken("it is empty"));
     }
@@ -172,7 +172,7 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
 
 /// The serialized v2 store inside a raft snapshot, unless it is missing or larger than `limit`.
 pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> {
-    let mut window = Window::new(source);
+    let mut window = ReadAheadBuffer::new(source);
     let (mut from, mut length) = (0, source.len());
     // The store is field 1 of `raftpb.Snapshot`, which is field 2 of `snappb.Snapshot`.
     for field_number in [2, 1] {
@@ -192,7 +192,11 @@ pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> 
 }
 
 /// Locates the fields of the message in `from..to`. Returns `None` if it is invalid or has over 64.
-fn fields(window: &mut Window<'_>, from: u64, to: u64) -> io::Result<Option<Vec<(u64, Field)>>> {
+fn fields(
+    window: &mut ReadAheadBuffer<'_>,
+    from: u64,
+    to: u64,
+) -> io::Result<Option<Vec<(u64, Field)>>> {
     let mut fields = Vec::new();
     let mut offset = from;
     while offset < to {
@@ -228,7 +232,11 @@ fn fields(window: &mut Window<'_>, from: u64, to: u64) -> io::Result<Option<Vec<
 }
 
 /// Reads a varint, which has at most 10 bytes. Returns its value and the offset after it.
-fn varint(window: &mut Window<'_>, offset: u64, to: u64) -> io::Result<Option<(u64, u64)>> {
+fn varint(
+    window: &mut ReadAheadBuffer<'_>,
+    offset: u64,
+    to: u64,
+) -> io::Result<Option<(u64, u64)>> {
     let bytes = window.read(offset, usize::try_from((to - offset).min(10)).unwrap_or(0))?;
     let mut number = 0u64;
     for (byte_index, byte) in (0u64..).zip(bytes) {

@@ -21,7 +21,7 @@ pub(crate) fn has_trailer(file_bytes: u64) -> bool {
 }
 
 /// Returns a snapshot's stored and computed checksums.
-pub(crate) fn hash_of(source: &dyn Source) -> io::Result<Trailer> {
+pub(crate) fn compute_trailer(source: &dyn Source) -> io::Result<Trailer> {
     let mut verifier = SnapshotVerifier::default();
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut offset = 0;

@@ -106,12 +106,12 @@ fn not_a_file() -> io::Error {
 }
 
 /// The first `bytes` of a source: a snapshot without its trailer.
-pub(crate) struct Prefix<'a> {
+pub(crate) struct PrefixSource<'a> {
     pub(crate) source: &'a dyn Source,
     pub(crate) bytes: u64,
 }
 
-impl Source for Prefix<'_> {
+impl Source for PrefixSource<'_> {
     fn len(&self) -> u64 {
         self.bytes
     }

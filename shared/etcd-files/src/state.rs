@@ -9,13 +9,13 @@ use super::check::{
     append_crc, check_freelist, walk_root_bucket,
 };
 use super::fault::{BboltVersions, EtcdMessage, Fault, FaultKind, FaultLog, panic_messages};
-use super::identity::{Identity, SmallBucket, SmallSink, read_identity};
+use super::identity::{Identity, SmallBucket, SmallBucketSink, read_identity};
 use super::layout::{Meta, PageHeader};
 use super::mvcc::{HashOptions, HashOutcome, KeyContent, scan_keys};
-use super::progress::{Part, Progress};
+use super::progress::{CheckPhase, Progress};
 use super::report::{BucketUse, DbState, Sizes};
 use super::source::Source;
-use super::window::Window;
+use super::window::ReadAheadBuffer;
 
 /// The metadata buckets whose records are decoded.
 const METADATA_BUCKETS: [&str; 6] = [
@@ -32,9 +32,9 @@ pub(crate) struct Walk<'a> {
     pub(crate) context: WalkContext<'a>,
     pub(crate) state: DbState,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<LostRange>,
+    pub(crate) lost_ranges: Vec<LostRange>,
     /// The bucket `key`.
-    pub(crate) key: Option<BucketTree>,
+    pub(crate) key_bucket: Option<BucketTree>,
 }
 
 /// Walks the tree of `meta`. If a page has two parents, the walk is repeated on one thread, because
@@ -49,10 +49,10 @@ pub(crate) fn walk_state<'a>(
     let walk = walk_once(source, meta, hash, threads, progress);
     let has_shared_pages = ["multiple_references", "overflow_out_of_bounds"]
         .iter()
-        .any(|name| walk.faults.has(name));
+        .any(|name| walk.faults.has_kind(name));
     if threads > 1 && has_shared_pages {
-        progress(Progress::Begins {
-            part: Part::PagesAgain,
+        progress(Progress::PhaseStarted {
+            part: CheckPhase::PagesAgain,
             bytes: source.len(),
         });
         return walk_once(source, meta, hash, 1, progress);
@@ -74,14 +74,14 @@ fn walk_once<'a>(
         mut lost,
     } = walk_root_bucket(&context, meta);
     if context.file_pages < context.high_water {
-        let offset = context.offset(context.file_pages);
+        let offset = context.page_offset(context.file_pages);
         let kind = FaultKind::Truncated {
             file_bytes: source.len(),
-            expected_bytes: context.offset(context.high_water),
+            expected_bytes: context.page_offset(context.high_water),
         };
         let is_tiny = source.len() < 2 * context.page_bytes;
         let messages = if is_tiny {
-            EtcdMessage::both("file size too small")
+            EtcdMessage::for_all_versions("file size too small")
         } else {
             Vec::new()
         };
@@ -96,14 +96,14 @@ fn walk_once<'a>(
             continue;
         }
         *tally = if METADATA_BUCKETS.contains(&bucket.name.as_str()) {
-            let mut sink = SmallSink::new(&bucket.name);
+            let mut sink = SmallBucketSink::new(&bucket.name);
             let tally = bucket.walk(&mut walker, &mut sink);
             metadata_buckets.insert(&bucket.name, sink.records);
             tally
         } else {
             bucket.walk(&mut walker, &mut DiscardSink)
         };
-        let inner = walker.nested.drain(..);
+        let inner = walker.nested_buckets.drain(..);
         nested.extend(inner.map(|(name, ..)| (bucket.order, bucket.name.clone(), name)));
     }
     let leases = buckets
@@ -131,16 +131,16 @@ fn walk_once<'a>(
         );
     }
     faults.merge(walker.faults);
-    lost.extend(walker.lost);
+    lost.extend(walker.lost_ranges);
     for (order, bucket, name) in nested {
         let kind = FaultKind::NestedBucket {
             name: super::check::format_key(&bucket, &name),
         };
-        let place = super::check::place(&bucket, &[], None, None);
-        let messages = EtcdMessage::both("index out of range");
+        let place = super::check::fault_location(&bucket, &[], None, None);
+        let messages = EtcdMessage::for_all_versions("index out of range");
         faults.push(
             Fault::new(kind, None, 0)
-                .at(place, vec![order])
+                .with_location(place, vec![order])
                 .with_messages(messages),
         );
     }
@@ -194,8 +194,8 @@ fn walk_once<'a>(
         context,
         state,
         faults,
-        lost,
-        key: buckets.into_iter().find(|bucket| bucket.name == "key"),
+        lost_ranges: lost,
+        key_bucket: buckets.into_iter().find(|bucket| bucket.name == "key"),
     }
 }
 
@@ -204,7 +204,7 @@ fn sizes(context: &WalkContext<'_>) -> Sizes {
     let used = context.visited.count() + 2;
     Sizes {
         page_bytes: context.page_bytes,
-        db_bytes: context.offset(context.high_water),
+        db_bytes: context.page_offset(context.high_water),
         in_use_bytes: used.saturating_mul(context.page_bytes),
         free_pages: context.high_water.saturating_sub(used),
     }
@@ -214,7 +214,7 @@ impl Walk<'_> {
     /// Adds the predictions that need the full set of used pages. Old bbolt versions mark the id in
     /// a misplaced page's header, and then fail at the page that really has that id.
     pub(crate) fn complete_messages(&self, faults: &mut [Fault]) {
-        let mut window = Window::new(self.context.source);
+        let mut window = ReadAheadBuffer::new(self.context.source);
         for fault in faults {
             let FaultKind::WrongPageId { found } = fault.kind else {
                 continue;
@@ -232,7 +232,7 @@ impl Walk<'_> {
                 .and_then(PageHeader::parse);
             let Some(header) = header else { continue };
             let texts =
-                panic_messages::of_header(found, header, self.context.high_water, true, &[])
+                panic_messages::for_page_header(found, header, self.context.high_water, true, &[])
                     .into_iter();
             let older: Vec<EtcdMessage> = texts
                 .filter(|text| text.age == BboltVersions::Before137)

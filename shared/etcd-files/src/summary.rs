@@ -113,7 +113,7 @@ impl LogSummary {
             segments: wal.segments.clone(),
             last_snapshot: wal.last_snapshot,
             ending: Ending::from_faults(wal, files),
-            replay: WalReplay::of(&scan, wal, &files.raft_snapshots),
+            replay: WalReplay::plan(&scan, wal, &files.raft_snapshots),
             history: scan.history,
         })
     }
@@ -121,7 +121,7 @@ impl LogSummary {
 
 impl Ending {
     fn from_faults(wal: &WalReport, files: &FilesReport) -> Self {
-        if wal.is_damaged_from_start() {
+        if wal.has_damage_in_needed_segments() {
             return Self::Damaged;
         }
         let mut others = files.faults.iter().map(|fault| &fault.kind);
@@ -137,7 +137,7 @@ impl Ending {
     }
 
     /// Whether the log has every entry that etcd finished writing.
-    pub fn is_whole(self) -> bool {
+    pub fn has_all_entries(self) -> bool {
         matches!(self, Self::Clean | Self::Torn)
     }
 }

@@ -15,7 +15,7 @@ use thiserror::Error;
 use crate::files::find_files;
 use crate::raft_snapshot::read_v2_store;
 use crate::wal::{Frame, RecordKind, frame_at};
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 use crate::{DbError, FileSource, FilesReport, Identity};
 
 /// A store without user keys has a few hundred kilobytes.
@@ -68,7 +68,7 @@ pub fn read_v2_content(
     else {
         return Err(V2Error::NotADataDir);
     };
-    if wal.is_damaged_from_start() {
+    if wal.has_damage_in_needed_segments() {
         return Err(V2Error::DamagedWal);
     }
     let open = |path: &Path| FileSource::open(path).map_err(|error| DbError::io(path, error));
@@ -91,7 +91,7 @@ pub fn read_v2_content(
     let mut changes: Vec<(u64, Change)> = Vec::new();
     for segment in &wal.segments {
         let file = open(&wal_dir.join(&segment.name))?;
-        let mut window = Window::new(&file);
+        let mut window = ReadAheadBuffer::new(&file);
         let mut offset = 0;
         while offset < segment.used_bytes {
             let Frame::Record(record, next) = frame_at(&mut window, offset) else {

@@ -14,7 +14,7 @@ const MAX_AHEAD_BYTES: u64 = 64 * 1024;
 const MAX_SEQUENTIAL_GAP_BYTES: u64 = 32 * 1024;
 
 /// A buffered reader with read-ahead, so that one system call reads several adjacent pages.
-pub struct Window<'s> {
+pub struct ReadAheadBuffer<'s> {
     source: &'s dyn Source,
     /// Only the first `buffered_bytes` bytes are valid.
     buffer: Vec<u8>,
@@ -24,7 +24,7 @@ pub struct Window<'s> {
     read_ahead_bytes: u64,
 }
 
-impl<'s> Window<'s> {
+impl<'s> ReadAheadBuffer<'s> {
     pub fn new(source: &'s dyn Source) -> Self {
         Self {
             source,

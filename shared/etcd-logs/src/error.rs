@@ -5,7 +5,7 @@
 use std::io;
 
 use base::error::{Explain, Kind};
-use base::human::counted;
+use base::human::pluralize;
 use thiserror::Error;
 
 /// etcd's longest lines contain one request, which is at most 1.5 MiB by default.
@@ -29,7 +29,7 @@ pub enum LogError {
         remedy: &'static str,
     },
     /// Text without any line that etcd wrote.
-    #[error("found no etcd log records in {}", counted(*lines, "line"))]
+    #[error("found no etcd log records in {}", pluralize(*lines, "line"))]
     NotALog { lines: u64 },
     #[error("a line is longer than the limit of {} MiB", MAX_LINE_BYTES >> 20)]
     LineTooLong,

@@ -30,16 +30,19 @@ mod scan;
 mod wrapper;
 
 pub use catalogue::{
-    Catalogue, CatalogueError, Group, Origin, OverWhen, Platform, Project, ProjectVersion,
-    RESTART_LOOP, Severity, Signature, Text, TextKind, VersionRange, catalogue,
+    Catalogue, CatalogueError, Group, MessagePattern, Origin, Platform, Project, ProjectVersion,
+    RESTART_LOOP, ResolvingEvent, Severity, Signature, TextKind, VersionRange, catalogue,
 };
 pub use diagnosis::{
-    ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict, Window, report_text,
+    DiagnosedWindow, ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict,
+    report_text,
 };
 pub use error::{LogError, MAX_MEMBERS};
 pub use explain::{catalogue_markdown, explain, explain_list, wrap};
-pub use line::{Format, Level, LogLine, Wrapper, sanitize, shown_setting};
+pub use line::{Format, Level, LogLine, Wrapper, redact_setting, sanitize};
 pub use matching::{Pattern, PatternError};
-pub use saved::{Filter, LogFile, MemberLog, SavedLogs};
-pub use scan::{Evidence, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan, Writer};
+pub use saved::{BlockFilter, LogFile, MemberLog, SavedLogs};
+pub use scan::{
+    Evidence, ExitReporter, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan,
+};
 pub use wrapper::parse_line;

@@ -61,7 +61,7 @@ fn covers(range: VersionRange, minor: [u16; 2]) -> bool {
 fn ids(line: &[u8]) -> BTreeSet<String> {
     let line = parse_line(line);
     load_catalogue()
-        .texts_in(&line)
+        .matching_texts(&line)
         .into_iter()
         .map(|(s, _)| s.id.clone())
         .collect()
@@ -111,7 +111,7 @@ fn the_catalogue_is_complete_and_consistent() {
         let captured: BTreeSet<&str> = signature
             .texts
             .iter()
-            .flat_map(|text| text.pattern.names())
+            .flat_map(|text| text.pattern.gap_names())
             .chain(known)
             .collect();
         for name in signature
@@ -164,7 +164,7 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
             continue;
         }
         let line = parse_line(sample.line.as_bytes());
-        for (signature, text) in load_catalogue().texts_in(&line) {
+        for (signature, text) in load_catalogue().matching_texts(&line) {
             if signature.id == sample.id {
                 let formats = formats_by_text
                     .entry((signature.id.clone(), text))
@@ -280,7 +280,7 @@ fn the_scanner_finds_in_a_whole_log_what_it_finds_in_a_line() {
     let mut mismatches = Vec::new();
     for sample in samples().iter().filter(|sample| sample.must_match) {
         let alone = parse_line(sample.line.as_bytes());
-        let raw = catalogue.texts_in(&alone);
+        let raw = catalogue.matching_texts(&alone);
         let reasons: BTreeSet<&str> = raw
             .iter()
             .filter(|(s, text)| !s.texts[*text].wrapper)

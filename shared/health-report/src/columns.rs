@@ -13,7 +13,7 @@ use diagnosis::view::process_state;
 const UNKNOWN: &str = "<unknown>";
 
 /// The headers of the default table.
-pub(crate) const NARROW: &[&str] = &[
+pub(crate) const DEFAULT_HEADERS: &[&str] = &[
     "MEMBER",
     "STATUS",
     "ROLE",
@@ -24,10 +24,10 @@ pub(crate) const NARROW: &[&str] = &[
 ];
 
 /// The columns to omit on a narrow terminal, in that order.
-pub(crate) const SPARE: &[&str] = &["RAFT INDEX", "VERSION", "DB SIZE"];
+pub(crate) const OPTIONAL_HEADERS: &[&str] = &["RAFT INDEX", "VERSION", "DB SIZE"];
 
 /// The headers that `-o wide` adds.
-pub(crate) const WIDE: &[&str] = &[
+pub(crate) const WIDE_HEADERS: &[&str] = &[
     "ID", "TERM", "APPLIED", "REVISION", "IN USE", "HASHKV", "READ", "NODE", "PROCESS", "RESTARTS",
 ];
 

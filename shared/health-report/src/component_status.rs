@@ -110,14 +110,14 @@ mod tests {
     use super::*;
     use diagnosis::model::ProbeErrorKind;
     use diagnosis::rules::assess;
-    use diagnosis::testing::{at, cluster, silence};
+    use diagnosis::testing::{cluster, fail_all_probes, member_mut};
 
     /// Assesses a cluster with one healthy, one unhealthy and one unknown member.
     fn mixed_assessment() -> Assessment {
         let mut observation = cluster(3);
-        silence(at(&mut observation, 2), ProbeErrorKind::Refused);
-        let lost = at(&mut observation, 3);
-        silence(lost, ProbeErrorKind::DialTimeout);
+        fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::Refused);
+        let lost = member_mut(&mut observation, 3);
+        fail_all_probes(lost, ProbeErrorKind::DialTimeout);
         lost.process = None;
         // Most clusters name members after their nodes.
         lost.label = "cp3".to_owned();

@@ -102,7 +102,7 @@ impl ContextReport {
         }
     }
 
-    pub(crate) fn top_finding(&self) -> Option<String> {
+    pub(crate) fn top_finding_id(&self) -> Option<String> {
         if let Some(error) = self.error() {
             return Some(error.id().unwrap_or("check-failed").to_owned());
         }
@@ -128,7 +128,7 @@ impl ContextReport {
                 .paint(self.verdict_name()),
         ];
         row.extend(
-            [members, self.top_finding(), command]
+            [members, self.top_finding_id(), command]
                 .map(|cell| cell.unwrap_or_else(|| "-".to_owned())),
         );
         row.extend(wide.then(|| one_line(self.summary())));

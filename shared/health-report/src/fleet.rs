@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use base::wrap::{Room, one_line};
+use base::wrap::{TextWidth, one_line};
 use cli::invocation::with_invoked_names;
 use diagnosis::model::{Assessment, Verdict};
 use jiff::Timestamp;
@@ -84,7 +84,9 @@ impl FleetReport {
             let _ = writeln!(
                 out,
                 "  {}",
-                Room::of(options.columns).lines(&text, 4).join("\n    ")
+                TextWidth::new(options.columns)
+                    .wrap(&text, 4)
+                    .join("\n    ")
             );
         }
         // Last, because the top of a long table scrolls off the screen.
@@ -104,7 +106,7 @@ impl FleetReport {
                 "Context {context}: {}; {summary}.",
                 report.verdict_name()
             );
-            if let Some(id) = report.top_finding() {
+            if let Some(id) = report.top_finding_id() {
                 let _ = writeln!(
                     out,
                     "Top finding: {id}.\nCommand: {}",
@@ -123,7 +125,7 @@ impl FleetReport {
             checked_at: report.checked_at,
             command: &report.command,
             error: report.error().map(|error| Failure {
-                id: report.top_finding(),
+                id: report.top_finding_id(),
                 message: error.message(),
                 causes: error.causes(),
                 hints: error.hints(),

@@ -6,15 +6,17 @@ use diagnosis::model::Assessment;
 
 use super::component_status::{component_status_list, component_status_table};
 use super::json::{pretty_json, to_json};
-use super::plain::plain;
-use super::text::text;
+use super::plain::render_plain;
+use super::text::render_text;
 use super::{ContextReport, Outcome, OutputFormat, ReportOptions, metrics};
 
 /// Renders the assessment in the requested format.
 pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
     match options.format {
-        OutputFormat::Table | OutputFormat::Wide if options.plain => plain(assessment, options),
-        OutputFormat::Table | OutputFormat::Wide => text(assessment, options),
+        OutputFormat::Table | OutputFormat::Wide if options.plain => {
+            render_plain(assessment, options)
+        }
+        OutputFormat::Table | OutputFormat::Wide => render_text(assessment, options),
         OutputFormat::Prometheus => {
             let outcome = Outcome::Assessed(Box::new(assessment.clone()));
             metrics::encode(&[ContextReport::new(String::new(), String::new(), outcome)])

@@ -3,7 +3,7 @@
 //! Serializes an assessment without its secrets and log lines.
 
 use diagnosis::model::{Assessment, EtcdConfig, Probe};
-use etcd_logs::shown_setting;
+use etcd_logs::redact_setting;
 use serde_json::Value;
 
 /// Any serialisable value as indented JSON with a final newline.
@@ -42,7 +42,7 @@ pub(crate) fn redacted(mut assessment: Assessment) -> Assessment {
 /// Masks secrets, because the settings include every `ETCD_*` variable of the process.
 fn hide_secrets(config: &mut EtcdConfig) {
     for (name, value) in &mut config.flags {
-        *value = shown_setting(name, value);
+        *value = redact_setting(name, value);
     }
 }
 
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
     use diagnosis::model::{ManifestFile, ManifestFolder};
     use diagnosis::rules::assess;
-    use diagnosis::testing::{at, cluster};
+    use diagnosis::testing::{cluster, member_mut};
 
     #[test]
     fn no_password_of_a_process_or_a_manifest_is_printed() {
@@ -64,7 +64,7 @@ mod tests {
             ],
         );
         let mut observation = cluster(3);
-        let process = at(&mut observation, 1).process.as_mut();
+        let process = member_mut(&mut observation, 1).process.as_mut();
         process.unwrap().config = config.clone();
         let file = ManifestFile {
             name: "etcd.yaml".to_owned(),

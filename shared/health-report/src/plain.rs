@@ -8,11 +8,11 @@ use cli::invocation::with_invoked_names;
 use diagnosis::model::Assessment;
 use diagnosis::rules::{Group, grouped};
 
-use super::text::{notes, reached, skipped};
+use super::text::{access_summary, notes, skipped_check_sentences};
 use super::{ReportOptions, columns};
 
 /// Renders the report for a screen reader (`--plain`), with one self-contained sentence for each fact.
-pub fn plain(assessment: &Assessment, options: ReportOptions) -> String {
+pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
     let mut out = String::new();
     if headers {
@@ -21,17 +21,18 @@ pub fn plain(assessment: &Assessment, options: ReportOptions) -> String {
             "Verdict: {}. {}.",
             assessment.verdict, assessment.summary
         );
-        let _ = writeln!(out, "{}", reached(assessment));
+        let _ = writeln!(out, "{}", access_summary(assessment));
         for note in notes(assessment) {
             let _ = writeln!(out, "Note: {note}.");
         }
-        for sentence in skipped(assessment) {
+        for sentence in skipped_check_sentences(assessment) {
             let _ = writeln!(out, "{sentence}");
         }
     }
-    let names = columns::NARROW
-        .iter()
-        .chain(if wide { columns::WIDE } else { &[] });
+    let names =
+        columns::DEFAULT_HEADERS
+            .iter()
+            .chain(if wide { columns::WIDE_HEADERS } else { &[] });
     let names: Vec<String> = names.map(|name| name.to_lowercase()).collect();
     for row in columns::rows(assessment, wide) {
         let mut cells = row

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use base::wrap::{Room, one_line};
+use base::wrap::{TextWidth, one_line};
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
 use diagnosis::model::{Assessment, Choice, Evidence, Finding, ListSource, Severity, Verdict};
@@ -19,9 +19,9 @@ use super::{ReportOptions, columns};
 const GUTTER: &str = "   | ";
 
 /// Renders the verdict, the members and then the findings, most severe first.
-pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
+pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
-    let text_width = Room::of(options.columns);
+    let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
     if headers {
         out.push_str(&verdict_header(assessment, text_width));
@@ -39,7 +39,9 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
         out.push_str(&title(index + 1, &group.subject(), &finding, text_width));
         out.push_str(&finding_body(&finding, options));
     }
-    let skipped: Vec<_> = skipped(assessment).filter(|_| headers).collect();
+    let skipped: Vec<_> = skipped_check_sentences(assessment)
+        .filter(|_| headers)
+        .collect();
     if !skipped.is_empty() || !assessment.findings.is_empty() {
         out.push('\n');
     }
@@ -74,19 +76,24 @@ pub fn text(assessment: &Assessment, options: ReportOptions) -> String {
 
 /// Renders the member table. A narrow terminal omits the least important columns, except with `-o
 /// wide`.
-fn member_table(assessment: &Assessment, wide: bool, headers: bool, text_width: Room) -> String {
-    let mut names = columns::NARROW.to_vec();
+fn member_table(
+    assessment: &Assessment,
+    wide: bool,
+    headers: bool,
+    text_width: TextWidth,
+) -> String {
+    let mut names = columns::DEFAULT_HEADERS.to_vec();
     if wide {
-        names.extend(columns::WIDE);
+        names.extend(columns::WIDE_HEADERS);
     }
     let mut rows = columns::rows(assessment, wide);
-    let mut optional_headers = columns::SPARE.iter();
+    let mut optional_headers = columns::OPTIONAL_HEADERS.iter();
     loop {
         let table = table(headers.then_some(names.as_slice()), &rows);
         let fits = table
             .lines()
             .map(|line| anstream::adapter::strip_str(line).to_string())
-            .all(|line| text_width.takes(line.chars().count()));
+            .all(|line| text_width.fits(line.chars().count()));
         let next = optional_headers.next().filter(|_| !fits && !wide);
         let Some(column) = next.and_then(|name| names.iter().position(|n| n == name)) else {
             return table;
@@ -106,15 +113,15 @@ pub(super) fn verdict_style(verdict: Verdict) -> Style {
     }
 }
 
-fn verdict_header(assessment: &Assessment, text_width: Room) -> String {
+fn verdict_header(assessment: &Assessment, text_width: TextWidth) -> String {
     let verdict = assessment.verdict;
     let style = verdict_style(verdict);
     let word = verdict.to_string().to_uppercase();
     let indent = word.chars().count() + 2;
-    let summary = text_width.lines(&assessment.summary, indent);
+    let summary = text_width.wrap(&assessment.summary, indent);
     let summary = summary.join(&format!("\n{:indent$}", ""));
     let mut out = format!("{}  {summary}\n", style.paint(word));
-    write_dim(&mut out, &reached(assessment), text_width);
+    write_dim(&mut out, &access_summary(assessment), text_width);
     for note in notes(assessment) {
         write_dim(&mut out, &format!("note: {note}"), text_width);
     }
@@ -122,7 +129,7 @@ fn verdict_header(assessment: &Assessment, text_width: Room) -> String {
 }
 
 /// Describes which cluster was checked and how it was reached.
-pub(super) fn reached(assessment: &Assessment) -> String {
+pub(super) fn access_summary(assessment: &Assessment) -> String {
     let observation = &assessment.observation;
     let cluster = observation.cluster_id.map(|id| format!(" cluster {id}"));
     let mut facts = vec![format!(
@@ -170,7 +177,9 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
 }
 
 /// One sentence for each group of checks that could not run.
-pub(super) fn skipped(assessment: &Assessment) -> impl Iterator<Item = String> + '_ {
+pub(super) fn skipped_check_sentences(
+    assessment: &Assessment,
+) -> impl Iterator<Item = String> + '_ {
     assessment.skipped_checks.iter().map(|skipped| {
         let members = match skipped.members.len() == assessment.members.len() {
             true => "any member".to_owned(),
@@ -182,14 +191,14 @@ pub(super) fn skipped(assessment: &Assessment) -> impl Iterator<Item = String> +
 }
 
 /// Writes secondary text, wrapped with a hanging indent.
-fn write_dim(out: &mut String, text: &str, text_width: Room) {
-    for (number, line) in text_width.lines(text, 2).iter().enumerate() {
+fn write_dim(out: &mut String, text: &str, text_width: TextWidth) {
+    for (number, line) in text_width.wrap(text, 2).iter().enumerate() {
         let indentation = if number == 0 { "" } else { "  " };
         let _ = writeln!(out, "{indentation}{}", Style::Dim.paint(line));
     }
 }
 
-fn title(number: usize, subject: &str, finding: &Finding, text_width: Room) -> String {
+fn title(number: usize, subject: &str, finding: &Finding, text_width: TextWidth) -> String {
     let style = match finding.severity {
         Severity::Critical | Severity::Degraded => Style::Bad,
         Severity::Warning => Style::Warning,
@@ -200,14 +209,14 @@ fn title(number: usize, subject: &str, finding: &Finding, text_width: Room) -> S
     let id = &finding.id;
     let single_line = format!("{number}. {severity}  {title}  [{id}]");
     let severity = style.paint(severity);
-    if text_width.takes(single_line.chars().count()) {
+    if text_width.fits(single_line.chars().count()) {
         format!(
             "{number}. {severity}  {}  [{id}]\n",
             Style::Heading.paint(title)
         )
     } else {
         let mut out = format!("{number}. {severity}  [{id}]\n");
-        for line in text_width.lines(&title, 3) {
+        for line in text_width.wrap(&title, 3) {
             let _ = writeln!(out, "   {}", Style::Heading.paint(line));
         }
         out
@@ -215,7 +224,7 @@ fn title(number: usize, subject: &str, finding: &Finding, text_width: Room) -> S
 }
 
 fn finding_body(finding: &Finding, options: ReportOptions) -> String {
-    let text_width = Room::of(options.columns);
+    let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
     if finding.cause != finding.title {
         write_labelled(&mut out, "cause", &finding.cause, text_width);
@@ -236,7 +245,7 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     if finding.remedy.choices.is_empty() {
         write_commands(&mut out, 3, &finding.remedy.commands);
     }
-    for (heading, choice) in Choice::headed(&finding.remedy.choices) {
+    for (heading, choice) in Choice::with_headings(&finding.remedy.choices) {
         write_labelled(
             &mut out,
             &heading,
@@ -266,7 +275,7 @@ fn write_commands(out: &mut String, indentation: usize, commands: &[String]) {
 
 /// The evidence that fits in `limit` lines. Entries are kept whole, because people search for the exact
 /// message. Only the first is cut if it is too long by itself.
-fn evidence_lines(finding: &Finding, limit: usize, text_width: Room) -> Vec<String> {
+fn evidence_lines(finding: &Finding, limit: usize, text_width: TextWidth) -> Vec<String> {
     let mut shown = Vec::new();
     for Evidence { source, text } in finding.evidence.iter().take(limit) {
         let names_source = source.rsplit(' ').next() == text.split(' ').next();
@@ -276,7 +285,7 @@ fn evidence_lines(finding: &Finding, limit: usize, text_width: Room) -> Vec<Stri
             one_line(&format!("{source}: {text}"))
         };
         // Leaves space for the indentation and the ellipsis.
-        let mut lines = text_width.lines(&text, GUTTER.len() + 3);
+        let mut lines = text_width.wrap(&text, GUTTER.len() + 3);
         lines
             .iter_mut()
             .skip(1)
@@ -292,10 +301,10 @@ fn evidence_lines(finding: &Finding, limit: usize, text_width: Room) -> Vec<Stri
     shown
 }
 
-fn write_labelled(out: &mut String, label: &str, text: &str, text_width: Room) {
+fn write_labelled(out: &mut String, label: &str, text: &str, text_width: TextWidth) {
     let mut prefix = format!("   {label}: ");
     let width = prefix.len();
-    for line in text_width.lines(text, width) {
+    for line in text_width.wrap(text, width) {
         let _ = writeln!(out, "{:width$}{line}", std::mem::take(&mut prefix));
     }
 }

@@ -18,7 +18,7 @@ use diagnosis::model::{
 };
 use diagnosis::rules::assess;
 use diagnosis::testing::{
-    answered, at, cluster, crash_loop, id, isolate, listed, now, silence, tls,
+    answered, cluster, crash_loop, fail_all_probes, id, isolate, listed, member_mut, now, tls,
 };
 use diagnosis::view::{ClusterView, Target};
 use health_report::{OutputFormat, ReportOptions, render};
@@ -150,7 +150,7 @@ fn refusals() {
     ] {
         // etcd-n2, or the only member.
         let member = observation.members.iter().take(2).next_back().unwrap();
-        let target = Target::of(member.listed.as_ref(), member.process.as_ref());
+        let target = Target::new(member.listed.as_ref(), member.process.as_ref());
         let mut refusals = Candidate::new(ClusterView::new(&observation), target).blockers();
         refusals.sort_by_key(|refusal| refusal.id);
         let errors: Vec<_> = refusals
@@ -170,7 +170,7 @@ fn with_member_changed(
     member: usize,
     change: impl Fn(&mut MemberObservation),
 ) -> Observation {
-    change(at(&mut observation, member));
+    change(member_mut(&mut observation, member));
     observation
 }
 
@@ -189,7 +189,7 @@ fn crashed(fault: &str) -> Observation {
 
 /// Fails every request with the message that the client would report.
 fn fail(member: &mut MemberObservation, kind: ProbeErrorKind, reason: &str) {
-    silence(member, kind);
+    fail_all_probes(member, kind);
     let message = format!("{} {reason}", member.endpoint.as_ref().unwrap());
     member.status = Probe::failed(kind, &message);
     member.linearizable_read = Probe::failed(kind, &message);

@@ -11,5 +11,5 @@ mod source;
 
 pub use embedded::{Architecture, binary, long_version};
 pub use output::{Kind, Outcome, Stat, UnexpectedLine, linux_error, parse, read_content};
-pub use requests::arguments;
+pub use requests::encode_arguments;
 pub use source::HelperSource;

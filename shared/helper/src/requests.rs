@@ -5,7 +5,7 @@
 use crate::frames::{MAX_ARGUMENTS, MAX_PAYLOAD};
 
 /// Encodes the arguments of a start frame. Returns `None` if there are too many or one contains a NUL.
-pub fn arguments(words: &[&str]) -> Option<Vec<u8>> {
+pub fn encode_arguments(words: &[&str]) -> Option<Vec<u8>> {
     let encoded: Vec<u8> = words
         .iter()
         .flat_map(|word| word.bytes().chain([0]))
@@ -20,8 +20,8 @@ mod tests {
 
     #[test]
     fn arguments_that_the_helper_would_misread_are_not_sent() {
-        assert_eq!(arguments(&["stat", "/d"]).unwrap(), b"stat\0/d\0");
-        assert_eq!(arguments(&["stat", "/d\0--\0release"]), None);
-        assert_eq!(arguments(&["stat"; MAX_ARGUMENTS + 1]), None);
+        assert_eq!(encode_arguments(&["stat", "/d"]).unwrap(), b"stat\0/d\0");
+        assert_eq!(encode_arguments(&["stat", "/d\0--\0release"]), None);
+        assert_eq!(encode_arguments(&["stat"; MAX_ARGUMENTS + 1]), None);
     }
 }

@@ -14,7 +14,7 @@ pub struct HelperSource {
 
 impl HelperSource {
     /// Returns the helper for an architecture name that [`Architecture::from_name`] accepts.
-    pub fn program(&self, architecture: &str) -> Result<Vec<u8>, String> {
+    pub fn load_binary(&self, architecture: &str) -> Result<Vec<u8>, String> {
         if let Some(file) = &self.file {
             return std::fs::read(file)
                 .map_err(|error| format!("cannot read the helper binary {file:?}: {error}"));

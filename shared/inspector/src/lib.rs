@@ -9,11 +9,11 @@ use lzma_rust2::LzmaReader;
 
 const EMBEDDED: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
 
-/// The number of bytes of an ELF header that [`binary_like`] needs.
-pub const HEADER_BYTES: u64 = 20;
+/// The number of bytes of an ELF header that [`binary_for_elf_header`] needs.
+pub const ELF_HEADER_BYTES: u64 = 20;
 
 /// The inspector for the architecture of the program that starts with `header`, if this build has one.
-pub fn binary_like(header: &[u8]) -> Option<Vec<u8>> {
+pub fn binary_for_elf_header(header: &[u8]) -> Option<Vec<u8>> {
     // Bytes 18 and 19 are the little-endian field `e_machine`: EM_X86_64 is 62, EM_AARCH64 is 183.
     let architecture = match header.get(18..20)? {
         [62, 0] => "x86_64",
@@ -34,13 +34,16 @@ mod tests {
 
     #[test]
     fn only_a_known_architecture_has_an_inspector() {
-        let mut header = [0; HEADER_BYTES as usize];
+        let mut header = [0; ELF_HEADER_BYTES as usize];
         let mut executable = std::fs::File::open("/proc/self/exe").unwrap();
         executable.read_exact(&mut header).unwrap();
-        assert_eq!(binary_like(&header).unwrap()[18..20], header[18..]);
+        assert_eq!(
+            binary_for_elf_header(&header).unwrap()[18..20],
+            header[18..]
+        );
 
-        assert_eq!(binary_like(&header[..19]), None);
+        assert_eq!(binary_for_elf_header(&header[..19]), None);
         let s390x = [&header[..18], &[0, 22]].concat();
-        assert_eq!(binary_like(&s390x), None);
+        assert_eq!(binary_for_elf_header(&s390x), None);
     }
 }

@@ -12,7 +12,7 @@ use diagnosis::saved::EtcdctlOutput;
 use etcd_logs::{LogError, LogFile, SavedLogs, Verdict, catalogue, sanitize};
 
 use crate::etcdctl;
-use crate::layouts::{Kind, SEARCHED_PLACES, classify, is_about_etcd, platform};
+use crate::layouts::{BundleFileKind, SEARCHED_PATHS_HINT, classify, is_about_etcd, platform};
 use crate::report::Report;
 
 const MAX_FILES: usize = 1000;
@@ -51,7 +51,7 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
         walked.map_err(|error| {
             ShownError::unknown(format!("cannot read {name:?}"))
                 .caused_by(sanitize(&error.to_string()))
-                .hinted("pass a complete and readable file, or extract the etcd logs and pass only those")
+                .with_hint("pass a complete and readable file, or extract the etcd logs and pass only those")
         })?;
         let failed = ShownError::unknown(format!("cannot diagnose {name:?}"));
         match collector.error {
@@ -60,14 +60,14 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
             Some(error) => {
                 return Err(failed
                     .caused_by(cause(&error))
-                    .hinted(error.hint().unwrap_or_default()));
+                    .with_hint(error.hint().unwrap_or_default()));
             }
             None if collector.files > MAX_FILES => {
                 return Err(failed
                     .caused_by(format!(
                         "the contents exceed the limit of {MAX_FILES} files about etcd"
                     ))
-                    .hinted("pass only the latest logs of one cluster"));
+                    .with_hint("pass only the latest logs of one cluster"));
             }
             None if collector.files == 0 => empty_bundles.push(format!("{name:?}")),
             None => {}
@@ -79,15 +79,17 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
         logs.extend(collector.logs);
     }
     let mut members = logs.diagnose()?;
-    if has_bundle && members.iter().any(|log| !log.is_second_hand()) {
-        members.retain(|log| !log.is_second_hand() || log.diagnosis.verdict > Verdict::Unknown);
+    if has_bundle && members.iter().any(|log| !log.is_from_other_programs()) {
+        members.retain(|log| {
+            !log.is_from_other_programs() || log.diagnosis.verdict > Verdict::Unknown
+        });
     }
     if !empty_bundles.is_empty() {
         let message = format!("found no etcd logs in {}", empty_bundles.join(", "));
         if members.is_empty() && outputs.is_empty() {
             return Err(unread.iter().fold(ShownError::unknown(message), ShownError::caused_by)
-                .hinted(SEARCHED_PLACES)
-                .hinted("links are not followed; pass the log by name, or check a data directory with:\n  kubectl etcd-health db DIR"));
+                .with_hint(SEARCHED_PATHS_HINT)
+                .with_hint("links are not followed; pass the log by name, or check a data directory with:\n  kubectl etcd-health db DIR"));
         }
         warn(&message);
     } else if members.is_empty() && outputs.is_empty() {
@@ -151,14 +153,14 @@ impl Collector<'_> {
     fn read(
         &mut self,
         path: &str,
-        kind: Kind<'_>,
+        kind: BundleFileKind<'_>,
         contents: &mut Stream<'_>,
     ) -> Result<(), LogError> {
         let name = self.display_name(path);
         let file = LogFile {
             name: &name,
             is_one_of_several: self.is_bundle || self.has_several_inputs,
-            member: if let Kind::Log(member) = kind {
+            member: if let BundleFileKind::Log(member) = kind {
                 member
             } else {
                 None
@@ -166,19 +168,19 @@ impl Collector<'_> {
             platform: platform(&name),
         };
         // A service's log can have old etcdctl output from a startup script.
-        let may_have_output = matches!(kind, Kind::Etcdctl | Kind::Unknown);
+        let may_have_output = matches!(kind, BundleFileKind::Etcdctl | BundleFileKind::Unknown);
         let mut output = None;
         let mut filter = |text: &str| {
             let rest = may_have_output
                 .then(|| etcdctl::extract(text, &mut output))
                 .flatten();
-            if kind == Kind::Etcdctl {
+            if kind == BundleFileKind::Etcdctl {
                 Some(String::new())
             } else {
                 rest
             }
         };
-        let logs = if kind == Kind::SystemLog {
+        let logs = if kind == BundleFileKind::SystemLog {
             &mut self.system_logs
         } else {
             &mut self.logs
@@ -200,9 +202,9 @@ impl Collector<'_> {
 }
 
 /// Classifies a file. The directories above the argument can identify it, but never exclude it.
-fn kind_of<'p>(path: &'p str, full_path: &'p str) -> Kind<'p> {
+fn kind_of<'p>(path: &'p str, full_path: &'p str) -> BundleFileKind<'p> {
     match classify(full_path) {
-        Kind::Unrelated => classify(path),
+        BundleFileKind::Unrelated => classify(path),
         kind => kind,
     }
 }
@@ -212,33 +214,33 @@ impl Visitor for Collector<'_> {
         self.files <= MAX_FILES
             && self.error.is_none()
             && match kind_of(path, &self.full_path(path)) {
-                Kind::SystemLog => !self.logs.has_member_log(),
-                kind => kind != Kind::Unrelated,
+                BundleFileKind::SystemLog => !self.logs.has_member_log(),
+                kind => kind != BundleFileKind::Unrelated,
             }
     }
 
     fn file(&mut self, path: &str, contents: &mut Stream<'_>) {
         if path.is_empty() {
             (self.is_bundle, self.files) = (false, 1);
-            self.error = self.read(path, Kind::Unknown, contents).err();
+            self.error = self.read(path, BundleFileKind::Unknown, contents).err();
             return;
         }
         let full_path = self.full_path(path);
         let kind = kind_of(path, &full_path);
-        if kind == Kind::Unknown && path.ends_with(".zip") {
+        if kind == BundleFileKind::Unknown && path.ends_with(".zip") {
             return self.record_unreadable_file(
                 path,
                 "a zip file inside an archive must be extracted first",
             );
         }
-        if !self.wants(path) || kind == Kind::Unknown && !is_about_etcd(contents.start()) {
+        if !self.wants(path) || kind == BundleFileKind::Unknown && !is_about_etcd(contents.peek()) {
             return;
         }
         match self.read(path, kind, contents) {
             Ok(()) => self.files += 1,
             Err(LogError::Empty | LogError::NotALog { .. }) => {}
-            Err(LogError::NotText { .. }) if kind == Kind::Unknown => {}
-            Err(_) if kind == Kind::SystemLog => {}
+            Err(LogError::NotText { .. }) if kind == BundleFileKind::Unknown => {}
+            Err(_) if kind == BundleFileKind::SystemLog => {}
             Err(error @ LogError::TooManyMembers) => self.error = Some(error),
             Err(error) => self.record_unreadable_file(path, &cause(&error)),
         }

@@ -9,9 +9,9 @@
 use etcd_logs::Platform;
 use memchr::memmem;
 
-use crate::etcdctl::may_be_output;
+use crate::etcdctl::may_be_etcdctl_output;
 
-pub(crate) const SEARCHED_PLACES: &str = "\
+pub(crate) const SEARCHED_PATHS_HINT: &str = "\
 looked for files that start with etcd's log lines or etcdctl's output, for system logs, and in these places:
   Rancher      podlogs/kube-system-etcd-*, containerlogs/etcd, journald/, etcd/
   must-gather  namespaces/openshift-etcd/pods/*/etcd/, etcd_info/
@@ -53,7 +53,7 @@ const ETCDCTL_COMMANDS: &[&str] = &[
 
 /// What a file's path shows about its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind<'p> {
+pub(crate) enum BundleFileKind<'p> {
     /// The log of etcd or of the service that runs it, with its pod or node if the path shows that.
     Log(Option<&'p str>),
     Etcdctl,
@@ -64,10 +64,10 @@ pub(crate) enum Kind<'p> {
     Unrelated,
 }
 
-pub(crate) fn classify(path: &str) -> Kind<'_> {
+pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
     let parts = Vec::from_iter(path.split('/'));
     let Some((name, directories)) = parts.split_last() else {
-        return Kind::Unrelated;
+        return BundleFileKind::Unrelated;
     };
     let name_starts_with =
         |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
@@ -84,15 +84,17 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
                 .iter()
                 .any(|suffix| name.ends_with(suffix)) =>
         {
-            Kind::Unrelated
+            BundleFileKind::Unrelated
         }
-        [.., "etcd" | "etcd_info"] if is_etcdctl() => Kind::Etcdctl,
-        [.., "podlogs"] if name_starts_with(&["kube-system-etcd-"]) => Kind::Log(
+        [.., "etcd" | "etcd_info"] if is_etcdctl() => BundleFileKind::Etcdctl,
+        [.., "podlogs"] if name_starts_with(&["kube-system-etcd-"]) => BundleFileKind::Log(
             name.trim_end_matches("-previous")
                 .strip_prefix("kube-system-"),
         ),
-        [.., "containerlogs"] if *name == "etcd" => Kind::Log(None),
-        [.., "journald"] if name_starts_with(&["k3s", "rke2-server", "etcd"]) => Kind::Log(None),
+        [.., "containerlogs"] if *name == "etcd" => BundleFileKind::Log(None),
+        [.., "journald"] if name_starts_with(&["k3s", "rke2-server", "etcd"]) => {
+            BundleFileKind::Log(None)
+        }
         [.., "openshift-etcd", "pods", pod, "etcd", "etcd", "logs"]
         | [
             ..,
@@ -103,42 +105,44 @@ pub(crate) fn classify(path: &str) -> Kind<'_> {
             "etcd",
             "logs",
             "rotated",
-        ] => Kind::Log(Some(pod)),
+        ] => BundleFileKind::Log(Some(pod)),
         [node @ .., "service-logs"] if name_starts_with(&["etcd.log"]) => {
-            Kind::Log(node.last().copied())
+            BundleFileKind::Log(node.last().copied())
         }
         // The kubelet names the directory NAMESPACE_POD_UID.
         [.., pod, "etcd"]
             if pod.starts_with("kube-system_") || pod.starts_with("openshift-etcd_") =>
         {
-            Kind::Log(pod.split('_').nth(1))
+            BundleFileKind::Log(pod.split('_').nth(1))
         }
         [.., "sos_commands" | "sos_strings", "etcd"]
             if name.contains("journalctl") || name.contains("log") =>
         {
-            Kind::Log(None)
+            BundleFileKind::Log(None)
         }
         // sos saves the end of a large file under its path with dots for slashes, and links to that.
         [.., "sos_strings", _]
             if name_starts_with(&["var.log.pods.kube-system_", "var.log.pods.openshift-etcd_"])
                 && name.contains(".etcd.") =>
         {
-            Kind::Log(name.split('_').nth(1))
+            BundleFileKind::Log(name.split('_').nth(1))
         }
-        [.., "sos_commands" | "sos_strings", "logs"] => Kind::SystemLog,
-        _ if name_starts_with(&["syslog", "messages", "dmesg.log"]) => Kind::SystemLog,
-        _ if name_starts_with(&["crictl_logs", "podman_logs", "docker_logs"]) => Kind::Unknown,
-        [.., "log", "pods", _, _] => Kind::Unrelated,
+        [.., "sos_commands" | "sos_strings", "logs"] => BundleFileKind::SystemLog,
+        _ if name_starts_with(&["syslog", "messages", "dmesg.log"]) => BundleFileKind::SystemLog,
+        _ if name_starts_with(&["crictl_logs", "podman_logs", "docker_logs"]) => {
+            BundleFileKind::Unknown
+        }
+        [.., "log", "pods", _, _] => BundleFileKind::Unrelated,
         _ if directories
             .iter()
             .any(|directory| UNRELATED_DIRECTORIES.contains(directory)) =>
         {
-            Kind::Unrelated
+            BundleFileKind::Unrelated
         }
         _ if name_starts_with(&["etcd", "k3s", "rke2-server"]) && name.contains(".log") => {
-            Kind::Log(None)
+            BundleFileKind::Log(None)
         }
-        _ => Kind::Unknown,
+        _ => BundleFileKind::Unknown,
     }
 }
 
@@ -179,5 +183,5 @@ pub(crate) fn is_about_etcd(start: &[u8]) -> bool {
     MARKERS
         .iter()
         .any(|marker| memmem::find(text, marker.as_bytes()).is_some())
-        || may_be_output(text)
+        || may_be_etcdctl_output(text)
 }

@@ -112,7 +112,7 @@ impl dyn Machine {
             false => self.name().to_owned(),
         };
         let machine = Arc::clone(self);
-        Some(Engine::through(name, move || {
+        Some(Engine::with_tunnel(name, move || {
             let machine = Arc::clone(&machine);
             async move {
                 let stream = machine.connect(Socket::Unix(DOCKER_SOCKET)).await?;

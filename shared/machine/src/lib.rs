@@ -22,7 +22,7 @@ pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata,
 pub use local::LocalMachine;
 use node_helper::HelperSource;
 pub use node_helper::long_version;
-pub use remote::over_agent;
+pub use remote::connect_to_agent;
 
 /// Returns this machine, if it runs Linux and can therefore be an etcd node.
 pub fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {

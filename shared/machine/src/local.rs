@@ -38,7 +38,7 @@ impl LocalMachine {
     }
 
     /// Creates a machine for tests whose files, including `/proc`, are below `root`.
-    pub fn below(root: &std::path::Path) -> Self {
+    pub fn with_root(root: &std::path::Path) -> Self {
         Self {
             root: root.to_owned(),
             ..Self::new(HelperSource::default())
@@ -52,7 +52,7 @@ impl LocalMachine {
     /// Prepares to run the helper from memory, because every directory may be read-only or `noexec`.
     async fn helper_command(&self, arguments: &[&str]) -> io::Result<Command> {
         let load = async || {
-            let binary = self.source.program(std::env::consts::ARCH);
+            let binary = self.source.load_binary(std::env::consts::ARCH);
             // Kernels before 6.3 reject EXEC. Later ones can require it (vm.memfd_noexec).
             let memory = memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC | MemfdFlags::EXEC)
                 .or_else(|_| memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC))?;

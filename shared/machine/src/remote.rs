@@ -47,7 +47,8 @@ impl RemoteMachine {
     }
 
     async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
-        let encoded = node_helper::arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
+        let encoded =
+            node_helper::encode_arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
         self.agent
             .start(&encoded)
             .await
@@ -208,7 +209,7 @@ fn parse_failure(stderr: &[u8]) -> io::Error {
 }
 
 /// Connects to a machine over the standard streams of a node helper that was started as `agent`.
-pub async fn over_agent(
+pub async fn connect_to_agent(
     name: String,
     stdout: impl AsyncRead + Send + Unpin + 'static,
     stdin: impl AsyncWrite + Send + Unpin + 'static,

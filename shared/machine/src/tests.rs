@@ -19,7 +19,7 @@ use super::remote::RemoteMachine;
 use super::{HELPER_INPUT, HELPER_NAME, LocalMachine, Machine, Socket};
 
 async fn remote() -> RemoteMachine {
-    let binary = HelperSource::default().program(std::env::consts::ARCH);
+    let binary = HelperSource::default().load_binary(std::env::consts::ARCH);
     let mut file = File::from(memfd_create("agent", MemfdFlags::CLOEXEC).unwrap());
     file.write_all(&binary.unwrap()).unwrap();
     let mut child = tokio::process::Command::new(format!("/proc/self/fd/{}", file.as_raw_fd()))

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use diagnosis::model::EtcdConfig;
 
-use super::NewStart;
+use super::JoinSettings;
 
 /// Settings that must be removed before a member joins. `force-new-cluster` would create a single-member
 /// cluster at the next restart, and discovery would bootstrap again.
@@ -23,7 +23,7 @@ const FORBIDDEN_FLAGS: [&str; 8] = [
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("etcd is started through a shell command, \"{word}\", which cannot be changed safely")]
-pub struct ShellCommand {
+pub struct ShellCommandError {
     /// The beginning of the script.
     pub word: String,
 }
@@ -38,7 +38,7 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
-    fn check_editable(&self) -> Result<(), ShellCommand> {
+    fn check_editable(&self) -> Result<(), ShellCommandError> {
         let all: Vec<&String> = self.entrypoint.iter().chain(&self.command).collect();
         let inline_script = shell_script(&all);
         let mut scripts = all
@@ -46,21 +46,21 @@ impl CommandLine {
             .filter(|word| word.contains(" --") || word.contains("etcd -"))
             .chain(&inline_script);
         if let Some(word) = scripts.next() {
-            return Err(ShellCommand {
+            return Err(ShellCommandError {
                 word: word.chars().take(40).collect(),
             });
         }
         Ok(())
     }
 
-    pub fn set_quota(&mut self, bytes: u64) -> Result<(), ShellCommand> {
+    pub fn set_quota(&mut self, bytes: u64) -> Result<(), ShellCommandError> {
         self.check_editable()?;
         self.set(diagnosis::quota::FLAG, &bytes.to_string());
         Ok(())
     }
 
     /// Applies the new settings. Fails if etcd is started by a shell script.
-    pub fn change(&mut self, join: &NewStart) -> Result<(), ShellCommand> {
+    pub fn apply_join_settings(&mut self, join: &JoinSettings) -> Result<(), ShellCommandError> {
         self.check_editable()?;
         for flag in &join.removed {
             remove_flag(&mut self.entrypoint, flag);
@@ -121,7 +121,7 @@ fn shell_script<'a>(words: &[&'a String]) -> Option<&'a String> {
 }
 
 /// Whether `settings` already make etcd join the existing cluster, with the members in `join`.
-pub fn is_new(settings: &BTreeMap<String, String>, join: &NewStart) -> bool {
+pub fn has_join_settings(settings: &BTreeMap<String, String>, join: &JoinSettings) -> bool {
     let sorted_members = |text: &str| {
         let mut sorted_members: Vec<String> =
             text.split(',').map(|part| part.trim().to_owned()).collect();
@@ -138,7 +138,7 @@ pub fn is_new(settings: &BTreeMap<String, String>, join: &NewStart) -> bool {
 }
 
 /// The current settings that must be removed before a member joins.
-pub fn forbidden(config: &EtcdConfig) -> Vec<String> {
+pub fn flags_to_remove(config: &EtcdConfig) -> Vec<String> {
     FORBIDDEN_FLAGS
         .iter()
         .filter(|flag| is_in_effect(&config.flags, flag))
@@ -169,7 +169,7 @@ fn is_flag(word: &str) -> bool {
 }
 
 /// Splits `--name=value` or `-name` into name and value. Go accepts one dash or two.
-pub(crate) fn flag_of(word: &str) -> Option<(&str, Option<&str>)> {
+pub(crate) fn parse_flag(word: &str) -> Option<(&str, Option<&str>)> {
     let rest = word.strip_prefix("--").or_else(|| word.strip_prefix('-'))?;
     Some(match rest.split_once('=') {
         Some((name, value)) => (name, Some(value)),
@@ -182,7 +182,7 @@ fn update_flag(words: &mut [String], flag: &str, value: &str) -> bool {
     let mut found = false;
     let mut index = 0;
     while index < words.len() {
-        let (inline, matches) = match words.get(index).and_then(|word| flag_of(word)) {
+        let (inline, matches) = match words.get(index).and_then(|word| parse_flag(word)) {
             Some((name, inline)) => (inline.is_some(), name == flag),
             None => (false, false),
         };
@@ -204,7 +204,7 @@ fn remove_flag(words: &mut Vec<String>, flag: &str) {
     let mut kept = Vec::new();
     let mut all = std::mem::take(words).into_iter().peekable();
     while let Some(word) = all.next() {
-        match flag_of(&word) {
+        match parse_flag(&word) {
             Some((name, inline)) if name == flag => {
                 // `--discovery URL`: the value is the next word; booleans take none.
                 if inline.is_none() && flag != "force-new-cluster" {
@@ -221,8 +221,8 @@ fn remove_flag(words: &mut Vec<String>, flag: &str) {
 mod tests {
     use super::*;
 
-    fn join_settings() -> NewStart {
-        NewStart {
+    fn join_settings() -> JoinSettings {
+        JoinSettings {
             initial_cluster: "a=https://1:2380,b=https://2:2380".to_owned(),
             removed: Vec::new(),
         }
@@ -235,7 +235,7 @@ mod tests {
                 entrypoint: words.iter().map(|word| (*word).to_owned()).collect(),
                 ..CommandLine::default()
             };
-            words.change(&join_settings()).is_ok()
+            words.apply_join_settings(&join_settings()).is_ok()
         };
         assert!(is_editable(&["etcd", "--name=a"]));
         assert!(!is_editable(&["/bin/sh", "-c", "exec etcd --name=a"]));
@@ -267,14 +267,17 @@ mod tests {
             ])
         };
         let list = "b=https://2:2380,a=https://1:2380";
-        assert!(is_new(&settings(list, "existing"), &join_settings()));
-        assert!(!is_new(&settings(list, "new"), &join_settings()));
-        assert!(!is_new(
+        assert!(has_join_settings(
+            &settings(list, "existing"),
+            &join_settings()
+        ));
+        assert!(!has_join_settings(&settings(list, "new"), &join_settings()));
+        assert!(!has_join_settings(
             &settings("a=https://1:2380", "existing"),
             &join_settings()
         ));
         let mut forced = settings(list, "existing");
         forced.insert("force-new-cluster".to_owned(), "true".to_owned());
-        assert!(!is_new(&forced, &join_settings()));
+        assert!(!has_join_settings(&forced, &join_settings()));
     }
 }

@@ -58,11 +58,11 @@ impl Explain for NodeError {
 
 impl NodeError {
     /// A call to a machine failed. Whether it took effect is unknown.
-    pub(super) fn of_machine(error: std::io::Error) -> Self {
+    pub(super) fn from_machine(error: std::io::Error) -> Self {
         Self::Access(Box::new(ShownError::unknown(error.to_string())))
     }
 
-    pub fn shown(self) -> ShownError {
+    pub fn into_shown(self) -> ShownError {
         self.into()
     }
 }

@@ -19,13 +19,13 @@ use super::MemberManager;
 #[async_trait(?Send)]
 pub trait NodeKind: Sync {
     /// Whether the target is on a node of this kind.
-    fn is_for(&self, request: &NodeRequest<'_>) -> bool;
+    fn matches(&self, request: &NodeRequest<'_>) -> bool;
 
     /// Creates the manager without inspecting the node. Called only if [`Self::matches`] is true.
     async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError>;
 
     /// Explains why the target has no process where this kind expects one. Called if no kind matches.
-    fn missing(&self, _: &NodeRequest<'_>) -> Option<Refusal> {
+    fn missing_process_refusal(&self, _: &NodeRequest<'_>) -> Option<Refusal> {
         None
     }
 }
@@ -36,11 +36,11 @@ pub struct NodeRequest<'a> {
     pub observation: &'a Observation,
     pub target: &'a Target,
     /// The name that the user gave for the target.
-    pub named: &'a str,
+    pub target_name: &'a str,
     /// The target's process, if an engine or the API reports one.
     pub process: Option<&'a ProcessObservation>,
     pub aside_dir: Option<&'a str>,
-    pub run: &'a str,
+    pub run_id: &'a str,
 }
 
 impl NodeRequest<'_> {
@@ -53,11 +53,11 @@ impl NodeRequest<'_> {
         let mut nodes = self.settings.nodes.all();
         // Midway through a replacement the target has neither a member entry nor a process.
         if names.is_empty() {
-            names.push(self.named.to_owned());
+            names.push(self.target_name.to_owned());
         }
         nodes.retain(|node| {
-            names.iter().any(|name| node.is_called(name))
-                || node.machine.is_err() && node.is_called(self.named)
+            names.iter().any(|name| node.has_name(name))
+                || node.machine.is_err() && node.has_name(self.target_name)
         });
         nodes.sort_by_key(|node| node.machine.is_ok());
         nodes
@@ -65,21 +65,21 @@ impl NodeRequest<'_> {
             .filter(|_| nodes.iter().all(|other| other.machine.is_err()))
     }
 
-    pub fn entry(&self) -> Option<(&ListedMember, &MemberObservation)> {
+    pub fn listed_member(&self) -> Option<(&ListedMember, &MemberObservation)> {
         let is_target_url = |url: &String| self.target.peer_urls.contains(url);
         let mut listed = self.observation.listed();
         listed.find(|(listed, _)| listed.peer_urls.iter().any(is_target_url))
     }
 
     pub fn is_healthy(&self) -> bool {
-        let entry = self.entry();
+        let entry = self.listed_member();
         entry.is_some_and(|(_, observed)| member_health(self.observation, observed).is_healthy())
     }
 
     /// The command that removes the member's entry, unless that would be refused.
-    pub fn removal(&self) -> Option<String> {
+    pub fn remove_command(&self) -> Option<String> {
         let view = diagnosis::view::ClusterView::new(self.observation);
-        view.remove_command(view.member(self.entry()?.0.id)?)
+        view.remove_command(view.member(self.listed_member()?.0.id)?)
             .filter(|_| !self.is_healthy())
     }
 }

@@ -13,16 +13,19 @@ use super::{MemberManager, NodeKind, NodeRequest, unsupported};
 /// Every kind of node, in the order in which they are tried.
 pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod, &SystemdService];
 
-pub enum Opened {
+pub enum OpenOutcome {
     Ready(Box<dyn MemberManager>),
     Refused(Refusal),
 }
 
 /// Opens the target's node with the first kind that matches. Fails if it cannot connect.
-pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Opened, ShownError> {
+pub async fn open(
+    request: &NodeRequest<'_>,
+    health_command: &str,
+) -> Result<OpenOutcome, ShownError> {
     for kind in KINDS {
-        if kind.is_for(request) {
-            return Ok(Opened::Ready(kind.open(request).await?));
+        if kind.matches(request) {
+            return Ok(OpenOutcome::Ready(kind.open(request).await?));
         }
     }
     // A login that the user can correct is no reason to talk about removing the member.
@@ -31,15 +34,17 @@ pub async fn open(request: &NodeRequest<'_>, health_command: &str) -> Result<Ope
     {
         return Err(error);
     }
-    let missing = KINDS.iter().find_map(|kind| kind.missing(request));
+    let missing = KINDS
+        .iter()
+        .find_map(|kind| kind.missing_process_refusal(request));
     let refusal = missing.or_else(|| unsupported::refusal(request));
-    Ok(Opened::Refused(refusal.unwrap_or_else(|| {
+    Ok(OpenOutcome::Refused(refusal.unwrap_or_else(|| {
         unreachable_refusal(request, health_command)
     })))
 }
 
 fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refusal {
-    let (named, access) = (request.named, &request.observation.access);
+    let (named, access) = (request.target_name, &request.observation.access);
 
     let notes = access.notes.join("; ");
     let mut why = if notes.is_empty() {
@@ -68,13 +73,13 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
         // The user can pass the roles on to an administrator.
         "kubectl etcd-health --rbac".to_owned()
     });
-    let removal = request.removal();
+    let removal = request.remove_command();
     Refusal::new(
         RefusalId::NodeUnreachable,
         format!("cannot find the etcd process of \"{named}\", which may still run{why}"),
         format!("{ACCESS_METHODS}\n{removal_advice}"),
     )
-    .with(
+    .with_commands(
         std::iter::once(health_command.to_owned())
             .chain(rbac_command)
             .chain(removal),

@@ -31,17 +31,17 @@ mod transport;
 mod unsupported;
 pub mod view;
 
-pub use data::Places;
+pub use data::DataPaths;
 pub use data::names::{LOCK_FILE, RECORD_FILE};
 pub use error::NodeError;
 pub use fatal_line::{fatal_line, log_message};
 pub use kind::{NodeKind, NodeRequest};
-pub use kinds::{KINDS, Opened, open};
-pub use manager::{DataAccess, MemberData, MemberManager, NewStart, NodeStep};
-pub use static_pod::{leads_to_node, server_in};
+pub use kinds::{KINDS, OpenOutcome, open};
+pub use manager::{DataAccess, JoinSettings, MemberData, MemberManager, NodeStep};
+pub use static_pod::{kubeconfig_server, leads_to_node};
 pub use transport::docker::cleanup::remove_all as remove_helper_containers;
 pub use transport::docker::names::LABEL as CONTAINER_LABEL;
 pub use view::{
-    Leftover, LeftoverKind, MemberDefinition, RECOVERY_DIRECTORY, RESCUE_AFTER, RESCUE_BEFORE,
-    RunRecord, Watch,
+    Leftover, LeftoverKind, MemberDefinition, ProgressCallback, RECOVERY_DIRECTORY, RESCUE_AFTER,
+    RESCUE_BEFORE, RunRecord,
 };

@@ -14,10 +14,10 @@ use machine::Machine;
 use serde::{Deserialize, Serialize};
 
 use super::NodeError;
-use crate::data::{self, Places};
+use crate::data::{self, DataPaths};
 use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::HelperRunner;
-use crate::view::{Leftover, LockHolder, MemberDefinition, NodeView, RunRecord, Watch};
+use crate::view::{Leftover, LockHolder, MemberDefinition, NodeView, ProgressCallback, RunRecord};
 
 /// Stops, configures and starts etcd on one node.
 ///
@@ -25,7 +25,7 @@ use crate::view::{Leftover, LockHolder, MemberDefinition, NodeView, RunRecord, W
 #[async_trait(?Send)]
 pub trait MemberManager {
     /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
-    fn place(&self) -> String;
+    fn description(&self) -> String;
 
     /// Switches to the ID of a run that is being taken over.
     fn set_run_id(&mut self, run: &str);
@@ -38,7 +38,7 @@ pub trait MemberManager {
 
     /// The current definition of the process, with scripts that re-create it before and after the
     /// change.
-    async fn definition(&self, join: &NewStart) -> Result<MemberDefinition, NodeError>;
+    async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError>;
 
     /// Gives access to the member's files, after the checks that `access` needs. `None` means that
     /// there are no files to handle, as for data in a container's own layer.
@@ -47,15 +47,15 @@ pub trait MemberManager {
     /// Writes the lock file in the data directory. Fails if another run holds it.
     async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
         match self.member_data(DataAccess::Lock).await? {
-            Some(files) => data::write_lock(&*files.runner, &files.places, holder).await,
+            Some(files) => data::write_lock(&*files.runner, &files.paths, holder).await,
             None => Ok(()),
         }
     }
 
     /// Writes the run record in the data directory, with mode 0600.
-    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
+    async fn write_record(&self, record: &RunRecord) -> Result<(), NodeError> {
         match self.member_data(DataAccess::OwnFiles).await? {
-            Some(files) => data::write_record(&*files.runner, &files.places, record).await,
+            Some(files) => data::write_record(&*files.runner, &files.paths, record).await,
             None => Ok(()),
         }
     }
@@ -70,20 +70,22 @@ pub trait MemberManager {
     /// Renames the member's data in place. Returns the old and new paths.
     async fn set_aside(&self, stamp: &str) -> Result<Vec<(String, String)>, NodeError> {
         match self.member_data(DataAccess::SetAside).await? {
-            Some(files) => data::set_aside(&*files.runner, &files.places, stamp).await,
+            Some(files) => data::set_aside(&*files.runner, &files.paths, stamp).await,
             None => Ok(Vec::new()),
         }
     }
 
     /// Copies what was set aside under this stamp or later to `--aside-dir`, and verifies the copies.
     /// Returns the paths of each original and its copy.
-    async fn copy_away(
+    async fn copy_to_aside_dir(
         &self,
         stamp: &str,
-        progress: Watch<'_>,
+        progress: ProgressCallback<'_>,
     ) -> Result<Vec<(String, String)>, NodeError> {
         match self.member_data(DataAccess::Archive).await? {
-            Some(files) => data::copy_away(&*files.runner, &files.places, stamp, progress).await,
+            Some(files) => {
+                data::copy_to_aside_dir(&*files.runner, &files.paths, stamp, progress).await
+            }
             None => Ok(Vec::new()),
         }
     }
@@ -91,20 +93,24 @@ pub trait MemberManager {
     /// Removes the originals that `copy_to_aside_dir` has just copied and verified.
     async fn remove_copied(&self, stamp: &str) -> Result<(), NodeError> {
         match self.member_data(DataAccess::Archive).await? {
-            Some(files) => data::remove_copied(&*files.runner, &files.places, stamp).await,
+            Some(files) => data::remove_copied(&*files.runner, &files.paths, stamp).await,
             None => Ok(()),
         }
     }
 
     /// Unlocks the database and writes the new definition. The old definition is kept.
-    async fn write_start(&self, join: &NewStart, stamp: &str) -> Result<(), NodeError>;
+    async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError>;
 
     /// Starts the process with the saved restart policy.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
     /// Reverts what `write_join_settings` did under this stamp, while the member is stopped. A service needs
     /// nothing, because stopping it removes the new settings.
-    async fn undo_start(&self, _: &MemberDefinition, _stamp: &str) -> Result<(), NodeError> {
+    async fn undo_join_settings(
+        &self,
+        _: &MemberDefinition,
+        _stamp: &str,
+    ) -> Result<(), NodeError> {
         Ok(())
     }
 
@@ -136,7 +142,7 @@ pub trait MemberManager {
     }
 
     /// For a member in a plain container: a container with the same image and data, but no network.
-    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+    async fn helper_container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
         Ok(None)
     }
 
@@ -146,7 +152,7 @@ pub trait MemberManager {
     }
 
     /// Returns the manual commands that are equivalent to a step.
-    fn commands(&self, step: NodeStep<'_>) -> Vec<String>;
+    fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String>;
 
     /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final
     /// report, as an error if they have not recovered, or `None` if the manager knows of none.
@@ -158,7 +164,7 @@ pub trait MemberManager {
 /// A member's files and the transport that reaches them.
 pub struct MemberData<'a> {
     pub(crate) runner: Rc<dyn HelperRunner + 'a>,
-    pub(crate) places: Places,
+    pub(crate) paths: DataPaths,
 }
 
 /// The purpose for which [`MemberManager::member_data`] is called.
@@ -174,7 +180,7 @@ pub enum DataAccess {
     Archive,
 }
 
-/// Steps that happen on the node, for [`MemberManager::commands`].
+/// Steps that happen on the node, for [`MemberManager::manual_commands`].
 #[derive(Clone, Copy, Debug)]
 pub enum NodeStep<'a> {
     Save,
@@ -185,14 +191,14 @@ pub enum NodeStep<'a> {
     },
     /// Write the new definition and start it.
     Recreate {
-        new: &'a NewStart,
+        new: &'a JoinSettings,
         stamp: &'a str,
     },
 }
 
 /// The settings that make a member without data join the existing cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NewStart {
+pub struct JoinSettings {
     /// `--initial-cluster`; `--initial-cluster-state` becomes `existing` with it.
     pub initial_cluster: String,
     /// The flags to remove.

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{MemberDefinition, NodeError};
 
-pub(crate) const VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
+pub(crate) const QUOTA_VARIABLE: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
 /// The edit that sets one member's quota. It can contain secrets, so it has no `Debug`.
 #[derive(Clone, Serialize, Deserialize)]
@@ -47,24 +47,24 @@ pub enum Direction {
 
 impl QuotaChange {
     /// Where the new quota is set, for messages.
-    pub fn place(&self) -> String {
+    pub fn location(&self) -> String {
         match self {
             Self::File(edit) => format!("\"{}\"", edit.path),
             Self::Container { old, .. } => format!("a new container \"{}\"", old.name),
         }
     }
 
-    pub(crate) fn file(&self, place: &str) -> Result<&FileEdit, NodeError> {
+    pub(crate) fn as_file_edit(&self, place: &str) -> Result<&FileEdit, NodeError> {
         match self {
             Self::File(edit) => Ok(edit),
-            Self::Container { .. } => Err(unsupported(place, "it no longer runs in a container")),
+            Self::Container { .. } => Err(quota_refusal(place, "it no longer runs in a container")),
         }
     }
 }
 
 impl FileEdit {
     /// Returns what the file must contain, unless that would overwrite another change in `current`.
-    pub(crate) fn content(
+    pub(crate) fn target_content(
         &self,
         direction: Direction,
         current: Option<&str>,
@@ -72,7 +72,7 @@ impl FileEdit {
     ) -> Result<Option<&str>, NodeError> {
         let (before, after) = (self.before.as_deref(), Some(self.after.as_str()));
         if current != before && current != after {
-            return Err(unsupported(
+            return Err(quota_refusal(
                 place,
                 format!("someone else has changed \"{}\" during this run", self.path),
             ));
@@ -85,7 +85,7 @@ impl FileEdit {
     }
 }
 
-pub(crate) fn unsupported(place: &str, why: impl std::fmt::Display) -> NodeError {
+pub(crate) fn quota_refusal(place: &str, why: impl std::fmt::Display) -> NodeError {
     let refusal = Refusal::new(
         RefusalId::CannotRaiseQuota,
         format!("{place}: {why}"),
@@ -95,11 +95,11 @@ pub(crate) fn unsupported(place: &str, why: impl std::fmt::Display) -> NodeError
 }
 
 /// Replaces the number `old` wherever a line assigns it to the flag or the variable. `None` if no line does.
-pub(crate) fn replace_number(text: &str, old: &str, bytes: u64) -> Option<String> {
+pub(crate) fn replace_quota_value(text: &str, old: &str, bytes: u64) -> Option<String> {
     let edit = |line: &str| {
         let (_, rest) = line
             .split_once(FLAG)
-            .or_else(|| line.split_once(VARIABLE))?;
+            .or_else(|| line.split_once(QUOTA_VARIABLE))?;
         let value = rest.trim_start_matches(['=', ':', ' ', '\t', '"', '\'']);
         let (head, tail) = (line.strip_suffix(value)?, value.strip_prefix(old)?);
         let is_comment = line.trim_start().starts_with(['#', ';']);
@@ -114,13 +114,13 @@ pub(crate) fn replace_number(text: &str, old: &str, bytes: u64) -> Option<String
 }
 
 /// Sets the quota in etcd's `--config-file`. `None` if anything else would change its meaning.
-pub(crate) fn edit_config(text: &str, bytes: u64) -> Option<String> {
+pub(crate) fn set_quota_in_config(text: &str, bytes: u64) -> Option<String> {
     let mut wanted: serde_json::Value = base::yaml::parse(text).ok()?;
     let edited = match wanted
         .as_object_mut()?
         .insert(FLAG.to_owned(), json!(bytes))
     {
-        Some(old) => replace_number(text, &old.to_string(), bytes)?,
+        Some(old) => replace_quota_value(text, &old.to_string(), bytes)?,
         None if text.trim_start().starts_with('{') => format!("{wanted:#}\n"),
         None => format!("{}\n{FLAG}: {bytes}\n", text.trim_end_matches('\n')),
     };
@@ -140,18 +140,18 @@ mod tests {
             "Environment=A=20 'ETCD_QUOTA_BACKEND_BYTES=@'\n",
         ] {
             assert_eq!(
-                replace_number(&text.replace('@', "20"), "20", 64),
+                replace_quota_value(&text.replace('@', "20"), "20", 64),
                 Some(text.replace('@', "64"))
             );
         }
         for text in ["--quota-backend-bytes=${SIZE}", "--quota-backend-bytes=200"] {
-            assert_eq!(replace_number(text, "20", 64), None);
+            assert_eq!(replace_quota_value(text, "20", 64), None);
         }
     }
 
     #[test]
     fn a_config_file_keeps_its_other_content() {
-        let edit = |text| edit_config(text, 64);
+        let edit = |text| set_quota_in_config(text, 64);
         assert_eq!(
             edit("name: a # ours").unwrap(),
             "name: a # ours\nquota-backend-bytes: 64\n"
@@ -177,9 +177,9 @@ mod tests {
         };
         for (direction, wanted) in [(Direction::Apply, Some("new")), (Direction::Undo, None)] {
             for current in [None, Some("new")] {
-                assert_eq!(edit.content(direction, current, "").unwrap(), wanted);
+                assert_eq!(edit.target_content(direction, current, "").unwrap(), wanted);
             }
-            assert!(edit.content(direction, Some("other"), "").is_err());
+            assert!(edit.target_content(direction, Some("other"), "").is_err());
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Classifies an etcd process as running, paused, stopped or crash-looping, from the report of its
 //! runtime (Docker, the kubelet or systemd).
 
-use base::human::counted;
+use base::human::pluralize;
 use diagnosis::model::{ProcessObservation, ProcessState};
 use jiff::{SignedDuration, Timestamp};
 
@@ -14,7 +14,7 @@ use crate::view::RuntimeState;
 const RECENT_EXIT_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 
 /// The state according to the runtime alone.
-pub fn runtime(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
+pub fn runtime_state(process: &ProcessObservation, now: Timestamp) -> RuntimeState {
     match process.state {
         ProcessState::Restarting => RuntimeState::CrashLooping,
         ProcessState::Paused => RuntimeState::Paused,
@@ -45,7 +45,7 @@ fn exited_recently(process: &ProcessObservation, now: Timestamp) -> bool {
 pub fn runtime_text(process: &ProcessObservation) -> String {
     let mut text = process.state_text.clone();
     if let Some(count) = process.restart_count.filter(|count| *count > 0) {
-        text.push_str(&format!(", restarted {}", counted(count, "time")));
+        text.push_str(&format!(", restarted {}", pluralize(count, "time")));
     }
     if process.oom_killed {
         text.push_str(", killed for lack of memory");

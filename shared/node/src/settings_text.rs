@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::NewStart;
+use super::JoinSettings;
 
 /// Why a config file cannot be changed safely.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -18,7 +18,7 @@ pub enum NotEditable {
 }
 
 /// Returns the text with the new settings.
-pub fn edit(text: &str, join: &NewStart) -> Result<String, NotEditable> {
+pub fn with_join_settings(text: &str, join: &JoinSettings) -> Result<String, NotEditable> {
     let before = parse_mapping(text)?;
     let mut wanted = before.clone();
     for flag in &join.removed {
@@ -101,8 +101,8 @@ fn key_of(line: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn join_settings() -> NewStart {
-        NewStart {
+    fn join_settings() -> JoinSettings {
+        JoinSettings {
             initial_cluster: "a=https://1:2380,b=https://2:2380".to_owned(),
             removed: vec!["force-new-cluster".to_owned(), "discovery".to_owned()],
         }
@@ -110,20 +110,20 @@ mod tests {
 
     #[test]
     fn v3_discovery_is_removed_from_flags_variables_and_files() {
-        use crate::command_line::forbidden;
+        use crate::command_line::flags_to_remove;
         let flags = diagnosis::model::EtcdConfig::from_command(
             ["--discovery-endpoints=http://d"],
             ["ETCD_DISCOVERY_TOKEN=t"],
         );
         assert_eq!(
-            forbidden(&flags),
+            flags_to_remove(&flags),
             ["discovery-endpoints", "discovery-token"]
         );
         let text = "discovery-config:\n  token: t\n  client:\n    endpoints: [d]\nname: a\n";
-        let removed = forbidden(&etcd_api::config::parse_config_file("/c", text).unwrap());
-        let edited = edit(
+        let removed = flags_to_remove(&etcd_api::config::parse_config_file("/c", text).unwrap());
+        let edited = with_join_settings(
             text,
-            &NewStart {
+            &JoinSettings {
                 removed,
                 ..join_settings()
             },
@@ -137,7 +137,7 @@ mod tests {
         let text = "# ours\nname: a   # the node\ninitial-cluster:\n  a=https://1:2380,\n  c=https://3:2380\n\
                     force-new-cluster: true\ninitial-cluster-state: 'new'\n\n\
                     client-transport-security:\n  # TLS\n  cert-file: /c\n";
-        let edited = edit(text, &join_settings()).unwrap();
+        let edited = with_join_settings(text, &join_settings()).unwrap();
         assert_eq!(
             edited,
             "# ours\nname: a   # the node\ninitial-cluster: \"a=https://1:2380,b=https://2:2380\"\n\
@@ -145,7 +145,7 @@ mod tests {
              client-transport-security:\n  # TLS\n  cert-file: /c\n"
         );
         assert_eq!(
-            edit(&edited, &join_settings()).unwrap(),
+            with_join_settings(&edited, &join_settings()).unwrap(),
             edited,
             "once is enough"
         );
@@ -153,9 +153,9 @@ mod tests {
 
     #[test]
     fn missing_settings_are_added_and_json_stays_json() {
-        let edited = edit("name: a", &join_settings()).unwrap();
+        let edited = with_join_settings("name: a", &join_settings()).unwrap();
         assert!(edited.starts_with("name: a\ninitial-cluster: "), "{edited}");
-        let edited = edit(
+        let edited = with_join_settings(
             "{\"name\": \"a\", \"discovery\": \"http://d\"}",
             &join_settings(),
         )
@@ -174,7 +174,10 @@ mod tests {
             "name: a\n---\nname: b\n",
             "name: a\n...\n",
         ] {
-            assert!(edit(text, &join_settings()).is_err(), "{text}");
+            assert!(
+                with_join_settings(text, &join_settings()).is_err(),
+                "{text}"
+            );
         }
     }
 }

@@ -17,7 +17,7 @@ pub fn refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let has_node_access = request
         .discovered_node()
         .is_some_and(|node| node.machine.is_ok());
-    refusal_for_candidate(&candidate, request.named, has_node_access)
+    refusal_for_candidate(&candidate, request.target_name, has_node_access)
 }
 
 fn refusal_for_candidate(
@@ -32,13 +32,16 @@ fn refusal_for_candidate(
             remedy,
         )
     };
-    if let Some((distribution, procedure)) = candidate.managed_by().zip(candidate.procedure()) {
+    if let Some((distribution, procedure)) = candidate
+        .managed_by()
+        .zip(candidate.distribution_procedure())
+    {
         let what = format!(
             "is managed by {}, so this tool does not change it",
             distribution.name()
         );
         return Some(match candidate.blockers().into_iter().next() {
-            None => refusal(&what, &procedure.text).with(procedure.commands),
+            None => refusal(&what, &procedure.text).with_commands(procedure.commands),
             Some(blocker) => refusal(
                 &what,
                 &format!(
@@ -46,7 +49,7 @@ fn refusal_for_candidate(
                     blocker.sentence, blocker.remedy
                 ),
             )
-            .with(blocker.commands),
+            .with_commands(blocker.commands),
         });
     }
     let is_rancher = matches!(
@@ -55,7 +58,7 @@ fn refusal_for_candidate(
     );
     let process = candidate
         .member()
-        .and_then(|member| member.seen.process.as_ref());
+        .and_then(|member| member.observed.process.as_ref());
     if has_node_access && (is_rancher || process?.kind == ProcessKind::LocalProcess) {
         return Some(refusal(
             "is not run by a systemd unit, so this tool cannot keep it stopped",
@@ -78,7 +81,7 @@ fn refusal_for_candidate(
 
 #[cfg(test)]
 mod tests {
-    use diagnosis::testing::{at, cluster, crash_loop, findings, id, listed};
+    use diagnosis::testing::{cluster, crash_loop, findings, id, listed, member_mut};
     use diagnosis::view::Target;
 
     use super::*;
@@ -89,16 +92,20 @@ mod tests {
         observation.access.distribution = Some(distribution);
         for index in broken {
             crash_loop(
-                at(&mut observation, *index),
+                member_mut(&mut observation, *index),
                 &[
                     "panic: freepages: failed to get all reachable pages (page 5: multiple references)",
                 ],
             );
         }
-        at(&mut observation, 2).process.as_mut().unwrap().kind = ProcessKind::LocalProcess;
+        member_mut(&mut observation, 2)
+            .process
+            .as_mut()
+            .unwrap()
+            .kind = ProcessKind::LocalProcess;
         let candidate = Candidate::new(
             ClusterView::new(&observation),
-            Target::of(Some(&listed(2)), None),
+            Target::new(Some(&listed(2)), None),
         );
         let refusal = refusal_for_candidate(&candidate, "n2", true).unwrap();
         (

@@ -38,7 +38,7 @@ pub struct LockHolder {
 pub struct NodeView {
     /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
-    pub terms: NodeTerms,
+    pub terms: NodeWording,
     pub runtime: RuntimeState,
     /// Details of the state: status text, exit code and restart count.
     pub runtime_text: String,
@@ -73,7 +73,7 @@ pub struct NodeView {
 
 /// The wording of plans and remedies for one kind of node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeTerms {
+pub struct NodeWording {
     /// The noun for the process, such as "container" or "static pod".
     pub process: String,
     /// How to change the image.
@@ -201,7 +201,7 @@ pub enum LeftoverKind {
 
 /// A progress callback, given the bytes done and the total. Returning false interrupts the work, which
 /// can be repeated.
-pub type Watch<'a> = &'a dyn Fn(u64, u64) -> bool;
+pub type ProgressCallback<'a> = &'a dyn Fn(u64, u64) -> bool;
 
 impl LockHolder {
     /// The refusal that every other run gets.
@@ -229,7 +229,7 @@ impl DataView {
 
 impl NodeView {
     /// The ID of the cluster that these settings would create with `--initial-cluster-state=new`.
-    pub fn own_bootstrap_cluster(&self) -> Option<ClusterId> {
+    pub fn bootstrap_cluster_id(&self) -> Option<ClusterId> {
         bootstrap_ids(&self.settings).map(|ids| ids.cluster)
     }
 }

@@ -43,7 +43,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     if let Some(file) = file.filter(|file| file.symlink_metadata().is_ok()) {
         return Err(
             ShownError::usage(format!("\"{}\" already exists", file.display()))
-                .hinted("name a new file, because a backup is never overwritten"),
+                .with_hint("name a new file, because a backup is never overwritten"),
         );
     }
     let run = Run::new(Kind::default(), "snapshot");
@@ -53,22 +53,22 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         return Err(ShownError::usage(
             "the etcdctl in a pod cannot send a snapshot to this machine",
         )
-        .hinted("omit `--via api-exec`"));
+        .with_hint("omit `--via api-exec`"));
     }
     let view = ClusterView::new(&observation);
     check_login(&view, &context)?;
     let source = view
-        .own()
+        .responding_members()
         .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
         .max_by_key(|member| {
-            let status = member.seen.status.value();
+            let status = member.observed.status.value();
             (
                 member.health.is_healthy(),
                 status.map(|status| status.raft_applied_index),
             )
         });
     let source = source.ok_or_else(|| {
-        ShownError::failed("no member responds that could send a snapshot").hinted(format!(
+        ShownError::failed("no member responds that could send a snapshot").with_hint(format!(
             "find out why:\n  {}",
             context.options.health_command()
         ))
@@ -98,13 +98,13 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
                 .iter()
                 .find(|refusal| refusal.id == RefusalId::NotPermitted)
             {
-                return ShownError::failed(&denied.sentence).hinted(&denied.remedy);
+                return ShownError::failed(&denied.sentence).with_hint(&denied.remedy);
             }
             let sentences: Vec<_> = refusals
                 .into_iter()
                 .map(|refusal| refusal.sentence)
                 .collect();
-            ShownError::failed(sentences.join("; ")).hinted(format!(
+            ShownError::failed(sentences.join("; ")).with_hint(format!(
                 "no file was left. Check the directory, and the member:\n  {}",
                 context.options.health_command()
             ))
@@ -129,20 +129,22 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         bytes: saved.sum.bytes,
         sha256: saved.sum.trailer.computed_sha256,
         is_current: source.health.is_healthy(),
-        also_needed: observation.procedures().backup_also_needs(),
+        also_needed: observation.procedures().extra_backup_items(),
     })
 }
 
 fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownError> {
     if let Some(refusal) = view.access_refusal() {
-        return Err(ShownError::failed(refusal.sentence).hinted(refusal.remedy));
+        return Err(ShownError::failed(refusal.sentence).with_hint(refusal.remedy));
     }
-    if view.quorum.healthy_voters > 0 || !view.members.iter().any(|m| m.seen.cannot_serve_login()) {
+    if view.quorum.healthy_voters > 0
+        || !view.members.iter().any(|m| m.observed.cannot_serve_login())
+    {
         return Ok(());
     }
     let error =
         ShownError::failed("a snapshot needs a login, and etcd accepts none without a quorum");
-    Err(error.hinted(format!(
+    Err(error.with_hint(format!(
         "If etcd runs with --client-cert-auth, pass a certificate whose common name is root with \
          `--cert` and `--key`, and omit `--user`. Otherwise use `recover`, which reads the members' \
          files. This prints its command:\n  {}",

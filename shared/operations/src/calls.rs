@@ -24,8 +24,8 @@ enum Route {
 
 impl<'a> MaintenanceClient<'a> {
     /// Connects to one member. Fails unless the run may change the cluster.
-    pub async fn to(context: &'a Context, endpoint: &str) -> Result<Self, Failure> {
-        context.may_change().await?;
+    pub async fn connect(context: &'a Context, endpoint: &str) -> Result<Self, Failure> {
+        context.check_before_change().await?;
         let route = match context.cluster.etcdctl() {
             Some(pods) => {
                 let endpoint = Endpoint::parse(endpoint, true);
@@ -33,7 +33,9 @@ impl<'a> MaintenanceClient<'a> {
             }
             None => {
                 let client = context.cluster.client(endpoint).await?;
-                Route::Client(Box::new(client.with_timeout(context.options.wait())))
+                Route::Client(Box::new(
+                    client.with_timeout(context.options.wait_timeout()),
+                ))
             }
         };
         Ok(Self { context, route })
@@ -48,7 +50,7 @@ impl<'a> MaintenanceClient<'a> {
         match &self.route {
             Route::Client(client) => Ok(request(client).await?),
             Route::Etcdctl(pods, endpoint) => {
-                let sent = pods.call(endpoint, etcdctl_args, self.context.options.wait());
+                let sent = pods.call(endpoint, etcdctl_args, self.context.options.wait_timeout());
                 sent.await
                     .map_err(|error| ShownError::failed(error.message))
             }
@@ -96,7 +98,7 @@ pub async fn test_write(context: &mut Context) -> Result<(), Failure> {
     let key = format!("{KEY}-write-test");
     for etcdctl_args in [&["put", &key, "1"][..], &["del", &key]] {
         let sent = pods
-            .call(&endpoint, etcdctl_args, context.options.wait())
+            .call(&endpoint, etcdctl_args, context.options.wait_timeout())
             .await;
         sent.map_err(|error| ShownError::failed("the test write failed").caused_by(error.message))?;
     }

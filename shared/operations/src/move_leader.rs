@@ -18,7 +18,7 @@ use node::view::LockHolder;
 use serde_json::json;
 
 use crate::calls::MaintenanceClient;
-use crate::steps::{Lock, Observe, OnCluster};
+use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// The time between the two samples from which the disks are compared.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -52,12 +52,11 @@ impl LeaderMove {
                     .member_of(&located.target)
                     .filter(|member| member.listed().is_some());
                 let unlisted = || {
-                    ShownError::usage(format!("\"{name}\" is not a member of this cluster")).hinted(
-                        format!(
+                    ShownError::usage(format!("\"{name}\" is not a member of this cluster"))
+                        .with_hint(format!(
                             "List the members:\n  {}",
                             environment.options.health_command()
-                        ),
-                    )
+                        ))
                 };
                 Some(member.ok_or_else(unlisted)?)
             }
@@ -246,7 +245,7 @@ impl Operation for LeaderMove {
 }
 
 #[async_trait(?Send)]
-impl OnCluster for LeaderMove {
+impl ClusterOperation for LeaderMove {
     fn candidate(&self) -> Candidate<'_> {
         Candidate::new(self.view(), Target::default())
     }
@@ -301,8 +300,10 @@ impl Step<LeaderMove> for HandOver {
     async fn run(&self, operation: &mut LeaderMove) -> Result<(), Failure> {
         operation.recheck().await?;
         let (context, view) = (&operation.context, operation.view());
-        let leader = view.current_leader().ok_or_else(|| context.no_survivor())?;
-        let client = MaintenanceClient::to(context, leader.endpoint()).await?;
+        let leader = view
+            .current_leader()
+            .ok_or_else(|| context.no_survivor_error())?;
+        let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
         let cause = match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(self.to)).await {
             Ok(Ok(())) => {
                 "the transfer was confirmed, but an election may have followed".to_owned()
@@ -318,7 +319,7 @@ impl Step<LeaderMove> for HandOver {
             operation.successor_name()
         ))
         .caused_by(cause)
-        .hinted(format!(
+        .with_hint(format!(
             "Check the cluster:\n  {}",
             context.options.health_command()
         ));

@@ -10,9 +10,9 @@ use base::error::ShownError;
 use diagnosis::model::{Observation, ProcessKind};
 use diagnosis::view::{MemberView, Target};
 use engine::Context;
-use engine::target::Located;
+use engine::target::ResolvedTarget;
 use machine::Machine;
-use node::{MemberManager, NodeRequest, Opened};
+use node::{MemberManager, NodeRequest, OpenOutcome};
 
 pub struct ReachedNode {
     pub manager: Rc<dyn MemberManager>,
@@ -20,33 +20,33 @@ pub struct ReachedNode {
     pub machine: Option<Arc<dyn Machine>>,
 }
 
-pub fn located(member: &MemberView<'_>) -> Located {
-    let process = member.seen.process.clone();
-    Located {
-        target: Target::of(member.listed(), process.as_ref()),
+pub fn resolve_member(member: &MemberView<'_>) -> ResolvedTarget {
+    let process = member.observed.process.clone();
+    ResolvedTarget {
+        target: Target::new(member.listed(), process.as_ref()),
         process,
     }
 }
 
-pub fn request<'a>(
+pub fn open_request<'a>(
     context: &'a Context,
     observation: &'a Observation,
-    resolved: &'a Located,
+    resolved: &'a ResolvedTarget,
 ) -> NodeRequest<'a> {
     NodeRequest {
         settings: context.cluster.settings(),
         observation,
         target: &resolved.target,
-        named: &resolved.target.name,
+        target_name: &resolved.target.name,
         process: resolved.process.as_ref(),
         aside_dir: None,
-        run: &context.holder.run,
+        run_id: &context.lock_holder.run,
     }
 }
 
 /// Opens the member's node. Returns `None` if the access in use does not lead to the member's process.
 /// A privileged helper pod is only started with `may_use_pod`.
-pub async fn reach(
+pub async fn try_open(
     context: &Context,
     request: &NodeRequest<'_>,
     may_use_pod: bool,
@@ -60,11 +60,11 @@ pub async fn reach(
     }
     Ok(
         match context.cluster.open_node(request, &context.options).await? {
-            Opened::Ready(manager) => Some(ReachedNode {
+            OpenOutcome::Ready(manager) => Some(ReachedNode {
                 manager: manager.into(),
                 machine,
             }),
-            Opened::Refused(_) => None,
+            OpenOutcome::Refused(_) => None,
         },
     )
 }

@@ -4,7 +4,7 @@
 
 use base::error::ShownError;
 use engine::command::Continuation;
-use engine::interrupt::unless_stopped;
+use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
 use engine::{Environment, Kind, Operation, command};
 
@@ -42,7 +42,7 @@ impl Driver for Continuation {
         self,
         open: impl Future<Output = Result<O, ShownError>>,
     ) -> Result<u8, ShownError> {
-        let mut operation = unless_stopped(open).await?;
+        let mut operation = cancel_on_interrupt(open).await?;
         match self {
             Self::Resume => command::resume(&mut operation).await,
             Self::RollBack { yes } => command::roll_back(&mut operation, yes).await,
@@ -52,7 +52,7 @@ impl Driver for Continuation {
 
 impl Unfinished<'_> {
     /// Resumes the run or rolls it back, and returns the exit code.
-    pub async fn proceed(
+    pub async fn resume_or_roll_back(
         self,
         environment: Environment,
         continuation: Continuation,

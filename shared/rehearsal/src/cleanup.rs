@@ -29,7 +29,7 @@ impl Removed {
 
 impl std::fmt::Display for Removed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let counted = |count: usize, noun| base::human::counted(count as u64, noun);
+        let counted = |count: usize, noun| base::human::pluralize(count as u64, noun);
         write!(
             f,
             "{}, {}, {}",

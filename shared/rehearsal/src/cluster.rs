@@ -86,7 +86,7 @@ pub async fn start(
     flags: &[(String, String)],
 ) -> Result<(), RehearsalError> {
     for (number, port) in (1..).zip(ports) {
-        let member = request::Member {
+        let member = request::MemberContainerSpec {
             id,
             number,
             count: ports.len(),
@@ -112,7 +112,7 @@ pub async fn wait_healthy(
 ) -> Result<(), RehearsalError> {
     let started = Instant::now();
     loop {
-        let cluster = Cluster::new(std::rc::Rc::new(engine::Network), settings.clone());
+        let cluster = Cluster::new(std::rc::Rc::new(engine::NetworkBackend), settings.clone());
         let healthy = match cluster.observe_fully().await {
             Ok(observation) => observation
                 .members

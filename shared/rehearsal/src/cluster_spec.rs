@@ -13,9 +13,9 @@ const DEFAULT_MEMBERS: usize = 3;
 pub struct ClusterSpec {
     pub members: usize,
     /// The zero-based index of the member to replace.
-    pub target: usize,
+    pub target_index: usize,
     /// The name of the real member that the target represents.
-    pub stands_for: Option<String>,
+    pub real_member_name: Option<String>,
     /// The real cluster's etcd version.
     pub version: Option<Version>,
     /// The image that the real member runs.
@@ -28,8 +28,8 @@ impl Default for ClusterSpec {
     fn default() -> Self {
         Self {
             members: DEFAULT_MEMBERS,
-            target: 1,
-            stands_for: None,
+            target_index: 1,
+            real_member_name: None,
             version: None,
             image: None,
             flags: Vec::new(),
@@ -80,7 +80,10 @@ const COPIED_FLAGS: &[&str] = &[
 
 impl ClusterSpec {
     /// Models the cluster on an observed one. Fails if `name`, the member to replace, is unknown.
-    pub fn of(observation: &Observation, name: Option<&str>) -> Result<Self, ShownError> {
+    pub fn from_observation(
+        observation: &Observation,
+        name: Option<&str>,
+    ) -> Result<Self, ShownError> {
         let voters: Vec<_> = observation
             .members
             .iter()
@@ -120,8 +123,8 @@ impl ClusterSpec {
             });
         Ok(Self {
             members,
-            target: target_index.unwrap_or(defaults.target.min(members - 1)),
-            stands_for: selected
+            target_index: target_index.unwrap_or(defaults.target_index.min(members - 1)),
+            real_member_name: selected
                 .as_ref()
                 .map(|selected| selected.target.name.clone()),
             version: voters

@@ -25,7 +25,7 @@ pub fn rehearsals_directory() -> Result<PathBuf, JournalError> {
 
 /// A rehearsal's locked directory, which holds the operation's journal and snapshot.
 #[derive(Debug)]
-pub struct Directory {
+pub struct RehearsalDirectory {
     path: PathBuf,
     /// The lock is held while this file is open.
     _lock: File,
@@ -43,18 +43,18 @@ pub enum Status {
     Unknown,
 }
 
-impl Directory {
+impl RehearsalDirectory {
     /// Creates the directory with mode 0700, and locks it.
-    pub fn make(root: &Path, id: &str, engine: &str) -> Result<Self, RehearsalError> {
+    pub fn create(root: &Path, id: &str, engine: &str) -> Result<Self, RehearsalError> {
         let path = root.join(id);
         create_private_dir(&path).map_err(file_error(&path))?;
-        let directory = Self::take(root, id)?;
+        let directory = Self::lock_existing(root, id)?;
         fs::write(path.join(ENGINE_FILE), engine).map_err(file_error(&path))?;
         Ok(directory)
     }
 
     /// Locks an existing directory. Fails if its rehearsal is still running.
-    pub fn take(root: &Path, id: &str) -> Result<Self, RehearsalError> {
+    pub fn lock_existing(root: &Path, id: &str) -> Result<Self, RehearsalError> {
         let path = root.join(id);
         let file = private_file()
             .write(true)
@@ -73,7 +73,7 @@ impl Directory {
     }
 
     /// Records that the user chose to keep the cluster.
-    pub fn keep(&self) -> Result<(), RehearsalError> {
+    pub fn mark_kept(&self) -> Result<(), RehearsalError> {
         fs::write(self.path.join(KEPT_FILE), "").map_err(file_error(&self.path))
     }
 
@@ -145,20 +145,20 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
         assert_eq!(status(root, "a"), Status::Unknown);
-        let directory = Directory::make(root, "a", "unix:///x").unwrap();
+        let directory = RehearsalDirectory::create(root, "a", "unix:///x").unwrap();
         assert_eq!(status(root, "a"), Status::Running);
         assert!(matches!(
-            Directory::take(root, "a"),
+            RehearsalDirectory::lock_existing(root, "a"),
             Err(RehearsalError::Running { .. })
         ));
         drop(directory);
         let ended = || Some(status(root, "a")).filter(|status| *status != Status::Running);
-        let take = || Directory::take(root, "a").ok();
+        let take = || RehearsalDirectory::lock_existing(root, "a").ok();
         assert_eq!(eventually(ended), Status::LeftOver);
         assert_eq!(ids_on_engine(root, "unix:///x"), ["a"]);
         assert!(ids_on_engine(root, "unix:///y").is_empty());
         let directory = eventually(take);
-        directory.keep().unwrap();
+        directory.mark_kept().unwrap();
         drop(directory);
         assert_eq!(eventually(ended), Status::Kept);
         eventually(take).remove().unwrap();

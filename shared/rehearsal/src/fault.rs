@@ -36,9 +36,14 @@ pub(crate) async fn break_member(
     let (offset, database_bytes) = tar_file::locate_file(&tar).map_err(break_error)?;
     damage::duplicate_page_reference(&tar, offset).map_err(break_error)?;
     // Upload the same tar file, to preserve the owner, mode and times.
-    let tar_stream = tar_file::parts(File::open(&tar).map_err(break_error)?);
+    let tar_stream = tar_file::stream_chunks(File::open(&tar).map_err(break_error)?);
     engine
-        .put_archive_stream(container, &snap_dir, tar_stream, tar_file::DEADLINE)
+        .put_archive_stream(
+            container,
+            &snap_dir,
+            tar_stream,
+            tar_file::TAR_TRANSFER_TIMEOUT,
+        )
         .await?;
     fs::remove_file(&tar).map_err(break_error)?;
     engine.start_container(container).await?;

@@ -24,7 +24,7 @@ mod timings;
 
 pub use cleanup::{Removed, disable_restarts, removal_commands, remove};
 pub use cluster_spec::ClusterSpec;
-pub use directory::{Directory, rehearsals_directory};
+pub use directory::{RehearsalDirectory, rehearsals_directory};
 pub use docker::local_engine;
 pub use error::RehearsalError;
 pub use image::{DEFAULT_IMAGE, ImageChoice, choose_image};

@@ -12,7 +12,7 @@ use diagnosis::model::Version;
 use docker_client::Engine;
 
 use super::cluster_spec::ClusterSpec;
-use super::directory::Directory;
+use super::directory::RehearsalDirectory;
 use super::error::RehearsalError;
 use super::image::{ImageChoice, choose_image};
 use super::report::{REPORT_SCHEMA, Report};
@@ -59,7 +59,7 @@ impl Rehearsal {
     /// Creates the cluster, writes test keys and breaks it. After a failure, the caller must
     /// [remove](super::remove) what was created.
     pub async fn prepare(
-        directory: &Directory,
+        directory: &RehearsalDirectory,
         id: &str,
         docker: (&Engine, DockerHostArg),
         mut spec: ClusterSpec,
@@ -106,7 +106,7 @@ impl Rehearsal {
         let break_members = async {
             let mut database_bytes = 0;
             for offset in 0..broken_count {
-                let target = names::member(id, (spec.target + offset) % members + 1);
+                let target = names::member(id, (spec.target_index + offset) % members + 1);
                 printer.note(&format!("breaking \"{target}\": {}", fault::DESCRIPTION));
                 database_bytes = fault::break_member(engine, &target, directory.path()).await?;
             }
@@ -133,8 +133,8 @@ impl Rehearsal {
     }
 
     /// The member that is to be replaced.
-    pub fn member(&self) -> String {
-        names::member(&self.id, self.spec.target + 1)
+    pub fn target_member(&self) -> String {
+        names::member(&self.id, self.spec.target_index + 1)
     }
 
     /// Returns the access settings and directories with which an operation runs on this cluster.
@@ -146,7 +146,7 @@ impl Rehearsal {
                 wait: Some(self.options.wait),
                 ..Choices::default()
             },
-            runs: self.directory.join("runs"),
+            runs_dir: self.directory.join("runs"),
             aside_dir: None,
             access_flags: self.settings.flags.clone(),
         };
@@ -154,7 +154,7 @@ impl Rehearsal {
             options,
             settings: self.settings.clone(),
             printer,
-            backend: std::rc::Rc::new(engine::Network),
+            backend: std::rc::Rc::new(engine::NetworkBackend),
         }
     }
 
@@ -165,7 +165,7 @@ impl Rehearsal {
 
     /// Builds the report from the replacement's journal. `elapsed` is its total duration.
     pub fn report(&self, run: &Run, elapsed: Duration) -> Result<Report, ShownError> {
-        let journal = run.folder.join(engine::journal::JOURNAL);
+        let journal = run.folder.join(engine::journal::JOURNAL_FILE);
         let text = std::fs::read_to_string(&journal).map_err(|error| RehearsalError::File {
             path: journal.display().to_string(),
             why: error.to_string(),
@@ -177,8 +177,8 @@ impl Rehearsal {
             image: self.image.clone(),
             etcd_version: self.version,
             members: self.spec.members,
-            member: self.member(),
-            stands_for: self.spec.stands_for.clone(),
+            member: self.target_member(),
+            stands_for: self.spec.real_member_name.clone(),
             snapshot: self
                 .options
                 .snapshot
@@ -198,7 +198,7 @@ impl Rehearsal {
 
 /// Returns a client for the first member that has an endpoint.
 async fn client(settings: &Settings) -> Result<etcd_api::EtcdClient, ShownError> {
-    let cluster = Cluster::new(std::rc::Rc::new(engine::Network), settings.clone());
+    let cluster = Cluster::new(std::rc::Rc::new(engine::NetworkBackend), settings.clone());
     let members = cluster.observe_fully().await?.members;
     let endpoint = members.into_iter().find_map(|member| member.endpoint);
     let endpoint =

@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 use super::names;
 
 /// The mount point of a member's volume.
-pub const VOLUME: &str = "/var/lib/kubectl-etcd-rehearsal";
+pub const DATA_MOUNT_POINT: &str = "/var/lib/kubectl-etcd-rehearsal";
 /// The data directory is below the mount point, so that a restore can create it.
 pub const DATA_DIR: &str = "/var/lib/kubectl-etcd-rehearsal/etcd";
 /// The mount point of the snapshot's volume.
-pub(crate) const SNAPSHOT_VOLUME: &str = "/kubectl-etcd-snapshot";
+pub(crate) const SNAPSHOT_MOUNT_POINT: &str = "/kubectl-etcd-snapshot";
 /// etcd's default ports, used within the Docker network.
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
 /// The settings of one member's container.
-pub struct Member<'a> {
+pub struct MemberContainerSpec<'a> {
     /// The rehearsal's id.
     pub id: &'a str,
     /// The member's number, starting at 1.
@@ -46,7 +46,7 @@ pub fn initial_cluster(id: &str, count: usize) -> String {
         .join(",")
 }
 
-pub fn token(id: &str) -> String {
+pub fn initial_cluster_token(id: &str) -> String {
     format!("rehearsal-{id}")
 }
 
@@ -55,7 +55,7 @@ pub fn mount(volume: &str, target: &str) -> Value {
             "VolumeOptions": { "NoCopy": true } })
 }
 
-impl Member<'_> {
+impl MemberContainerSpec<'_> {
     /// Returns the container's create request.
     ///
     /// Members use plain HTTP on a private network. TLS would not change the replacement, and would
@@ -78,7 +78,7 @@ impl Member<'_> {
                 peer_url(self.id, self.number)
             ),
             format!("--initial-cluster={}", initial_cluster(self.id, self.count)),
-            format!("--initial-cluster-token={}", token(self.id)),
+            format!("--initial-cluster-token={}", initial_cluster_token(self.id)),
             "--initial-cluster-state=new".to_owned(),
         ];
         words.extend(
@@ -100,7 +100,7 @@ impl Member<'_> {
                 "PortBindings": {
                     client.as_str(): [{ "HostIp": "127.0.0.1", "HostPort": self.port.to_string() }]
                 },
-                "Mounts": [mount(&name, VOLUME)],
+                "Mounts": [mount(&name, DATA_MOUNT_POINT)],
                 "RestartPolicy": { "Name": "always", "MaximumRetryCount": 0 },
                 "SecurityOpt": ["label=disable"],
                 "LogConfig": { "Type": "json-file", "Config": {} },

@@ -23,17 +23,17 @@ pub async fn restore(
         path: snapshot.display().to_string(),
         why,
     };
-    let unpacked = archive::Temporary::unpack(snapshot)
+    let unpacked = archive::TemporarySnapshot::unpack(snapshot)
         .map_err(|error| snapshot_error(error.causes().join(": ")))?;
     let snapshot = unpacked.as_ref().map_or(snapshot, |file| file.path());
     let volume = names::snapshot_volume(id);
     engine.create_volume(&volume, (names::LABEL, id)).await?;
-    let snapshot_mount = request::mount(&volume, request::SNAPSHOT_VOLUME);
+    let snapshot_mount = request::mount(&volume, request::SNAPSHOT_MOUNT_POINT);
     for number in 1..=members {
         let name = names::member(id, number);
         let mounts = [
             snapshot_mount.clone(),
-            request::mount(&name, request::VOLUME),
+            request::mount(&name, request::DATA_MOUNT_POINT),
         ];
         let mut output = ContainerOutput {
             code: -1,
@@ -45,14 +45,17 @@ pub async fn restore(
                 program.to_owned(),
                 "snapshot".to_owned(),
                 "restore".to_owned(),
-                format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_VOLUME),
+                format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_MOUNT_POINT),
                 format!("--name={name}"),
                 format!("--data-dir={}", request::DATA_DIR),
                 format!(
                     "--initial-cluster={}",
                     request::initial_cluster(id, members)
                 ),
-                format!("--initial-cluster-token={}", request::token(id)),
+                format!(
+                    "--initial-cluster-token={}",
+                    request::initial_cluster_token(id)
+                ),
                 format!(
                     "--initial-advertise-peer-urls={}",
                     request::peer_url(id, number)
@@ -62,17 +65,26 @@ pub async fn restore(
             let body = request::one_shot(id, image, &command, &mounts);
             // All containers share the snapshot's volume, so only the first one uploads it.
             let needs_upload = number == 1 && program == "etcdutl";
-            let result = run_once(engine, &body, tar_file::DEADLINE, async |container| {
-                if !needs_upload {
-                    return Ok(());
-                }
-                let tar = tar_file::stream_file(snapshot, SNAPSHOT_FILE)
-                    .map_err(|e| snapshot_error(e.to_string()))?;
-                let directory = request::SNAPSHOT_VOLUME;
-                let upload =
-                    engine.put_archive_stream(container, directory, tar, tar_file::DEADLINE);
-                Ok(upload.await?)
-            })
+            let result = run_once(
+                engine,
+                &body,
+                tar_file::TAR_TRANSFER_TIMEOUT,
+                async |container| {
+                    if !needs_upload {
+                        return Ok(());
+                    }
+                    let tar = tar_file::stream_file(snapshot, SNAPSHOT_FILE)
+                        .map_err(|e| snapshot_error(e.to_string()))?;
+                    let directory = request::SNAPSHOT_MOUNT_POINT;
+                    let upload = engine.put_archive_stream(
+                        container,
+                        directory,
+                        tar,
+                        tar_file::TAR_TRANSFER_TIMEOUT,
+                    );
+                    Ok(upload.await?)
+                },
+            )
             .await;
             match result {
                 Ok(new_output) => output = new_output,

@@ -15,7 +15,7 @@ use super::error::RehearsalError;
 /// The amount of data that is held in memory at once.
 const CHUNK_BYTES: usize = 1 << 20;
 /// Enough to transfer a database of several gigabytes.
-pub const DEADLINE: Duration = Duration::from_secs(1800);
+pub const TAR_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1800);
 const BLOCK_BYTES: u64 = 512;
 
 /// Streams a tar archive that contains one file.
@@ -35,11 +35,13 @@ pub(crate) fn stream_file(
     let end = vec![0; usize::try_from(padding + 2 * BLOCK_BYTES).unwrap_or_default()];
     let head = Cursor::new(header.as_bytes().to_vec());
     // Limit the content to the size in the header, in case the file grows.
-    Ok(parts(head.chain(file.take(size)).chain(Cursor::new(end))))
+    Ok(stream_chunks(
+        head.chain(file.take(size)).chain(Cursor::new(end)),
+    ))
 }
 
 /// Streams a reader in chunks.
-pub fn parts(
+pub fn stream_chunks(
     mut reader: impl Read + Send + 'static,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send {
     stream::poll_fn(move |_| {
@@ -66,7 +68,7 @@ pub async fn fetch(
         path: destination.display().to_string(),
         why: error.to_string(),
     };
-    let engine = engine.clone().with_deadline(DEADLINE);
+    let engine = engine.clone().with_call_timeout(TAR_TRANSFER_TIMEOUT);
     let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
     let mut file = File::create(destination).map_err(failed)?;
     while let Some(chunk) = stream.next().await {

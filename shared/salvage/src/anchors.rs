@@ -8,7 +8,7 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use crate::keys::{Content, KeyId, Keys, LeaseId};
+use crate::keys::{ContentDigest, KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
 use crate::pages::Record;
 use crate::request::{Action, Request};
@@ -24,7 +24,7 @@ pub(crate) struct Anchor {
 /// What an entry can do to a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
-    Put(KeyId, Content),
+    Put(KeyId, ContentDigest),
     /// A put that keeps the value or the lease, and so does not state what it stores.
     PutUnknownContent(KeyId),
     Delete(KeyId),
@@ -38,14 +38,14 @@ pub(crate) struct Timeline<'a> {
     pub anchors: Vec<Anchor>,
     /// Sorted, each with the position of its entry.
     effects: Vec<(Effect, usize)>,
-    keys: &'a Keys,
+    keys: &'a KeyInterner,
 }
 
 impl<'a> Timeline<'a> {
     /// Anchors the entries to the `linked` records, and to the `unlinked` ones that fit those.
     pub fn new<'r>(
         entries: &'a [Entry],
-        keys: &'a Keys,
+        keys: &'a KeyInterner,
         linked: impl Iterator<Item = &'r Record>,
         unlinked: impl Iterator<Item = &'r Record>,
     ) -> Self {
@@ -208,7 +208,7 @@ fn precedes(a: Anchor, b: Anchor) -> bool {
 
 /// Returns the revisions between which the entry at `position` took effect, if it did. Both are
 /// exclusive. `end` stands for the entry after the last one of interest.
-pub(crate) fn bounds(anchors: &[Anchor], end: Anchor, position: usize) -> (i64, i64) {
+pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) -> (i64, i64) {
     let index = anchors.partition_point(|anchor| anchor.entry < position);
     let next = anchors.get(index).filter(|next| next.entry < end.entry);
     let next = next.copied().unwrap_or(end);
@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn an_entry_lies_between_its_neighbors() {
         let known = anchors(&[(500, 4), (502, 8), (504, 10)]);
-        let bounds = |position| bounds(&known[..2], known[2], position);
+        let bounds = |position| revision_bounds(&known[..2], known[2], position);
         assert_eq!(bounds(2), (497, 500));
         assert_eq!(bounds(4), (499, 501));
         assert_eq!(bounds(5), (500, 502));

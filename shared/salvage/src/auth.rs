@@ -24,7 +24,7 @@ const REVISION_WITHOUT_USERS: u64 = 1;
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum AuthState {
     /// The data is the cluster's as of this raft index.
-    At(u64),
+    AtIndex(u64),
     /// The data was the cluster's at an unknown time.
     Outdated,
     #[default]
@@ -53,7 +53,7 @@ impl AuthCopy<'_> {
 }
 
 fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
-    let all = database.lists.iter().map(|list| AuthCopy {
+    let all = database.bucket_lists.iter().map(|list| AuthCopy {
         list,
         database,
         buckets: list.small_buckets(&database.bolt),
@@ -65,7 +65,7 @@ fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
 /// imitate any number of lists, so a majority decides only between those that a meta page names.
 fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
-    let trust = first.list.trust.min(Trust::Previous);
+    let trust = first.list.trust.min(Trust::PreviousMeta);
     let trusted = copies.iter().filter(|copy| copy.list.trust >= trust);
     // Copies of one version differ only by damage, which can also hit the most trusted one.
     let mut rivals = copies
@@ -84,12 +84,12 @@ fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     };
     let winner = trusted.rev().max_by_key(count_agreeing);
     let winner = winner
-        .filter(|winner| trust == Trust::Previous && 2 * count_agreeing(winner) > copies.len());
+        .filter(|winner| trust == Trust::PreviousMeta && 2 * count_agreeing(winner) > copies.len());
     winner.map(|winner| winner.buckets.clone())
 }
 
 /// The positions around `applied` between which the log does not change the authentication data.
-pub(crate) fn unchanged_around(entries: &[Entry], applied: usize) -> Range<usize> {
+pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<usize> {
     let keeps_auth = |entry: &&Entry| !entry.request.changes_auth();
     let (before, after) = entries.split_at(applied);
     applied - before.iter().rev().take_while(keeps_auth).count()
@@ -107,25 +107,25 @@ pub(crate) fn buckets_at(
     let all = inputs
         .databases
         .iter()
-        .filter(|db| db.shares_indexes)
+        .filter(|db| db.has_comparable_indexes)
         .flat_map(auth_copies);
     let (earlier, all): (Vec<_>, Vec<_>) =
-        all.partition(|candidate| candidate.list.consistent_index < log.offset);
+        all.partition(|candidate| candidate.list.consistent_index < log.index_before_first);
     let ranked = all.into_iter().filter_map(|candidate| {
         let BucketList {
             consistent_index,
             trust,
             ..
         } = *candidate.list;
-        let stored_count = log.count_until(consistent_index.min(log.end()))?;
-        let unchanged = unchanged_around(&log.entries, stored_count);
+        let stored_count = log.count_until(consistent_index.min(log.last_index()))?;
+        let unchanged = unchanged_auth_range(&log.entries, stored_count);
         let applied = stored_count.clamp(*applied.start(), *applied.end());
         // An anchor is a write that took effect, so its header shows what etcd required then.
         let write = anchors
             .iter()
             .rfind(|anchor| unchanged.contains(&anchor.entry));
         // etcd 3.4 can commit a change of this data without its index.
-        let is_exact = consistent_index <= log.end()
+        let is_exact = consistent_index <= log.last_index()
             && (unchanged.end == log.entries.len()
                 || write.is_some_and(|write| write.entry >= stored_count));
         let (is_enabled, revision) = (
@@ -138,11 +138,11 @@ pub(crate) fn buckets_at(
         });
         let is_credible = match trust {
             Trust::Unlinked => is_confirmed == Some(true),
-            Trust::NamesTree => is_confirmed != Some(false) || !is_exact,
-            Trust::Previous | Trust::Current => true,
+            Trust::HasVerifiedTree => is_confirmed != Some(false) || !is_exact,
+            Trust::PreviousMeta | Trust::CurrentMeta => true,
         };
         let rank = (
-            consistent_index <= log.end(),
+            consistent_index <= log.last_index(),
             trust,
             consistent_index,
             revision,
@@ -201,19 +201,19 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
     });
     let best = own_copies.first()?;
     let others = inputs
-        .deciding_databases()
+        .authoritative_databases()
         .filter(|db| !std::ptr::eq(*db, database));
     let others: Vec<_> = others
         .flat_map(auth_copies)
         .filter(|other| is_same_version(best, other))
         .collect();
     let mut all_copies = inputs.databases.iter().flat_map(auth_copies);
-    let is_confirmed = best.list.trust >= Trust::Previous
+    let is_confirmed = best.list.trust >= Trust::PreviousMeta
         || (own_copies
             .iter()
             .all(|other| auth_version(&other.buckets) <= auth_version(&best.buckets))
             && all_copies
-                .any(|other| other.list.trust == Trust::Current && other.agrees_with(best)));
+                .any(|other| other.list.trust == Trust::CurrentMeta && other.agrees_with(best)));
     // Without a meta page, nothing shows which of two versions is real.
     let must_agree = own_copies
         .iter()
@@ -228,7 +228,7 @@ pub(crate) fn newest_buckets(inputs: &Inputs, database: &Database) -> Option<(u6
 #[derive(Default)]
 pub(crate) struct AuthRequirements {
     /// The data of a database that is ahead of the result, which replaces that of the result.
-    pub later: Option<SmallBuckets>,
+    pub newer_buckets: Option<SmallBuckets>,
     /// Whether the data is lost, or a log shows a change that the result lacks.
     is_lost: bool,
     /// Whether the data may have changed in entries that no file holds.
@@ -247,32 +247,31 @@ pub(crate) struct AuthRequirements {
 impl AuthRequirements {
     /// Derives the requirements. `off_at` is an index at which authentication is known to have been
     /// off, and `was_off` is `--auth-was-off`.
-    pub fn of(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
+    pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
         let index = |state| {
-            if let AuthState::At(index) = state {
+            if let AuthState::AtIndex(index) = state {
                 index
             } else {
                 0
             }
         };
-        let stored = inputs
-            .databases
-            .iter()
-            .filter(|db| db.shares_indexes && db.bolt.meta.is_some() && !inputs.logs.is_empty());
+        let stored = inputs.databases.iter().filter(|db| {
+            db.has_comparable_indexes && db.bolt.meta.is_some() && !inputs.logs.is_empty()
+        });
         let stored = stored.filter_map(|db| {
-            newest_buckets(inputs, db).filter(|_| db.lists[0].trust >= Trust::Previous)
+            newest_buckets(inputs, db).filter(|_| db.bucket_lists[0].trust >= Trust::PreviousMeta)
         });
         let later = stored
             .max_by_key(|(index, _)| *index)
-            .filter(|later| matches!(state, AuthState::At(own_index) if later.0 > own_index));
+            .filter(|later| matches!(state, AuthState::AtIndex(own_index) if later.0 > own_index));
         if let Some((index, _)) = later {
-            state = AuthState::At(index);
+            state = AuthState::AtIndex(index);
         }
         let known_index = index(state);
         let mut log_ranges: Vec<_> = inputs
             .logs
             .iter()
-            .map(|log| (log.offset, log.end()))
+            .map(|log| (log.index_before_first, log.last_index()))
             .collect();
         log_ranges.sort_unstable();
         let readable_until = log_ranges
@@ -285,12 +284,12 @@ impl AuthRequirements {
                 }
             });
         // A later leader has discarded the entries of an earlier term that its own log lacks.
-        let end = inputs.logs.first().map_or(0, Log::end);
+        let end = inputs.logs.first().map_or(0, Log::last_index);
         let mut unapplied = inputs
             .logs
             .iter()
             .filter(|_| known_index < end)
-            .flat_map(|log| log.after(known_index));
+            .flat_map(|log| log.entries_after(known_index));
         let is_lost =
             state == AuthState::Lost || unapplied.any(|entry| entry.request.changes_auth());
         let is_uncertain = state == AuthState::Outdated || readable_until < highest_index(inputs);
@@ -298,7 +297,7 @@ impl AuthRequirements {
             .logs
             .iter()
             .take(1)
-            .flat_map(|log| log.after(off_at).iter().rev());
+            .flat_map(|log| log.entries_after(off_at).iter().rev());
         let mut sent = entries.clone().map(|entry| entry.auth_revision);
         let logged_setting = entries.find_map(|entry| match entry.request {
             Request::Login if known_index <= end => Some(true),
@@ -307,8 +306,8 @@ impl AuthRequirements {
             _ => None,
         });
         let lists = inputs
-            .deciding_databases()
-            .flat_map(|db| db.lists.iter().map(move |list| (db, list)));
+            .authoritative_databases()
+            .flat_map(|db| db.bucket_lists.iter().map(move |list| (db, list)));
         let lists = lists
             .filter(|(_, list)| list.trust > Trust::Unlinked && list.consistent_index >= off_at);
         let enabled = lists
@@ -316,10 +315,10 @@ impl AuthRequirements {
             .filter(SmallBuckets::is_auth_enabled);
         // A backup with older keys can be from before a restore, which also took back these changes.
         let recent = inputs.databases.iter().filter(|db| {
-            db.shares_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
+            db.has_comparable_indexes || db.verified.highest_revision >= inputs.confirmed_revision()
         });
         let versions = recent.filter_map(|db| {
-            let trust = db.lists.first()?.trust.max(Trust::NamesTree);
+            let trust = db.bucket_lists.first()?.trust.max(Trust::HasVerifiedTree);
             let last = auth_copies(db).filter(|candidate| candidate.list.trust == trust);
             Some((
                 last.map(|candidate| auth_version(&candidate.buckets))
@@ -329,7 +328,7 @@ impl AuthRequirements {
         });
         Self {
             newest: versions.max(),
-            later: later.map(|(_, buckets)| buckets),
+            newer_buckets: later.map(|(_, buckets)| buckets),
             is_lost,
             is_uncertain,
             is_enabled_in_log: logged_setting == Some(true),
@@ -341,7 +340,7 @@ impl AuthRequirements {
 
     /// Checks the data with which the result ends. `None` stands for data that the replay will change.
     pub fn check(&self, result: Option<&SmallBuckets>) -> Result<(), SalvageError> {
-        let result = self.later.as_ref().or(result);
+        let result = self.newer_buckets.as_ref().or(result);
         let (is_enabled, revision) =
             result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
         if let Some((version, path)) = &self.newest
@@ -375,5 +374,5 @@ pub(crate) fn last_anonymous_write(log: &Log, anchors: &[Anchor]) -> u64 {
     let last = anchors
         .iter()
         .rfind(|a| log.entries[a.entry].auth_revision <= REVISION_WITHOUT_USERS);
-    last.map_or(0, |anchor| log.offset + anchor.entry as u64 + 1)
+    last.map_or(0, |anchor| log.index_before_first + anchor.entry as u64 + 1)
 }

@@ -9,7 +9,7 @@ use etcd_files::format::{BucketHeader, KeyValue, Revision};
 use etcd_files::{Alarm, AlarmKind};
 use prost::Message;
 
-use crate::bolt::{Bolt, Pairs};
+use crate::bolt::{BoltFile, BucketRecords};
 use crate::keys::LeaseId;
 use crate::pages::MAX_REVISION;
 use crate::version::MinorVersion;
@@ -36,12 +36,12 @@ pub(crate) enum Trust {
     /// only where the log confirms its content.
     Unlinked,
     /// The list points to the root of a verified tree of the bucket `key`.
-    NamesTree,
+    HasVerifiedTree,
     /// The older meta page points to the list. No value can imitate a meta page, because their
     /// offsets are fixed.
-    Previous,
+    PreviousMeta,
     /// The newer meta page points to the list.
-    Current,
+    CurrentMeta,
 }
 
 /// One version of bbolt's root bucket, which lists the top-level buckets.
@@ -50,19 +50,19 @@ pub(crate) struct BucketList {
     pub trust: Trust,
     /// The root page of the bucket `key`.
     pub key_root: Option<u64>,
-    buckets: Pairs,
+    buckets: BucketRecords,
     pub consistent_index: u64,
     pub compact_revision: i64,
 }
 
 /// The readable buckets of a [`BucketList`], by name.
 #[derive(Clone, Default)]
-pub(crate) struct SmallBuckets(BTreeMap<&'static str, Pairs>);
+pub(crate) struct SmallBuckets(BTreeMap<&'static str, BucketRecords>);
 
 impl BucketList {
-    pub fn read(bolt: &Bolt, page: u64, trust: Trust) -> Option<Self> {
+    pub fn read(bolt: &BoltFile, page: u64, trust: Trust) -> Option<Self> {
         let buckets = bolt.buckets_at(page).ok()?;
-        let meta = bolt.pairs(buckets.get(&b"meta"[..])?).ok()?;
+        let meta = bolt.read_bucket(buckets.get(&b"meta"[..])?).ok()?;
         let revision = |name| meta.get(name).and_then(|value| Revision::parse_main(value));
         let compaction = revision(SCHEDULED_COMPACTION).max(revision(FINISHED_COMPACTION));
         let index = meta.get(CONSISTENT_INDEX);
@@ -82,9 +82,9 @@ impl BucketList {
 
     /// Reads the buckets other than `key`. Omits one that holds records of another kind, because its
     /// pages may have been reused.
-    pub fn small_buckets(&self, bolt: &Bolt) -> SmallBuckets {
+    pub fn small_buckets(&self, bolt: &BoltFile) -> SmallBuckets {
         let read = |name: &'static str| {
-            let pairs = bolt.pairs(self.buckets.get(name.as_bytes())?).ok()?;
+            let pairs = bolt.read_bucket(self.buckets.get(name.as_bytes())?).ok()?;
             let is_valid = pairs
                 .iter()
                 .all(|(key, value)| is_valid_record(name, key, value));
@@ -129,7 +129,7 @@ fn first_field(message: &[u8]) -> Option<&[u8]> {
 
 impl SmallBuckets {
     /// Returns a bucket's records, or none if it could not be read.
-    pub fn get(&self, name: &str) -> Pairs {
+    pub fn get(&self, name: &str) -> BucketRecords {
         self.0.get(name).cloned().unwrap_or_default()
     }
 
@@ -183,6 +183,9 @@ impl SmallBuckets {
     /// The ids of the current and the removed members, in hex.
     pub fn member_ids(&self) -> Vec<Vec<u8>> {
         let buckets = ["members", "members_removed"].map(|name| self.get(name));
-        buckets.into_iter().flat_map(Pairs::into_keys).collect()
+        buckets
+            .into_iter()
+            .flat_map(BucketRecords::into_keys)
+            .collect()
     }
 }

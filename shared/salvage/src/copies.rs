@@ -22,7 +22,7 @@ const TOLERATED_CONFLICTS: usize = 8;
 
 /// The evidence for a record, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Source {
+pub(crate) enum RecordEvidence {
     /// No leaf leads to the record, so only its own bytes identify it.
     Fragment,
     /// A leaf holds the record, but no verified tree links that leaf.
@@ -59,7 +59,7 @@ pub(crate) enum Dispute {
 #[derive(Clone, Copy)]
 pub(crate) struct FoundRecord<'a> {
     pub record: &'a Record,
-    pub source: Source,
+    pub evidence: RecordEvidence,
     /// Whether the record's content is taken to be wrong.
     pub is_torn: bool,
     /// Whether a verified tree links a damaged copy, and only an unconfirmed copy has this value.
@@ -67,23 +67,24 @@ pub(crate) struct FoundRecord<'a> {
     pub dispute: Dispute,
     /// The best intact copy with another value, if this one is torn or disputed.
     pub alternative: Option<&'a Record>,
-    pub skipped: SkipEvidence,
+    pub skip_evidence: SkipEvidence,
     /// Whether this is known to be the last record of its transaction.
     pub ends_revision: bool,
 }
 
 impl FoundRecord<'_> {
     pub fn is_confirmed(&self) -> bool {
-        self.source >= Source::Logged
+        self.evidence >= RecordEvidence::Logged
     }
 
     pub fn is_compacted(&self) -> bool {
-        self.skipped == SkipEvidence::ByTree
-            || (self.skipped == SkipEvidence::ByUnlinkedLeaf && self.source < Source::Linked)
+        self.skip_evidence == SkipEvidence::ByTree
+            || (self.skip_evidence == SkipEvidence::ByUnlinkedLeaf
+                && self.evidence < RecordEvidence::Linked)
     }
 
     /// The record that must follow this one if nothing is lost.
-    pub fn next(&self) -> Revision {
+    pub fn next_revision(&self) -> Revision {
         match self.ends_revision {
             true => Revision::first_of(self.record.revision.main + 1),
             false => next_sub_revision(self.record.revision),
@@ -91,12 +92,12 @@ impl FoundRecord<'_> {
     }
 }
 
-pub(crate) type SourcedRecord<'a> = (&'a Record, Source);
+pub(crate) type SourcedRecord<'a> = (&'a Record, RecordEvidence);
 
 /// The equal copies of one revision.
 struct Version<'a> {
     record: &'a Record,
-    source: Source,
+    source: RecordEvidence,
     is_logged: bool,
     is_intact: bool,
     /// The number of members whose verified trees link this version.
@@ -114,7 +115,7 @@ impl<'a> Version<'a> {
         let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
         let linking = copies
             .iter()
-            .filter(|copy| copy.1 >= Source::Backup)
+            .filter(|copy| copy.1 >= RecordEvidence::Backup)
             .map(database);
         let voters = linking
             .clone()
@@ -124,13 +125,13 @@ impl<'a> Version<'a> {
             |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
         let is_repeated = copies.iter().any(|copy| copy.0.offset != record.offset);
         let shows_no_loss =
-            |db: &Database| db.verified.tree.is_whole() && db.last_lists().next().is_some();
+            |db: &Database| db.verified.tree.is_whole() && db.last_commit_lists().next().is_some();
         Self {
             record,
             source: copies
                 .iter()
                 .map(|copy| copy.1)
-                .fold(Source::Fragment, Source::max),
+                .fold(RecordEvidence::Fragment, RecordEvidence::max),
             is_logged: is_logged && record.flaw < Flaw::Certain,
             is_intact: match record.flaw {
                 Flaw::None => true,
@@ -145,7 +146,7 @@ impl<'a> Version<'a> {
     }
 
     fn is_linked(&self) -> bool {
-        self.source >= Source::Backup
+        self.source >= RecordEvidence::Backup
     }
 
     fn revision_and_key(&self) -> (Revision, KeyId) {
@@ -155,7 +156,7 @@ impl<'a> Version<'a> {
     /// Whether the two can be copies of one record. A changed byte alters the key or the value, but
     /// not both. All deletions have the same value, so their keys must have the same length.
     fn resembles(&self, other: &Self) -> bool {
-        let without_key = |r: &Record| (r.revision, r.content, r.counters, r.bytes);
+        let without_key = |r: &Record| (r.revision, r.content, r.counters_checksum, r.bytes);
         self.revision_and_key() == other.revision_and_key()
             || without_key(self.record) == without_key(other.record)
     }
@@ -173,7 +174,7 @@ pub(crate) fn best_copies<'a>(
             r.key,
             r.flaw == Flaw::Certain,
             r.content,
-            r.counters,
+            r.counters_checksum,
         )
     };
     let order = |r: &Record| (version(r), r.flaw, r.database, r.offset);
@@ -214,7 +215,7 @@ pub(crate) fn best_copies<'a>(
             if conflicts > TOLERATED_CONFLICTS {
                 let [first, second] =
                     [record, other.record].map(|r| &databases[usize::from(r.database)].path);
-                return Err(SalvageError::different(first, second));
+                return Err(SalvageError::different_clusters(first, second));
             }
         }
         match record.content.lease {
@@ -234,15 +235,16 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
         version.is_linked()
             || version.source == best_sourced.source
             || (version.is_logged
-                && (best_sourced.source < Source::Linked || version.resembles(best_sourced)))
-            || (version.source > Source::Fragment
+                && (best_sourced.source < RecordEvidence::Linked
+                    || version.resembles(best_sourced)))
+            || (version.source > RecordEvidence::Fragment
                 && version.revision_and_key() == best_sourced.revision_and_key())
     });
     let best = eligible.max_by_key(|v| {
         let evidence = (
             v.is_logged,
             v.is_intact,
-            v.source.min(Source::Linked),
+            v.source.min(RecordEvidence::Linked),
             Reverse(v.record.flaw),
             v.votes,
         );
@@ -294,16 +296,16 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
         alternatives.max_by_key(|v| (Reverse(v.record.flaw), v.is_repeated, v.source));
     Some(FoundRecord {
         record: best.record,
-        source: best_sourced.source.max(if best.is_logged {
-            Source::Logged
+        evidence: best_sourced.source.max(if best.is_logged {
+            RecordEvidence::Logged
         } else {
-            Source::Fragment
+            RecordEvidence::Fragment
         }),
         is_torn: !best.is_intact,
         is_substitute: best_sourced.is_linked() && !best.is_linked() && !best.is_logged,
         dispute,
         alternative: alternative.map(|version| version.record),
-        skipped: SkipEvidence::No,
+        skip_evidence: SkipEvidence::No,
         ends_revision: false,
     })
 }

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use etcd_files::format::read_metas;
 
-use crate::bolt::Bolt;
+use crate::bolt::BoltFile;
 use crate::buckets::{BucketList, Trust};
-use crate::keys::{Content, KeyId, Keys};
-use crate::lineage::shares_indexes;
+use crate::keys::{ContentDigest, KeyId, KeyInterner};
+use crate::lineage::has_comparable_indexes;
 use crate::log::Log;
 use crate::overflow::Flaw;
 use crate::pages::{Pages, Record};
@@ -38,15 +38,15 @@ pub(crate) struct Database {
     pub kind: DatabaseKind,
     /// Identifies the file's member. All files of one member share one vote.
     pub voter: u64,
-    pub bolt: Bolt,
+    pub bolt: BoltFile,
     pub pages: Pages,
     /// Whether the file passed the check of `kubectl etcd-health db`.
     pub is_sound: bool,
     /// The versions of the list of buckets: the most trusted first, and then the newest.
-    pub lists: Vec<BucketList>,
+    pub bucket_lists: Vec<BucketList>,
     pub verified: VerifiedTrees,
     /// Whether the file's raft indexes are those of the logs. A restore starts them again.
-    pub shares_indexes: bool,
+    pub has_comparable_indexes: bool,
 }
 
 /// What the logs contribute to the verification of a database.
@@ -55,14 +55,14 @@ pub(crate) struct LogEvidence<'a> {
     /// The members that wrote the logs.
     owners: &'a [u64],
     /// The index of the first entry with each put.
-    puts: HashMap<(KeyId, Content), u64>,
+    puts: HashMap<(KeyId, ContentDigest), u64>,
     compactions: Vec<i64>,
 }
 
 impl<'a> LogEvidence<'a> {
-    pub fn of(logs: &'a [Log], owners: &'a [u64]) -> Self {
+    pub fn new(logs: &'a [Log], owners: &'a [u64]) -> Self {
         let (mut puts, mut compactions) = (HashMap::new(), Vec::new());
-        for (index, entry) in logs.iter().flat_map(Log::indexed) {
+        for (index, entry) in logs.iter().flat_map(Log::indexed_entries) {
             for put in entry.request.puts() {
                 let first = puts.entry(put).or_insert(index);
                 *first = index.min(*first);
@@ -92,7 +92,7 @@ impl<'a> LogEvidence<'a> {
 impl Database {
     /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the
     /// logs.
-    pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &Keys) {
+    pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &KeyInterner) {
         let logged_at: Vec<_> = self
             .pages
             .records
@@ -107,39 +107,44 @@ impl Database {
         self.read_lists(evidence.owners);
         let roots = RootVerifier {
             pages: &self.pages,
-            lists: &self.lists,
-            logged_at: &logged_at,
+            lists: &self.bucket_lists,
+            put_indexes: &logged_at,
             compactions: &evidence.compactions,
             key_count: keys.count(),
             is_sound: self.is_sound,
             has_meta: self.bolt.meta.is_some(),
         };
         self.verified = roots.verify();
-        if self.last_lists().next().is_some() {
+        if self.last_commit_lists().next().is_some() {
             self.forget_pages(&self.pages_inside_values(self.verified.tree.records()));
         }
-        for list in &mut self.lists {
+        for list in &mut self.bucket_lists {
             if list
                 .key_root
                 .is_some_and(|root| self.verified.roots.contains(&root))
             {
-                list.trust = list.trust.max(Trust::NamesTree);
+                list.trust = list.trust.max(Trust::HasVerifiedTree);
             }
         }
-        self.lists.retain(|list| {
+        self.bucket_lists.retain(|list| {
             list.trust > Trust::Unlinked
                 || list_has_any_member(list, &self.bolt, evidence.owners) == Some(true)
         });
         // Free pages can hold lists from before a restore, whose indexes are higher.
-        let end = evidence.logs.iter().map(Log::end).max().unwrap_or(u64::MAX);
-        self.lists.sort_by_key(|list| {
+        let end = evidence
+            .logs
+            .iter()
+            .map(Log::last_index)
+            .max()
+            .unwrap_or(u64::MAX);
+        self.bucket_lists.sort_by_key(|list| {
             Reverse((
                 list.trust,
                 list.consistent_index <= end,
                 list.consistent_index,
             ))
         });
-        self.shares_indexes = shares_indexes(self, &logged_at, evidence.logs);
+        self.has_comparable_indexes = has_comparable_indexes(self, &logged_at, evidence.logs);
     }
 
     /// The pages that lie inside the values of these records, although they have a header.
@@ -155,14 +160,14 @@ impl Database {
     fn forget_pages(&mut self, pages: &BTreeSet<u64>) {
         self.pages.nodes.retain(|page, _| !pages.contains(page));
         self.pages.bucket_lists.retain(|page| !pages.contains(page));
-        self.lists.retain(|list| !pages.contains(&list.page));
+        self.bucket_lists.retain(|list| !pages.contains(&list.page));
     }
 
     fn read_lists(&mut self, owners: &[u64]) {
         let metas = read_metas(&self.bolt.source);
         let trust = |page: u64| match self.bolt.meta {
-            Some(meta) if meta.root.root == page => Trust::Current,
-            _ if metas.iter().flatten().any(|meta| meta.root.root == page) => Trust::Previous,
+            Some(meta) if meta.root.root == page => Trust::CurrentMeta,
+            _ if metas.iter().flatten().any(|meta| meta.root.root == page) => Trust::PreviousMeta,
             _ => Trust::Unlinked,
         };
         self.pages
@@ -170,35 +175,35 @@ impl Database {
             .sort_by_key(|page| Reverse(trust(*page)));
         let pages = self.pages.bucket_lists.iter();
         let lists = pages.filter_map(|page| BucketList::read(&self.bolt, *page, trust(*page)));
-        self.lists = lists.take(MAX_LISTS).collect();
+        self.bucket_lists = lists.take(MAX_LISTS).collect();
         // The log names its member, so a list without that member is older than it, or imitated.
-        if self.lists_any(owners) == Some(true) {
-            self.lists.retain(|list| {
+        if self.has_any_member(owners) == Some(true) {
+            self.bucket_lists.retain(|list| {
                 list_has_any_member(list, &self.bolt, owners)
                     .unwrap_or(list.trust > Trust::Unlinked)
             });
         }
         self.is_sound &= self
-            .lists
+            .bucket_lists
             .first()
-            .is_some_and(|list| list.trust == Trust::Current);
+            .is_some_and(|list| list.trust == Trust::CurrentMeta);
     }
 
     /// Whether a version of its member list has one of these members, if any version is readable.
-    pub fn lists_any(&self, members: &[u64]) -> Option<bool> {
-        self.lists
+    pub fn has_any_member(&self, members: &[u64]) -> Option<bool> {
+        self.bucket_lists
             .iter()
             .filter_map(|list| list_has_any_member(list, &self.bolt, members))
             .max()
     }
 
     /// The lists that can belong to the file's last commit, if the verified tree ends with that commit.
-    pub fn last_lists(&self) -> impl Iterator<Item = &BucketList> {
+    pub fn last_commit_lists(&self) -> impl Iterator<Item = &BucketList> {
         let tree = &self.verified.tree;
-        self.lists.iter().filter(|list| {
+        self.bucket_lists.iter().filter(|list| {
             let is_empty = self.is_sound && self.verified.highest_revision == 1;
             (is_empty || (tree.has_end && list.key_root == Some(tree.root)))
-                && (list.trust == Trust::Current || self.bolt.meta.is_none())
+                && (list.trust == Trust::CurrentMeta || self.bolt.meta.is_none())
         })
     }
 
@@ -207,7 +212,7 @@ impl Database {
         let last = self
             .verified
             .tree
-            .pieces
+            .runs
             .last()
             .map_or(1, |piece| piece.until.main - 1);
         last.min(self.verified.highest_revision)
@@ -218,12 +223,12 @@ impl Database {
     }
 
     /// Whether the backup's checksum proves that some byte has changed.
-    pub fn is_altered(&self) -> bool {
+    pub fn has_checksum_mismatch(&self) -> bool {
         self.kind == DatabaseKind::Backup { is_intact: false }
     }
 }
 
-fn list_has_any_member(list: &BucketList, bolt: &Bolt, members: &[u64]) -> Option<bool> {
+fn list_has_any_member(list: &BucketList, bolt: &BoltFile, members: &[u64]) -> Option<bool> {
     let ids = list.small_buckets(bolt).member_ids();
     let is_listed = |id: &u64| ids.contains(&format!("{id:x}").into_bytes());
     (!ids.is_empty()).then(|| members.iter().any(is_listed))

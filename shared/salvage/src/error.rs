@@ -56,7 +56,7 @@ impl SalvageError {
         |source| Self::Write { path, source }
     }
 
-    pub(crate) fn different(first: &Path, second: &Path) -> Self {
+    pub(crate) fn different_clusters(first: &Path, second: &Path) -> Self {
         let (first, second) = (first.to_owned(), second.to_owned());
         Self::DifferentClusters { first, second }
     }

@@ -7,20 +7,20 @@ use std::io;
 use std::path::Path;
 
 use etcd_files::format::{KeyValue, Revision};
-use etcd_files::{Part, Progress, Source as _};
+use etcd_files::{CheckPhase, Progress, Source as _};
 
-use crate::Watch;
-use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
+use crate::ProgressCallback;
+use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::{
     AUTH_BUCKETS, BucketList, CLUSTER_VERSION, CONSISTENT_INDEX, SmallBuckets, Trust,
 };
 use crate::error::SalvageError;
 use crate::keys::KeyId;
-use crate::review::Doubt;
+use crate::review::ReviewReason;
 use crate::salvage::Salvage;
-use crate::snapshot::{mark_compacted, put_bump, write_snapshot};
-use crate::stage::is_replayed;
-use crate::summary::{Case, Omission, Summary};
+use crate::snapshot::{mark_compacted, put_revision_bump, write_snapshot};
+use crate::stage::is_replay_finished;
+use crate::summary::{Omission, SalvageCompleteness, Summary};
 use crate::version::MinorVersion;
 
 const POSSIBLY_DENIED: &str = "holds a transaction of a user other than root that the replay may have denied, \
@@ -42,18 +42,18 @@ impl Salvage {
         replayed: Option<&Path>,
         snapshot: &Path,
         bump: Option<i64>,
-        watch: Watch<'_>,
+        watch: ProgressCallback<'_>,
     ) -> Result<Summary, SalvageError> {
-        if self.needs_replay() && !replayed.is_some_and(is_replayed) {
+        if self.needs_replay() && !replayed.is_some_and(is_replay_finished) {
             let path = replayed.unwrap_or(snapshot).to_owned();
             return Err(SalvageError::NotReplayed { path });
         }
-        let open = |path| Bolt::open(path).map_err(SalvageError::reading(path));
+        let open = |path| BoltFile::open(path).map_err(SalvageError::reading(path));
         let replayed = replayed.map(open).transpose()?;
         let auth = replayed.as_ref().map_or_else(
             || Some(self.plan.buckets.clone()),
             |bolt| {
-                let list = BucketList::read(bolt, bolt.meta?.root.root, Trust::Current)?;
+                let list = BucketList::read(bolt, bolt.meta?.root.root, Trust::CurrentMeta)?;
                 Some(list.small_buckets(bolt)).filter(SmallBuckets::has_auth_data)
             },
         );
@@ -62,32 +62,34 @@ impl Salvage {
         })?;
         let requirements = self.auth_requirements();
         requirements.check(Some(&auth))?;
-        let auth = requirements.later.unwrap_or(auth);
+        let auth = requirements.newer_buckets.unwrap_or(auth);
         let (mut written, mut denied) = (ReplayedRecords::new(), BTreeSet::new());
         write_snapshot(snapshot, |writer| {
             let mut bumped = None;
-            writer.bucket(b"key", |records| {
+            writer.write_bucket(b"key", |records| {
                 match &replayed {
                     Some(bolt) => {
                         written = self.copy_records(bolt, records, watch)?;
-                        denied = self.possibly_denied(bolt)?;
+                        denied = self.possibly_denied_keys(bolt)?;
                     }
                     None => self.write_records(records, watch)?,
                 }
                 let highest = self.highest_revision().max(self.last_revision(&written));
                 bumped = bump.map(|bump| highest + bump);
-                bumped.map_or(Ok(()), |revision| put_bump(records, revision))
+                bumped.map_or(Ok(()), |revision| put_revision_bump(records, revision))
             })?;
             for name in AUTH_BUCKETS {
-                writer.small_bucket(name.as_bytes(), &auth.get(name))?;
+                writer.write_small_bucket(name.as_bytes(), &auth.get(name))?;
             }
             self.write_small_buckets(writer, replayed.as_ref(), bumped)
         })?;
-        let doubts = denied.iter().map(|key| (*key, Doubt::PossiblyDenied));
+        let doubts = denied
+            .iter()
+            .map(|key| (*key, ReviewReason::PossiblyDenied));
         self.plan.keys.doubts.extend(doubts);
         let mut summary = self.verify(&written);
-        if let Some((log, _)) = self.replayed().filter(|_| !denied.is_empty()) {
-            summary.case = Case::Incomplete;
+        if let Some((log, _)) = self.entries_to_replay().filter(|_| !denied.is_empty()) {
+            summary.case = SalvageCompleteness::Incomplete;
             summary.omissions.push(Omission {
                 file: log.directory.display().to_string(),
                 reason: POSSIBLY_DENIED.to_owned(),
@@ -104,16 +106,16 @@ impl Salvage {
     /// Copies the replayed database's records, and returns those that the replay added.
     fn copy_records(
         &self,
-        bolt: &Bolt,
+        bolt: &BoltFile,
         copy: &mut BucketWriter<'_, '_>,
-        watch: Watch<'_>,
+        watch: ProgressCallback<'_>,
     ) -> io::Result<ReplayedRecords> {
-        watch(Progress::Begins {
-            part: Part::Writing,
+        watch(Progress::PhaseStarted {
+            part: CheckPhase::Writing,
             bytes: bolt.source.len(),
         });
         let mut written = ReplayedRecords::new();
-        bolt.visit(&bucket_of(bolt, "key")?, &mut |key, value| {
+        bolt.visit_bucket(&required_bucket(bolt, "key")?, &mut |key, value| {
             if let Some(revision) = Revision::parse(key)
                 .filter(|record_revision| record_revision.main > self.plan.revision)
             {
@@ -138,33 +140,33 @@ impl Salvage {
     fn write_small_buckets(
         &self,
         writer: &mut BoltWriter<'_>,
-        replayed: Option<&Bolt>,
+        replayed: Option<&BoltFile>,
         bumped: Option<i64>,
     ) -> io::Result<()> {
         let original = |name: &str| self.plan.buckets.get(name);
         let leases = match replayed {
-            Some(bolt) => bolt.pairs(&bucket_of(bolt, "lease")?)?,
+            Some(bolt) => bolt.read_bucket(&required_bucket(bolt, "lease")?)?,
             None => self.lease_bucket(),
         };
-        writer.small_bucket(b"lease", &leases)?;
+        writer.write_small_bucket(b"lease", &leases)?;
         for name in ["members", "members_removed"] {
-            writer.small_bucket(name.as_bytes(), &original(name))?;
+            writer.write_small_bucket(name.as_bytes(), &original(name))?;
         }
-        writer.small_bucket(b"alarm", &Pairs::new())?;
+        writer.write_small_bucket(b"alarm", &BucketRecords::new())?;
         let (mut cluster, mut meta) = (original("cluster"), original("meta"));
         self.add_versions(&mut cluster, &mut meta);
-        writer.small_bucket(b"cluster", &cluster)?;
+        writer.write_small_bucket(b"cluster", &cluster)?;
         meta.extend(self.compaction_marks());
         let index = self.last_index().to_be_bytes();
         meta.insert(CONSISTENT_INDEX.to_vec(), index.to_vec());
         if let Some(revision) = bumped {
             mark_compacted(&mut meta, revision);
         }
-        writer.small_bucket(b"meta", &meta)
+        writer.write_small_bucket(b"meta", &meta)
     }
 
     /// Adds the fields by which etcd recognizes its format. A base from the log alone lacks them.
-    fn add_versions(&self, cluster: &mut Pairs, meta: &mut Pairs) {
+    fn add_versions(&self, cluster: &mut BucketRecords, meta: &mut BucketRecords) {
         let Some(version) = self.cluster_version() else {
             return;
         };
@@ -176,11 +178,15 @@ impl Salvage {
             return;
         }
         if version >= MinorVersion(3, 5) {
-            let term = self.inputs.logs.first().map_or(1, |log| log.rank().0);
+            let term = self
+                .inputs
+                .logs
+                .first()
+                .map_or(1, |log| log.last_term_and_index().0);
             meta.insert(b"term".to_vec(), term.to_be_bytes().to_vec());
             let voters = format!(
                 r#"{{"voters":{:?},"auto_leave":false}}"#,
-                self.inputs.owners
+                self.inputs.log_member_ids
             );
             meta.insert(b"confState".to_vec(), voters.into_bytes());
         }
@@ -203,10 +209,10 @@ impl Salvage {
             .collect();
         let doubts = differing
             .iter()
-            .map(|(_, key)| (*key, Doubt::DiffersFromReplay));
+            .map(|(_, key)| (*key, ReviewReason::DiffersFromReplay));
         self.plan.keys.doubts.extend(doubts);
 
-        let mut tally = self.tally();
+        let mut tally = self.count_base_keys();
         let in_base: HashSet<_> = self
             .plan
             .keys
@@ -224,14 +230,14 @@ impl Salvage {
         }
         let expected = self.summary();
         // A replay that went wrong can end at another revision than the cluster did.
-        let reached = match differing.is_empty() && expected.case == Case::Complete {
+        let reached = match differing.is_empty() && expected.case == SalvageCompleteness::Complete {
             true => revision,
             false => self.plan.revision + expected.replayed_writes as i64,
         };
         Summary {
             case: match differing.is_empty() {
                 true => expected.case,
-                false => Case::Incomplete,
+                false => SalvageCompleteness::Incomplete,
             },
             is_final: true,
             revision,
@@ -245,7 +251,7 @@ impl Salvage {
     }
 }
 
-pub(crate) fn bucket_of(bolt: &Bolt, name: &str) -> io::Result<Vec<u8>> {
+pub(crate) fn required_bucket(bolt: &BoltFile, name: &str) -> io::Result<Vec<u8>> {
     let bucket = bolt.buckets()?.remove(name.as_bytes());
     bucket.ok_or_else(|| io::Error::other(format!("the replay left no bucket \"{name}\"")))
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use etcd_files::format::{KeyValue, Revision};
 
 use crate::overflow::ends_leaf;
-use crate::pages::{is_before, revision};
+use crate::pages::{is_before, parse_plausible_revision};
 
 /// A revision is stored as two numbers with an underscore between them.
 const UNDERSCORE_OFFSET: usize = 8;
@@ -59,7 +59,7 @@ impl Fragment {
     fn parse_at(bytes: &[u8], offset: usize) -> Option<Self> {
         let is_tombstone = *bytes.get(offset.checked_add(REVISION_BYTES)?)? == b't';
         let start = offset + REVISION_BYTES + usize::from(is_tombstone);
-        let revision = revision(bytes.get(offset..start)?)?;
+        let revision = parse_plausible_revision(bytes.get(offset..start)?)?;
         let mut end = start;
         for (tag, has_length) in FIELDS {
             if let Some(mut rest) = bytes.get(end..).and_then(|rest| rest.strip_prefix(&[tag])) {

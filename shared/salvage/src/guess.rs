@@ -8,9 +8,9 @@
 
 use std::collections::HashMap;
 
-use crate::anchors::{Anchor, bounds};
+use crate::anchors::{Anchor, revision_bounds};
 use crate::copies::FoundRecord;
-use crate::keys::{KeyId, Keys, LeaseId};
+use crate::keys::{KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
 use crate::request::{Action, Condition, Request};
 
@@ -20,7 +20,7 @@ pub(crate) enum Outcome {
     #[default]
     Unknown,
     /// The newest record that was found is the last write.
-    Found,
+    MatchesNewestRecord,
     /// The write at these positions is the last one.
     Put {
         entry: usize,
@@ -36,7 +36,7 @@ pub(crate) enum Outcome {
 pub(crate) struct Guess {
     pub outcome: Outcome,
     /// The lowest revision that the key can have now.
-    pub floor: i64,
+    pub min_revision: i64,
     /// Whether the log proves that the key changed after its newest record.
     pub is_certain: bool,
 }
@@ -59,11 +59,11 @@ struct KeyWrite<'a> {
 }
 
 /// Infers each key's state after `entries`. `newest` holds the newest record of each key, by id.
-pub(crate) fn guess(
+pub(crate) fn guess_key_states(
     entries: &[Entry],
     (anchors, end): (&[Anchor], Anchor),
     newest: &[Option<FoundRecord<'_>>],
-    keys: &Keys,
+    keys: &KeyInterner,
 ) -> HashMap<KeyId, Guess> {
     let mut guesser = Guesser {
         newest,
@@ -72,7 +72,7 @@ pub(crate) fn guess(
     };
     let mut sorted_keys = Vec::new();
     for (entry, request) in entries.iter().map(|entry| &entry.request).enumerate() {
-        let bounds = bounds(anchors, end, entry);
+        let bounds = revision_bounds(anchors, end, entry);
         match request {
             Request::Revoke(lease) => drop(guesser.revoked.entry(*lease).or_insert(bounds.0)),
             Request::Grant { lease, .. } => drop(guesser.revoked.remove(lease)),
@@ -128,7 +128,7 @@ impl Guesser<'_> {
                 outcome: Outcome::Deleted {
                     is_unconditional: true,
                 },
-                floor: guess.floor.max(before + 1),
+                min_revision: guess.min_revision.max(before + 1),
                 is_certain,
             },
             None => guess,
@@ -164,15 +164,15 @@ impl Guesser<'_> {
         }
         if lowest < revision && put.is_some_and(|found| Some(found.record.content) == content) {
             return Guess {
-                outcome: Outcome::Found,
-                floor: revision,
+                outcome: Outcome::MatchesNewestRecord,
+                min_revision: revision,
                 is_certain: false,
             };
         }
         if content.is_some_and(|content| self.revoked.contains_key(&content.lease)) {
             return guess;
         }
-        let is_later = lowest >= revision || guess.outcome == Outcome::Found;
+        let is_later = lowest >= revision || guess.outcome == Outcome::MatchesNewestRecord;
         let exists = put.is_some_and(|found| !found.is_compacted());
         let (floor, is_certain) = match (key_write.condition, guess.outcome) {
             (Condition::Other, _) => return Guess::default(),
@@ -186,7 +186,7 @@ impl Guesser<'_> {
             (Condition::Revision(expected), _) => {
                 // A write that expects an older revision matters only if it led to the deletion.
                 let is_stale = expected < revision && (put.is_some() || is_later);
-                if is_stale || expected < guess.floor || expected >= highest {
+                if is_stale || expected < guess.min_revision || expected >= highest {
                     return guess;
                 }
                 (expected + 1, expected == revision && exists)
@@ -204,7 +204,7 @@ impl Guesser<'_> {
         };
         Guess {
             outcome,
-            floor: floor.max(guess.floor),
+            min_revision: floor.max(guess.min_revision),
             is_certain: is_certain || guess.is_certain,
         }
     }

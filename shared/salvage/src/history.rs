@@ -10,7 +10,9 @@ use std::ops::RangeInclusive;
 use etcd_files::format::Revision;
 
 use crate::anchors::Timeline;
-use crate::copies::{Dispute, FoundRecord, SkipEvidence, Source, SourcedRecord, best_copies};
+use crate::copies::{
+    Dispute, FoundRecord, RecordEvidence, SkipEvidence, SourcedRecord, best_copies,
+};
 use crate::database::Database;
 use crate::error::SalvageError;
 use crate::input::Inputs;
@@ -27,7 +29,7 @@ const MAX_OTHER_LOGS: usize = 8;
 
 pub(crate) struct History<'a> {
     /// The best copy of each revision, sorted.
-    pub found: Vec<FoundRecord<'a>>,
+    pub records: Vec<FoundRecord<'a>>,
     pub timeline: Timeline<'a>,
     /// Records up to this revision may have been compacted.
     pub compact_revision: i64,
@@ -37,7 +39,7 @@ pub(crate) struct History<'a> {
 
 impl<'a> History<'a> {
     /// The history as `primary` knew it, or else after the last compaction that any file shows.
-    pub fn of(
+    pub fn build(
         inputs: &'a Inputs,
         primary: Option<&'a Database>,
         log: Option<&'a Log>,
@@ -46,10 +48,11 @@ impl<'a> History<'a> {
             let copies = inputs
                 .databases
                 .iter()
-                .filter(|db| db.shares_indexes)
-                .flat_map(|db| copies(db, Source::Linked));
+                .filter(|db| db.has_comparable_indexes)
+                .flat_map(|db| copies(db, RecordEvidence::Linked));
             let copies = copies.filter(move |copy| {
-                (copy.1 == Source::Linked) == is_linked && copy.1 != Source::Fragment
+                (copy.1 == RecordEvidence::Linked) == is_linked
+                    && copy.1 != RecordEvidence::Fragment
             });
             copies
                 .map(|copy| copy.0)
@@ -61,10 +64,10 @@ impl<'a> History<'a> {
             || last_compaction(inputs, &timeline),
             |db| db.verified.compact_revision,
         );
-        let best = inputs.deciding_databases().max_by_key(|db| {
+        let best = inputs.authoritative_databases().max_by_key(|db| {
             let tree = &db.verified.tree;
             (
-                !db.is_altered(),
+                !db.has_checksum_mismatch(),
                 tree.coverage(compact_revision),
                 tree.intact_until(),
             )
@@ -72,15 +75,15 @@ impl<'a> History<'a> {
         let primary = primary.or(best).ok_or(SalvageError::NoRecords)?;
         let source = |database: &Database| {
             let is_deciding = inputs
-                .deciding_databases()
+                .authoritative_databases()
                 .chain([primary])
                 .any(|db| std::ptr::eq(db, database));
             let tree = &database.verified.tree;
             match tree.intact_until().main > compact_revision {
-                _ if !is_deciding => Source::Backup,
-                true => Source::Complete,
-                false if tree.is_whole() && database.is_sound => Source::Backup,
-                false => Source::Linked,
+                _ if !is_deciding => RecordEvidence::Backup,
+                true => RecordEvidence::Complete,
+                false if tree.is_whole() && database.is_sound => RecordEvidence::Backup,
+                false => RecordEvidence::Linked,
             }
         };
         let all = inputs
@@ -89,14 +92,14 @@ impl<'a> History<'a> {
             .flat_map(|db| copies(db, source(db)));
         let found = best_copies(all.collect(), &inputs.databases, &timeline)?;
         let mut history = Self {
-            found,
+            records: found,
             timeline,
             compact_revision,
             primary,
         };
         // A later compaction says nothing about the records that this history must have.
         let comparable = inputs
-            .deciding_databases()
+            .authoritative_databases()
             .filter(|db| db.verified.compact_revision <= compact_revision);
         history.compare_with_trees(
             comparable
@@ -107,7 +110,10 @@ impl<'a> History<'a> {
         history.compare_with_log();
         // Damage splits a log into parts, and another member's log can begin earlier.
         let has_other_entries = |other: &&Log| {
-            log.is_some_and(|log| other.offset < log.offset || other.end() > log.end())
+            log.is_some_and(|log| {
+                other.index_before_first < log.index_before_first
+                    || other.last_index() > log.last_index()
+            })
         };
         for other in inputs
             .logs
@@ -121,7 +127,7 @@ impl<'a> History<'a> {
                 records(true),
                 std::iter::empty(),
             );
-            for found in &mut history.found {
+            for found in &mut history.records {
                 found.is_torn |= timeline.contradicts(found.record);
             }
         }
@@ -131,12 +137,12 @@ impl<'a> History<'a> {
 
     /// The position of the first record at or after `revision`.
     pub fn position(&self, revision: Revision) -> usize {
-        (self.found).partition_point(|found| is_before(found.record.revision, revision))
+        (self.records).partition_point(|found| is_before(found.record.revision, revision))
     }
 
     /// Like [`Self::position`], but faster if the result is `index + 1`.
     fn position_after(&self, index: usize, revision: Revision) -> usize {
-        match self.found.get(index + 1) {
+        match self.records.get(index + 1) {
             Some(next) if next.record.revision == revision => index + 1,
             _ => self.position(revision),
         }
@@ -146,8 +152,12 @@ impl<'a> History<'a> {
     fn compare_with_trees(&mut self, databases: impl Iterator<Item = &'a Database>) {
         for database in databases {
             let tree = &database.verified.tree;
-            self.mark_skipped(0, tree.oldest.map_or(0, |oldest| self.position(oldest)));
-            for piece in &tree.pieces {
+            self.mark_skipped(
+                0,
+                tree.first_revision
+                    .map_or(0, |oldest| self.position(oldest)),
+            );
+            for piece in &tree.runs {
                 let records = database.pages.records[piece.records.clone()].iter();
                 let mut index = self.position(piece.first);
                 for next in records
@@ -156,7 +166,7 @@ impl<'a> History<'a> {
                     .chain([piece.until])
                 {
                     let next_index = self.position_after(index, next);
-                    if let Some(found) = self.found.get_mut(index) {
+                    if let Some(found) = self.records.get_mut(index) {
                         found.ends_revision |= next.main > found.record.revision.main;
                     }
                     self.mark_skipped(index + 1, next_index);
@@ -167,9 +177,9 @@ impl<'a> History<'a> {
     }
 
     fn mark_skipped(&mut self, first: usize, end: usize) {
-        for found in self.found.get_mut(first..end).unwrap_or_default() {
+        for found in self.records.get_mut(first..end).unwrap_or_default() {
             if found.record.revision.main <= self.compact_revision {
-                found.skipped = SkipEvidence::ByTree;
+                found.skip_evidence = SkipEvidence::ByTree;
             }
         }
     }
@@ -178,10 +188,10 @@ impl<'a> History<'a> {
     /// and the transactions that it shows to be whole.
     fn compare_with_log(&mut self) {
         let (timeline, mut ended_revision) = (&self.timeline, 0);
-        self.found.retain_mut(|found| {
+        self.records.retain_mut(|found| {
             let Revision { main, sub, .. } = found.record.revision;
             let is_covered = timeline.covers(main);
-            if (main == ended_revision && found.source < Source::Linked)
+            if (main == ended_revision && found.evidence < RecordEvidence::Linked)
                 || (is_covered && !found.is_confirmed())
             {
                 return false;
@@ -205,7 +215,7 @@ impl<'a> History<'a> {
     /// Marks the records that an unlinked leaf omits, but only where no verified tree links a record.
     fn compare_with_unlinked_leaves(&mut self, databases: impl Iterator<Item = &'a Database>) {
         // The furthest position that a leaf has directly after each position.
-        let mut neighbors = vec![0; self.found.len()];
+        let mut neighbors = vec![0; self.records.len()];
         for database in databases {
             let leaves = database
                 .pages
@@ -217,48 +227,48 @@ impl<'a> History<'a> {
                 for pair in run.windows(2) {
                     let next = self.position_after(index, pair[1].revision);
                     let is_chosen = [index, next].iter().zip(pair).all(|(index, record)| {
-                        self.found.get(*index).is_some_and(|f| {
+                        self.records.get(*index).is_some_and(|f| {
                             (f.record.revision, f.record.key) == (record.revision, record.key)
                         })
                     });
                     if is_chosen {
                         neighbors[index] = next.max(neighbors[index]);
-                        self.found[index].ends_revision |= next == index + 1
-                            && self.found[next].is_confirmed()
+                        self.records[index].ends_revision |= next == index + 1
+                            && self.records[next].is_confirmed()
                             && pair[1].revision.main > pair[0].revision.main;
                     }
                     index = next;
                 }
             }
         }
-        let mut next_linked = self.found.len();
-        for (index, found) in self.found.iter().enumerate().rev() {
+        let mut next_linked = self.records.len();
+        for (index, found) in self.records.iter().enumerate().rev() {
             if neighbors[index] > next_linked {
                 neighbors[index] = 0;
             }
-            if found.source >= Source::Linked && found.skipped == SkipEvidence::No {
+            if found.evidence >= RecordEvidence::Linked && found.skip_evidence == SkipEvidence::No {
                 next_linked = index;
             }
         }
         let mut until = 0;
-        for (index, found) in self.found.iter_mut().enumerate() {
+        for (index, found) in self.records.iter_mut().enumerate() {
             if index < until && found.record.revision.main <= self.compact_revision {
-                found.skipped = found.skipped.max(SkipEvidence::ByUnlinkedLeaf);
+                found.skip_evidence = found.skip_evidence.max(SkipEvidence::ByUnlinkedLeaf);
             }
             until = until.max(neighbors[index]);
         }
     }
 
     /// The last record that is confirmed, or that continues the confirmed ones from `revision` on.
-    pub fn last_shown(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
-        let later = self.found[self.position(Revision::first_of(revision))..].iter();
+    pub fn last_plausible_record(&self, mut revision: i64) -> Option<&FoundRecord<'a>> {
+        let later = self.records[self.position(Revision::first_of(revision))..].iter();
         later.fold(None, |last, found| {
             let Revision {
                 main, is_tombstone, ..
             } = found.record.revision;
             // A deletion does not repeat its revision, so a flipped bit could have raised it.
-            let is_shown = found.source == Source::Logged
-                || (found.source != Source::Fragment
+            let is_shown = found.evidence == RecordEvidence::Logged
+                || (found.evidence != RecordEvidence::Fragment
                     && main - revision <= if is_tombstone { 1 } else { MAX_REVISION_GAP });
             if !is_shown {
                 return last;
@@ -279,13 +289,13 @@ impl<'a> History<'a> {
             .intact_until()
             .min(first_uncompacted);
         let start = self.position(expected);
-        let previous = start.checked_sub(1).map(|index| &self.found[index]);
+        let previous = start.checked_sub(1).map(|index| &self.records[index]);
         if previous
             .is_some_and(|p| p.ends_revision && next_sub_revision(p.record.revision) == expected)
         {
             expected = Revision::first_of(expected.main + 1);
         }
-        for found in self.found[start..]
+        for found in self.records[start..]
             .iter()
             .filter(|found| found.is_confirmed())
         {
@@ -294,15 +304,15 @@ impl<'a> History<'a> {
             if !is_usable || is_before(expected, found.record.revision) {
                 break;
             }
-            expected = found.next();
+            expected = found.next_revision();
         }
         Some(expected.main - 1)
-            .filter(|end| *end >= self.compact_revision && !self.primary.is_altered())
+            .filter(|end| *end >= self.compact_revision && !self.primary.has_checksum_mismatch())
     }
 
     /// Whether all records of this revision were found.
-    pub fn is_whole(&self, revision: i64) -> bool {
-        let mut records = self.found[self.position(Revision::first_of(revision))..].iter();
+    pub fn has_whole_revision(&self, revision: i64) -> bool {
+        let mut records = self.records[self.position(Revision::first_of(revision))..].iter();
         let last = (0..).zip(&mut records).find_map(|(sub, found)| {
             let found_revision = found.record.revision;
             let is_next = (found_revision.main, found_revision.sub) == (revision, sub)
@@ -317,7 +327,7 @@ impl<'a> History<'a> {
     pub fn lost_revisions(&self) -> Vec<RangeInclusive<i64>> {
         let mut lost = Vec::new();
         let mut until = self.primary.verified.tree.intact_until();
-        for piece in &self.primary.verified.tree.pieces {
+        for piece in &self.primary.verified.tree.runs {
             if is_before(until, piece.first) {
                 lost.push((until.main, piece.first.main.min(self.compact_revision)));
             }
@@ -325,13 +335,13 @@ impl<'a> History<'a> {
         }
         lost.push((until.main, self.compact_revision));
         let mut expected = Revision::first_of(self.compact_revision + 1);
-        for found in self.found.iter().filter(|found| found.is_confirmed()) {
+        for found in self.records.iter().filter(|found| found.is_confirmed()) {
             let revision = found.record.revision;
             if is_before(expected, revision) {
                 lost.push((expected.main, revision.main));
             }
             lost.extend(found.is_torn.then_some((revision.main, revision.main)));
-            expected = expected.max(found.next());
+            expected = expected.max(found.next_revision());
         }
         lost.retain(|(first, last)| first <= last);
         lost.sort_unstable();
@@ -347,7 +357,7 @@ impl<'a> History<'a> {
 }
 
 /// The records of a database. Those that its verified trees link get the source `linked`.
-fn copies(database: &Database, linked: Source) -> impl Iterator<Item = SourcedRecord<'_>> {
+fn copies(database: &Database, linked: RecordEvidence) -> impl Iterator<Item = SourcedRecord<'_>> {
     let pages = &database.pages;
     let positions = pages.nodes.values().flat_map(|node| match node {
         Node::Leaf { records, .. } => records.clone(),
@@ -355,13 +365,13 @@ fn copies(database: &Database, linked: Source) -> impl Iterator<Item = SourcedRe
     });
     let in_leaves = positions.map(move |index| match database.verified.is_linked[index] {
         true => (&pages.records[index], linked),
-        false => (&pages.records[index], Source::Unlinked),
+        false => (&pages.records[index], RecordEvidence::Unlinked),
     });
     in_leaves.chain(
         pages
             .fragments
             .iter()
-            .map(|record| (record, Source::Fragment)),
+            .map(|record| (record, RecordEvidence::Fragment)),
     )
 }
 
@@ -376,7 +386,7 @@ fn last_compaction(inputs: &Inputs, timeline: &Timeline<'_>) -> i64 {
         _ => None,
     });
     let stated = inputs
-        .deciding_databases()
+        .authoritative_databases()
         .map(|db| db.verified.compact_revision);
     stated.chain(requested).fold(0, i64::max)
 }

@@ -7,23 +7,25 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use etcd_files::format::{USUAL_PAGE_BYTES, find_files, names_in, snapshot_database_index};
+use etcd_files::format::{
+    DEFAULT_PAGE_BYTES, find_files, snapshot_database_index, sorted_file_names,
+};
 use etcd_files::{
     CheckOptions, DbError, DbReport, FilesKind, FilesReport, InspectOptions, WalIdentity,
     check_file,
 };
 
-use crate::Watch;
-use crate::bolt::Bolt;
+use crate::ProgressCallback;
+use crate::bolt::BoltFile;
 use crate::database::{Database, DatabaseKind, LogEvidence};
 use crate::error::SalvageError;
-use crate::keys::Keys;
+use crate::keys::KeyInterner;
 use crate::lineage::logs_contradict;
 use crate::log::Log;
-use crate::memory::Memory;
+use crate::memory::MemoryBudget;
 use crate::request::Request;
 use crate::roots::VerifiedTrees;
-use crate::scan::scan;
+use crate::scan::scan_pages;
 use crate::version::MinorVersion;
 
 /// The bytes of a raft snapshot that are searched for the cluster version, which precedes the v2 keys.
@@ -40,15 +42,15 @@ pub(crate) struct Inputs {
     /// The newest raft snapshot of each member, with its index.
     pub raft_snapshots: Vec<(PathBuf, u64)>,
     /// The members that wrote the logs.
-    pub owners: Vec<u64>,
-    pub keys: Keys,
+    pub log_member_ids: Vec<u64>,
+    pub keys: KeyInterner,
 }
 
 impl Inputs {
-    pub fn read(paths: &[PathBuf], watch: Watch<'_>) -> Result<Self, SalvageError> {
+    pub fn read(paths: &[PathBuf], watch: ProgressCallback<'_>) -> Result<Self, SalvageError> {
         let reports = paths.iter().map(|path| inspect(path, watch));
         let reports = reports.collect::<Result<Vec<_>, _>>()?;
-        let (mut inputs, mut memory) = (Self::default(), Memory::available());
+        let (mut inputs, mut memory) = (Self::default(), MemoryBudget::available());
         let mut owners: Vec<(&Path, WalIdentity)> = Vec::new();
         for (path, report) in paths.iter().zip(&reports) {
             let identity = report.wal.as_ref().and_then(|wal| wal.identity);
@@ -57,17 +59,17 @@ impl Inputs {
             let voter = identity.map_or(position as u64, |identity| identity.member_id);
             inputs.add(path, report, voter, &mut memory, watch)?;
         }
-        inputs.owners = owners.iter().map(|(_, owner)| owner.member_id).collect();
-        inputs.owners.sort_unstable();
-        inputs.owners.dedup();
+        inputs.log_member_ids = owners.iter().map(|(_, owner)| owner.member_id).collect();
+        inputs.log_member_ids.sort_unstable();
+        inputs.log_member_ids.dedup();
         inputs.empty_logs = inputs
             .logs
             .extract_if(.., |log| log.entries.is_empty())
             .collect();
         inputs
             .logs
-            .sort_by_key(|log| Reverse((log.rank(), log.entries.len())));
-        let evidence = LogEvidence::of(&inputs.logs, &inputs.owners);
+            .sort_by_key(|log| Reverse((log.last_term_and_index(), log.entries.len())));
+        let evidence = LogEvidence::new(&inputs.logs, &inputs.log_member_ids);
         for database in &mut inputs.databases {
             database.verify(&evidence, &inputs.keys);
         }
@@ -76,7 +78,7 @@ impl Inputs {
             || !inputs.empty_logs.is_empty()
             || inputs.databases.iter().any(|db| !db.is_backup());
         for backup in inputs.databases.iter_mut().filter(|db| db.is_backup()) {
-            backup.shares_indexes &= !(has_member && inputs.logs.is_empty());
+            backup.has_comparable_indexes &= !(has_member && inputs.logs.is_empty());
         }
         inputs.check_cluster(&owners)?;
         Ok(inputs)
@@ -87,8 +89,8 @@ impl Inputs {
         path: &Path,
         report: &FilesReport,
         voter: u64,
-        memory: &mut Memory,
-        watch: Watch<'_>,
+        memory: &mut MemoryBudget,
+        watch: ProgressCallback<'_>,
     ) -> Result<(), SalvageError> {
         let files = find_files(path, None)?;
         if !report.changed.is_empty() || report.database.iter().any(|db| db.changed_while_read) {
@@ -107,7 +109,7 @@ impl Inputs {
             self.add_database(path, report, (kind, voter), memory, watch)?;
         }
         if let Some(directory) = &files.snap_dir {
-            for name in names_in(directory)? {
+            for name in sorted_file_names(directory)? {
                 let path = directory.join(&name);
                 // A defragmentation writes `db.tmp.N`, and a snapshot from the leader arrives as `tmpN`.
                 let kind = match snapshot_database_index(&name) {
@@ -157,21 +159,21 @@ impl Inputs {
         path: &Path,
         report: &DbReport,
         (kind, voter): (DatabaseKind, u64),
-        memory: &mut Memory,
-        watch: Watch<'_>,
+        memory: &mut MemoryBudget,
+        watch: ProgressCallback<'_>,
     ) -> Result<(), SalvageError> {
-        let bolt = Bolt::open(path).map_err(SalvageError::reading(path))?;
+        let bolt = BoltFile::open(path).map_err(SalvageError::reading(path))?;
         let position = u16::try_from(self.databases.len()).unwrap_or(u16::MAX);
         self.databases.push(Database {
             path: path.to_owned(),
             kind,
             voter,
-            pages: scan(&bolt, position, &mut self.keys, memory, watch)?,
+            pages: scan_pages(&bolt, position, &mut self.keys, memory, watch)?,
             bolt,
             is_sound: report.can_be_restored_from,
-            lists: Vec::new(),
+            bucket_lists: Vec::new(),
             verified: VerifiedTrees::default(),
-            shares_indexes: false,
+            has_comparable_indexes: false,
         });
         Ok(())
     }
@@ -181,7 +183,7 @@ impl Inputs {
     fn check_cluster(&self, owners: &[(&Path, WalIdentity)]) -> Result<(), SalvageError> {
         for (position, a) in self.logs.iter().enumerate() {
             if let Some(b) = self.logs[..position].iter().find(|b| logs_contradict(a, b)) {
-                return Err(SalvageError::different(&a.directory, &b.directory));
+                return Err(SalvageError::different_clusters(&a.directory, &b.directory));
             }
         }
         let Some((first, identity)) = owners.first() else {
@@ -191,33 +193,33 @@ impl Inputs {
             .iter()
             .find(|(_, o)| o.cluster_id != identity.cluster_id)
         {
-            return Err(SalvageError::different(first, other));
+            return Err(SalvageError::different_clusters(first, other));
         }
         match self
             .databases
             .iter()
-            .find(|db| db.lists_any(&self.owners) == Some(false))
+            .find(|db| db.has_any_member(&self.log_member_ids) == Some(false))
         {
-            Some(database) => Err(SalvageError::different(first, &database.path)),
+            Some(database) => Err(SalvageError::different_clusters(first, &database.path)),
             None => Ok(()),
         }
     }
 
     /// The databases that can decide the result. One whose place in the logs' history is unknown
     /// only fills gaps, unless no other has any record.
-    pub fn deciding_databases(&self) -> impl Iterator<Item = &Database> + Clone {
+    pub fn authoritative_databases(&self) -> impl Iterator<Item = &Database> + Clone {
         let has_comparable = self
             .databases
             .iter()
-            .any(|db| db.shares_indexes && !db.pages.nodes.is_empty());
+            .any(|db| db.has_comparable_indexes && !db.pages.nodes.is_empty());
         self.databases
             .iter()
-            .filter(move |db| db.shares_indexes || !has_comparable)
+            .filter(move |db| db.has_comparable_indexes || !has_comparable)
     }
 
     /// The highest revision that a verified tree shows.
     pub fn confirmed_revision(&self) -> i64 {
-        self.deciding_databases()
+        self.authoritative_databases()
             .map(|db| db.verified.highest_revision)
             .fold(1, i64::max)
     }
@@ -243,10 +245,10 @@ impl Inputs {
 }
 
 /// Checks `path`. Unlike [`etcd_files::inspect`], also accepts large pages without meta pages.
-fn inspect(path: &Path, watch: Watch<'_>) -> Result<FilesReport, DbError> {
+fn inspect(path: &Path, watch: ProgressCallback<'_>) -> Result<FilesReport, DbError> {
     let check = CheckOptions::for_this_machine();
     let has_large_pages =
-        || Bolt::open(path).is_ok_and(|bolt| bolt.page_bytes > u64::from(USUAL_PAGE_BYTES));
+        || BoltFile::open(path).is_ok_and(|bolt| bolt.page_bytes > u64::from(DEFAULT_PAGE_BYTES));
     match etcd_files::inspect(
         path,
         &InspectOptions {

@@ -25,13 +25,13 @@ impl LeaseId {
 
 /// What a put stores, in a form that can be compared between a record and a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Content {
+pub(crate) struct ContentDigest {
     digest: u64,
     pub lease: LeaseId,
 }
 
-impl Content {
-    pub fn of(value: &[u8], lease: i64) -> Self {
+impl ContentDigest {
+    pub fn new(value: &[u8], lease: i64) -> Self {
         Self {
             digest: value_digest(value),
             lease: LeaseId(lease),
@@ -41,14 +41,14 @@ impl Content {
 
 /// Every key that a record or a request names.
 #[derive(Default)]
-pub(crate) struct Keys {
+pub(crate) struct KeyInterner {
     names: IndexSet<Box<[u8]>>,
     /// The total length of the names.
     pub name_bytes: u64,
 }
 
-impl Keys {
-    pub fn add(&mut self, key: &[u8]) -> KeyId {
+impl KeyInterner {
+    pub fn intern(&mut self, key: &[u8]) -> KeyId {
         self.find(key).unwrap_or_else(|| {
             self.name_bytes += key.len() as u64;
             KeyId(self.names.insert_full(key.into()).0 as u32)

@@ -6,14 +6,17 @@ use std::collections::{BTreeMap, HashSet};
 
 use crate::keys::LeaseId;
 use crate::request::{Action, Request};
-use crate::settle::{BaseRecord, Basis};
+use crate::settle::{BaseKeyInputs, BaseRecord};
 
 /// The time to live of a lease whose own is lost. Kubernetes keeps events for this long.
 const DEFAULT_TTL_SECONDS: i64 = 3600;
 
 /// The leases of the base, with their time to live. The stored bucket can be from another moment,
 /// and a key whose lease is missing would never expire.
-pub(crate) fn leases(basis: &Basis<'_>, records: &[BaseRecord]) -> BTreeMap<LeaseId, i64> {
+pub(crate) fn base_leases(
+    basis: &BaseKeyInputs<'_>,
+    records: &[BaseRecord],
+) -> BTreeMap<LeaseId, i64> {
     let mut leases: BTreeMap<_, _> = basis.buckets.leases().collect();
     let mut not_needed = HashSet::new();
     let requests = basis.entries.iter().map(|entry| &entry.request);

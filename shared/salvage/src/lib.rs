@@ -56,11 +56,11 @@ mod tree;
 mod version;
 
 pub use error::SalvageError;
-pub use salvage::{HASHES_PASSWORDS, Options, Replay, Salvage};
-pub use snapshot::write_bumped;
-pub use stage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE, STAGED_LOG, is_replayed};
-pub use summary::{Case, Omission, ResourceKeys, Summary, unconfirmed_file};
+pub use salvage::{FIRST_VERSION_WITH_PASSWORD_HASHES, Options, Replay, Salvage};
+pub use snapshot::write_bumped_snapshot;
+pub use stage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE, STAGED_LOG, is_replay_finished};
+pub use summary::{Omission, ResourceKeys, SalvageCompleteness, Summary, unconfirmed_file};
 pub use version::MinorVersion;
 
 /// Receives the progress of a long operation.
-pub type Watch<'a> = &'a (dyn Fn(etcd_files::Progress) + Sync);
+pub type ProgressCallback<'a> = &'a (dyn Fn(etcd_files::Progress) + Sync);

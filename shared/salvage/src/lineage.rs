@@ -14,9 +14,9 @@ const LAST_PUTS: usize = 16;
 
 /// Whether `database` belongs to the history that `logs` record. `logged_at` has the index of the
 /// first entry that puts each of its records, or 0.
-pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log]) -> bool {
+pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], logs: &[Log]) -> bool {
     let list = database
-        .lists
+        .bucket_lists
         .first()
         .filter(|list| list.trust > Trust::Unlinked);
     let Some((list, best_log)) = list.zip(logs.first()) else {
@@ -25,11 +25,11 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
     let index = list.consistent_index;
     // A put with a lease can fail, or expire, without any other sign.
     let puts = best_log
-        .indexed()
+        .indexed_entries()
         .filter(|(_, entry)| entry.request.puts().any(|put| put.1.lease == LeaseId::NONE));
     let puts: Vec<_> = puts.map(|(index, _)| index).collect();
     let has_applied_puts = puts.first().is_some_and(|first| *first <= index);
-    let is_ahead = index > best_log.end().max(best_log.commit);
+    let is_ahead = index > best_log.last_index().max(best_log.commit);
     let last_logged = logged_at.iter().copied().fold(0, u64::max);
     match database.kind {
         DatabaseKind::Received => true,
@@ -38,7 +38,7 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
             last_logged > 0 || !(is_ahead || has_applied_puts)
         }
         DatabaseKind::Member => last_logged > 0 || !(is_ahead && has_applied_puts),
-        _ if index > best_log.end() => {
+        _ if index > best_log.last_index() => {
             let recent = puts.get(puts.len().saturating_sub(LAST_PUTS));
             recent.is_some_and(|recent| last_logged >= *recent)
                 && !(best_log.is_restored && is_ahead)
@@ -49,16 +49,19 @@ pub(crate) fn shares_indexes(database: &Database, logged_at: &[u64], logs: &[Log
                 records.rfind(|position| !database.pages.records[*position].revision.is_tombstone);
             newest.is_some_and(|position| (1..=index).contains(&logged_at[position]))
                 || (!database.is_backup() && !database.is_sound && last_logged > 0)
-                || (index >= best_log.offset && !has_applied_puts && !best_log.is_restored)
+                || (index >= best_log.index_before_first
+                    && !has_applied_puts
+                    && !best_log.is_restored)
         }
     }
 }
 
 /// Whether two logs differ where raft forbids it: within one term, or at a committed index.
 pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
-    let has_other_start = a.offset == 0 && b.offset == 0 && a.is_restored != b.is_restored;
+    let has_other_start =
+        a.index_before_first == 0 && b.index_before_first == 0 && a.is_restored != b.is_restored;
     has_other_start
-        || a.indexed().any(|(index, our_entry)| {
+        || a.indexed_entries().any(|(index, our_entry)| {
             b.entry(index).is_some_and(|other| {
                 other.checksum != our_entry.checksum
                     && (our_entry.request.is_replayed() || other.request.is_replayed())
@@ -68,9 +71,9 @@ pub(crate) fn logs_contradict(a: &Log, b: &Log) -> bool {
 }
 
 /// Whether two logs are parts of one, or have a request in common. Each request has a unique id.
-pub(crate) fn are_related(a: &Log, b: &Log) -> bool {
+pub(crate) fn logs_are_related(a: &Log, b: &Log) -> bool {
     a.directory == b.directory
-        || a.indexed().any(|(index, our_entry)| {
+        || a.indexed_entries().any(|(index, our_entry)| {
             our_entry.request.is_replayed()
                 && b.entry(index)
                     .is_some_and(|other| other.checksum == our_entry.checksum)

@@ -7,18 +7,20 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use etcd_files::format::{
-    Frame, FullEntry, RecordKind, SnapshotRecord, State, Window, frame_at, names_in,
+    Frame, FullEntry, ReadAheadBuffer, RecordKind, SnapshotRecord, State, frame_at,
+    sorted_file_names,
 };
 use etcd_files::{
-    BOOTSTRAP_TERM, FileFault, FileFaultKind, FileSource, Part, Progress, Source as _, segment_name,
+    BOOTSTRAP_TERM, CheckPhase, FileFault, FileFaultKind, FileSource, Progress, Source as _,
+    parse_segment_name,
 };
 use prost::Message as _;
 
-use crate::Watch;
+use crate::ProgressCallback;
 use crate::error::SalvageError;
-use crate::keys::Keys;
-use crate::memory::{Memory, WRITE_BYTES};
-use crate::past_reads::failing_reads;
+use crate::keys::KeyInterner;
+use crate::memory::{MemoryBudget, WRITE_BYTES};
+use crate::past_reads::encode_failing_reads;
 use crate::request::Request;
 
 /// No log gets this far, so a higher index is garbage.
@@ -31,7 +33,7 @@ pub(crate) struct Entry {
     /// The revision of the authentication data that the sender had, or 0 without a user.
     pub auth_revision: u64,
     /// Whether the request is a transaction that writes, and also reads at a given revision.
-    pub reads_past: bool,
+    pub reads_past_revision: bool,
     /// Whether `--force-new-cluster` overwrote `request`. The database may have applied it before.
     pub is_overwritten: bool,
     /// The position of the entry's file in [`Log::segments`], and its offset there.
@@ -43,7 +45,7 @@ pub(crate) struct Entry {
 #[derive(Default)]
 pub(crate) struct Log {
     /// The index before the first entry.
-    pub offset: u64,
+    pub index_before_first: u64,
     pub entries: Vec<Entry>,
     pub directory: PathBuf,
     /// Whether `snapshot restore` created the log. That shows only until the first segment is purged.
@@ -60,12 +62,12 @@ impl Log {
     pub fn read_all(
         directory: &Path,
         faults: &[FileFault],
-        keys: &mut Keys,
-        memory: &mut Memory,
-        watch: Watch<'_>,
+        keys: &mut KeyInterner,
+        memory: &mut MemoryBudget,
+        watch: ProgressCallback<'_>,
     ) -> Result<Vec<Self>, SalvageError> {
-        let mut names = names_in(directory)?;
-        names.retain(|name| segment_name(name).is_some());
+        let mut names = sorted_file_names(directory)?;
+        names.retain(|name| parse_segment_name(name).is_some());
         let segments: Vec<_> = names.iter().map(|name| directory.join(name)).collect();
         let mut reader = Reader {
             parts: Vec::new(),
@@ -77,8 +79,8 @@ impl Log {
         };
         for (position, path) in segments.iter().enumerate() {
             let file = FileSource::open(path).map_err(SalvageError::reading(path))?;
-            watch(Progress::Begins {
-                part: Part::Log,
+            watch(Progress::PhaseStarted {
+                part: CheckPhase::Log,
                 bytes: file.len(),
             });
             reader.read_segment(position, &file, memory)?;
@@ -107,19 +109,19 @@ impl Log {
     }
 
     /// The index of the last entry.
-    pub fn end(&self) -> u64 {
-        self.offset + self.entries.len() as u64
+    pub fn last_index(&self) -> u64 {
+        self.index_before_first + self.entries.len() as u64
     }
 
     /// Returns the last term and index. The log with the higher pair would win an election.
-    pub fn rank(&self) -> (u64, u64) {
+    pub fn last_term_and_index(&self) -> (u64, u64) {
         let last = self.entries.last();
-        (last.map_or(0, |entry| entry.term), self.end())
+        (last.map_or(0, |entry| entry.term), self.last_index())
     }
 
     /// How many of the entries are at or before `index`, unless the log does not reach it.
     pub fn count_until(&self, index: u64) -> Option<usize> {
-        let count = usize::try_from(index.checked_sub(self.offset)?).ok()?;
+        let count = usize::try_from(index.checked_sub(self.index_before_first)?).ok()?;
         (count <= self.entries.len()).then_some(count)
     }
 
@@ -128,18 +130,19 @@ impl Log {
     }
 
     /// The entries after `index`.
-    pub fn after(&self, index: u64) -> &[Entry] {
-        &self.entries[(index.clamp(self.offset, self.end()) - self.offset) as usize..]
+    pub fn entries_after(&self, index: u64) -> &[Entry] {
+        &self.entries[(index.clamp(self.index_before_first, self.last_index())
+            - self.index_before_first) as usize..]
     }
 
-    pub fn indexed(&self) -> impl Iterator<Item = (u64, &Entry)> {
-        (self.offset + 1..).zip(&self.entries)
+    pub fn indexed_entries(&self) -> impl Iterator<Item = (u64, &Entry)> {
+        (self.index_before_first + 1..).zip(&self.entries)
     }
 
     /// Reads an entry again, with its content.
     pub fn load(&self, entry: &Entry) -> io::Result<FullEntry> {
         let file = FileSource::open(&self.segments[entry.segment])?;
-        let loaded = match frame_at(&mut Window::new(&file), entry.offset) {
+        let loaded = match frame_at(&mut ReadAheadBuffer::new(&file), entry.offset) {
             Frame::Record(record, _) => FullEntry::decode(record.data()).ok(),
             _ => None,
         };
@@ -172,7 +175,7 @@ struct Reader<'a> {
     /// Whether a record was skipped since the last entry.
     has_skipped: bool,
     is_restored: bool,
-    keys: &'a mut Keys,
+    keys: &'a mut KeyInterner,
 }
 
 impl Reader<'_> {
@@ -180,9 +183,9 @@ impl Reader<'_> {
         &mut self,
         segment: usize,
         file: &FileSource,
-        memory: &mut Memory,
+        memory: &mut MemoryBudget,
     ) -> Result<(), SalvageError> {
-        let mut window = Window::new(file);
+        let mut window = ReadAheadBuffer::new(file);
         let (mut offset, mut crc) = (0, 0);
         loop {
             let (record, next) = match frame_at(&mut window, offset) {
@@ -235,24 +238,25 @@ impl Reader<'_> {
         }
         // A new leader overwrites entries that were never committed.
         self.truncate(entry.index - 1);
-        let last_term = self.parts.last().map(|part| part.rank().0);
+        let last_term = self.parts.last().map(|part| part.last_term_and_index().0);
         if std::mem::take(&mut self.has_skipped) && last_term != Some(entry.term) {
             // The skipped records may have done the same.
             self.truncate(self.commit);
         }
-        if self.parts.last().map(Log::end) != Some(entry.index - 1) {
+        if self.parts.last().map(Log::last_index) != Some(entry.index - 1) {
             self.parts.push(Log {
-                offset: entry.index - 1,
+                index_before_first: entry.index - 1,
                 ..Log::default()
             });
         }
-        let (request, auth_revision) = Request::of(entry, self.keys);
+        let (request, auth_revision) = Request::from_entry(entry, self.keys);
         let overwritten = self
             .overwritten
             .remove(&entry.index)
             .filter(|_| !request.is_replayed());
         let is_overwritten = overwritten.is_some();
-        let reads_past = request.changes_keys() && failing_reads(&entry.data, i64::MAX).is_some();
+        let reads_past =
+            request.changes_keys() && encode_failing_reads(&entry.data, i64::MAX).is_some();
         let mut request = overwritten.unwrap_or(request);
         if reads_past || is_overwritten {
             request.make_uncertain();
@@ -261,7 +265,7 @@ impl Reader<'_> {
         let entry = Entry {
             term: entry.term,
             checksum,
-            reads_past,
+            reads_past_revision: reads_past,
             is_overwritten,
             request,
             auth_revision,
@@ -292,7 +296,11 @@ impl Reader<'_> {
 
     /// Drops the entries after `index`.
     fn truncate(&mut self, index: u64) {
-        while self.parts.pop_if(|part| part.offset >= index).is_some() {}
+        while self
+            .parts
+            .pop_if(|part| part.index_before_first >= index)
+            .is_some()
+        {}
         if let Some(part) = self.parts.last_mut()
             && let Some(count) = part.count_until(index)
         {

@@ -6,19 +6,19 @@ use std::fs::read_to_string;
 use std::path::Path;
 
 use crate::error::SalvageError;
-use crate::keys::Keys;
+use crate::keys::KeyInterner;
 
 /// The sizes of all structures that exist for each item at the peak, with their spare capacity.
 pub(crate) const RECORD_BYTES: usize = 170;
 pub(crate) const WRITE_BYTES: usize = 300;
 const KEY_BYTES: u64 = 200;
 
-pub(crate) struct Memory {
+pub(crate) struct MemoryBudget {
     available_bytes: u64,
     used_bytes: u64,
 }
 
-impl Memory {
+impl MemoryBudget {
     /// Reads the lowest memory limit. On systems other than Linux, memory counts as unlimited.
     pub fn available() -> Self {
         let address_space = read_number("/proc/self/limits", "Max address space");
@@ -47,7 +47,7 @@ impl Memory {
     }
 
     /// Adds `bytes` to the estimate, and fails if that and `keys` no longer fit.
-    pub fn reserve(&mut self, bytes: usize, keys: &Keys) -> Result<(), SalvageError> {
+    pub fn reserve(&mut self, bytes: usize, keys: &KeyInterner) -> Result<(), SalvageError> {
         self.used_bytes += bytes as u64;
         let available_bytes = self.available_bytes;
         match self.used_bytes + keys.count() as u64 * KEY_BYTES + keys.name_bytes {

@@ -7,41 +7,46 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::copies::{Dispute, FoundRecord, SkipEvidence, Source};
+use crate::copies::{Dispute, FoundRecord, RecordEvidence, SkipEvidence};
 use crate::history::History;
-use crate::keys::{KeyId, Keys};
+use crate::keys::{KeyId, KeyInterner};
 use crate::overflow::Flaw;
 use crate::pages::Record;
-use crate::review::Doubt;
+use crate::review::ReviewReason;
 
 pub(crate) struct NewestRecords<'a> {
     /// The newest usable record of each key, by its id.
     pub records: Vec<Option<FoundRecord<'a>>>,
     /// The revision of a damaged record that is newer than the key's usable one.
-    pub torn: HashMap<KeyId, i64>,
+    pub damaged_revisions: HashMap<KeyId, i64>,
     /// The keys to review. Each one makes the result incomplete.
-    pub doubts: BTreeMap<KeyId, Doubt>,
+    pub doubts: BTreeMap<KeyId, ReviewReason>,
     /// The records that may be newer, but lack the evidence to go into the database.
     pub withheld: BTreeMap<KeyId, &'a Record>,
 }
 
 impl<'a> NewestRecords<'a> {
-    pub fn at(revision: i64, history: &History<'a>, keys: &Keys, is_complete: bool) -> Self {
+    pub fn at_revision(
+        revision: i64,
+        history: &History<'a>,
+        keys: &KeyInterner,
+        is_complete: bool,
+    ) -> Self {
         let mut newest = Self {
             records: vec![None; keys.count()],
-            torn: HashMap::new(),
+            damaged_revisions: HashMap::new(),
             doubts: BTreeMap::new(),
             withheld: BTreeMap::new(),
         };
         let mut lasting_doubts: Vec<_> = history
             .primary
             .verified
-            .ambiguous
+            .ambiguous_keys
             .iter()
-            .map(|key| (*key, Doubt::Disputed))
+            .map(|key| (*key, ReviewReason::Disputed))
             .collect();
         for found in history
-            .found
+            .records
             .iter()
             .take_while(|found| found.record.revision.main <= revision)
         {
@@ -54,22 +59,22 @@ impl<'a> NewestRecords<'a> {
                     && !found.is_torn
                     && record.has_predecessor != newest.exists(record.key)
                 {
-                    lasting_doubts.push((record.key, Doubt::BrokenHistory));
+                    lasting_doubts.push((record.key, ReviewReason::BrokenHistory));
                 }
             }
             if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
-                lasting_doubts.push((record.key, Doubt::Disputed));
+                lasting_doubts.push((record.key, ReviewReason::Disputed));
             }
             newest.add(*found);
         }
         // Trees that are intact up to the compact revision must agree on the keys that exist.
         for found in newest.records.iter_mut().flatten() {
-            if found.source == Source::Complete
+            if found.evidence == RecordEvidence::Complete
                 && found.is_compacted()
                 && !found.record.revision.is_tombstone
             {
-                found.skipped = SkipEvidence::No;
-                lasting_doubts.push((found.record.key, Doubt::Disputed));
+                found.skip_evidence = SkipEvidence::No;
+                lasting_doubts.push((found.record.key, ReviewReason::Disputed));
             }
         }
         newest.doubts.extend(lasting_doubts);
@@ -82,36 +87,37 @@ impl<'a> NewestRecords<'a> {
     }
 
     fn exists(&self, key: KeyId) -> bool {
-        self.live_record(key).is_some() || self.torn.contains_key(&key)
+        self.live_record(key).is_some() || self.damaged_revisions.contains_key(&key)
     }
 
     /// Makes `found` the newest record of its key, or notes why the key is in doubt.
     fn add(&mut self, found: FoundRecord<'a>) {
         let (record, key) = (found.record, found.record.key);
-        let current = self.live_record(key).map(|current| current.source);
-        let may_be_current = !record.revision.is_tombstone && found.skipped != SkipEvidence::ByTree;
+        let current = self.live_record(key).map(|current| current.evidence);
+        let may_be_current =
+            !record.revision.is_tombstone && found.skip_evidence != SkipEvidence::ByTree;
         let doubt = if found.is_torn {
-            if found.is_compacted() || found.source == Source::Fragment {
+            if found.is_compacted() || found.evidence == RecordEvidence::Fragment {
                 return;
             }
-            self.torn.insert(key, record.revision.main);
-            Doubt::Torn
-        } else if found.source == Source::Fragment
-            && (may_be_current || current >= Some(Source::Backup))
+            self.damaged_revisions.insert(key, record.revision.main);
+            ReviewReason::Torn
+        } else if found.evidence == RecordEvidence::Fragment
+            && (may_be_current || current >= Some(RecordEvidence::Backup))
         {
             if found.is_compacted() {
                 return;
             }
-            Doubt::Withheld
-        } else if (current >= Some(Source::Logged) && !found.is_confirmed())
-            || (current == Some(Source::Complete)
-                && found.source < Source::Complete
+            ReviewReason::Withheld
+        } else if (current >= Some(RecordEvidence::Logged) && !found.is_confirmed())
+            || (current == Some(RecordEvidence::Complete)
+                && found.evidence < RecordEvidence::Complete
                 && found.is_compacted())
         {
-            Doubt::Withheld
+            ReviewReason::Withheld
         } else {
             self.records[key.position()] = Some(found);
-            self.torn.remove(&key);
+            self.damaged_revisions.remove(&key);
             if !may_be_current || !found.is_compacted() {
                 self.doubts.remove(&key);
                 self.withheld.remove(&key);
@@ -123,7 +129,7 @@ impl<'a> NewestRecords<'a> {
                 );
                 return;
             }
-            Doubt::Withheld
+            ReviewReason::Withheld
         };
         self.doubts.insert(key, doubt);
         let record = found

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
 
-use base::human::counted;
+use base::human::pluralize;
 
 use crate::buckets::Trust;
 use crate::input::Inputs;
-use crate::lineage::are_related;
+use crate::lineage::logs_are_related;
 use crate::log::Log;
 use crate::salvage::Salvage;
 use crate::summary::Omission;
@@ -25,13 +25,13 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
     let databases = inputs
         .databases
         .iter()
-        .filter(|db| db.shares_indexes && !inputs.logs.is_empty());
+        .filter(|db| db.has_comparable_indexes && !inputs.logs.is_empty());
     let stored = databases.filter_map(|db| {
         let list = db
-            .lists
+            .bucket_lists
             .first()
-            .filter(|list| list.trust >= Trust::Previous)
-            .or_else(|| db.last_lists().next())?;
+            .filter(|list| list.trust >= Trust::PreviousMeta)
+            .or_else(|| db.last_commit_lists().next())?;
         Some((db.path.as_path(), list.consistent_index))
     });
     logs.map(|log| (log.directory.as_path(), log.commit))
@@ -40,7 +40,7 @@ fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
 }
 
 pub(crate) fn highest_index(inputs: &Inputs) -> u64 {
-    let end = inputs.logs.first().map_or(0, Log::end);
+    let end = inputs.logs.first().map_or(0, Log::last_index);
     reached_indexes(inputs)
         .map(|(_, index)| index)
         .fold(end, u64::max)
@@ -52,14 +52,19 @@ impl Salvage {
         let (inputs, last_index) = (&self.inputs, self.last_index());
         let mut reasons = BTreeMap::new();
         // Entries that a log holds are counted below, because most of them change nothing.
-        let continuing = inputs.logs.iter().filter(|log| log.offset <= last_index);
-        let readable_until = continuing.map(Log::end).fold(last_index, u64::max);
+        let continuing = inputs
+            .logs
+            .iter()
+            .filter(|log| log.index_before_first <= last_index);
+        let readable_until = continuing.map(Log::last_index).fold(last_index, u64::max);
         for (path, index) in reached_indexes(inputs).filter(|(_, index)| *index > readable_until) {
             reasons.insert(path, format!("shows that the cluster reached raft index {index}, which the result does not reach"));
         }
         let logs = inputs.logs.iter().chain(&inputs.empty_logs);
         for log in logs.filter(|log| log.has_unreadable_end) {
-            let is_replaced = |other: &Log| !other.has_unreadable_end && other.rank() > log.rank();
+            let is_replaced = |other: &Log| {
+                !other.has_unreadable_end && other.last_term_and_index() > log.last_term_and_index()
+            };
             if !inputs.logs.iter().any(is_replaced) {
                 reasons.insert(
                     &log.directory,
@@ -75,16 +80,16 @@ impl Salvage {
                 0
             };
             let best_log = &inputs.logs[0];
-            if applied == 0 && log.is_restored && log.end() < best_log.offset {
+            if applied == 0 && log.is_restored && log.last_index() < best_log.index_before_first {
                 reasons.insert(
                     &log.directory,
                     "begins with a restore, which may be newer than the result".to_owned(),
                 );
             }
-            let later = log.indexed().filter(|(index, entry)| {
+            let later = log.indexed_entries().filter(|(index, entry)| {
                 // A later leader has discarded the entries of an earlier term that its own log lacks.
-                let is_discarded =
-                    *index > best_log.end().max(log.commit) && entry.term < best_log.rank().0;
+                let is_discarded = *index > best_log.last_index().max(log.commit)
+                    && entry.term < best_log.last_term_and_index().0;
                 *index > applied && entry.request.changes_keys() && !is_discarded
             });
             left_out
@@ -97,7 +102,7 @@ impl Salvage {
                 path,
                 format!(
                     "holds {} that the result may lack",
-                    counted(indexes.len() as u64, "write")
+                    pluralize(indexes.len() as u64, "write")
                 ),
             );
         }
@@ -107,13 +112,13 @@ impl Salvage {
             .map(|db| (db, db.verified.highest_revision));
         let last_plausible = self
             .plan
-            .last_shown
+            .last_plausible_record
             .map(|r| (&inputs.databases[usize::from(r.database)], r.revision.main));
         for (database, highest) in verified
             .chain(last_plausible)
             .filter(|(_, highest)| *highest > revision)
         {
-            let origin = match database.shares_indexes {
+            let origin = match database.has_comparable_indexes {
                 true => "",
                 false => ". No log confirms it, so it is either newer or from before a restore",
             };
@@ -133,22 +138,22 @@ impl Salvage {
     /// Whether the indexes of `log` can be compared with those of the result. A member that fell far
     /// behind has no entry in common with the others, but their trees hold some of its puts.
     fn is_in_history(&self, log: &Log) -> bool {
-        let planned_log = &self.inputs.logs[self.plan.log.unwrap_or(0)];
+        let planned_log = &self.inputs.logs[self.plan.log_position.unwrap_or(0)];
         let mut planned_parts = self
             .inputs
             .logs
             .iter()
             .filter(|part| part.directory == planned_log.directory);
-        planned_parts.any(|part| are_related(log, part)) || {
+        planned_parts.any(|part| logs_are_related(log, part)) || {
             let puts: HashSet<_> = log
                 .entries
                 .iter()
                 .flat_map(|entry| entry.request.puts())
                 .collect();
-            let newer = self.inputs.deciding_databases().filter(|db| {
-                db.lists
+            let newer = self.inputs.authoritative_databases().filter(|db| {
+                db.bucket_lists
                     .first()
-                    .is_some_and(|list| list.consistent_index >= planned_log.offset)
+                    .is_some_and(|list| list.consistent_index >= planned_log.index_before_first)
             });
             let mut records = newer.flat_map(|db| {
                 db.verified
@@ -156,7 +161,7 @@ impl Salvage {
                     .records()
                     .map(|position| &db.pages.records[position])
             });
-            log.end() <= planned_log.offset
+            log.last_index() <= planned_log.index_before_first
                 && records.any(|record| puts.contains(&(record.key, record.content)))
         }
     }

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use etcd_files::format::{PageHeader, PageKind, is_blank};
+use etcd_files::format::{PageHeader, PageKind, is_all_zeros};
 
 use crate::fragments::Fragment;
 
@@ -28,7 +28,7 @@ pub(crate) enum Flaw {
 }
 
 /// The header at the start of `bytes`, if it is that of `page`.
-pub(crate) fn own_header(bytes: &[u8], page: u64) -> Option<PageHeader> {
+pub(crate) fn matching_header(bytes: &[u8], page: u64) -> Option<PageHeader> {
     PageHeader::parse(bytes)
         .filter(|header| header.id == page && header.kind() != PageKind::Unknown)
 }
@@ -36,17 +36,17 @@ pub(crate) fn own_header(bytes: &[u8], page: u64) -> Option<PageHeader> {
 fn has_padding(bytes: &[u8]) -> bool {
     bytes
         .last_chunk::<MIN_PADDING>()
-        .is_some_and(|end| is_blank(end))
+        .is_some_and(|end| is_all_zeros(end))
 }
 
 /// Whether only zeros lie between `end` and the end of its page, as after the last record of a leaf.
 pub(crate) fn ends_leaf(bytes: &[u8], end: usize, page_bytes: usize) -> bool {
     let page_end = end.next_multiple_of(page_bytes).min(bytes.len());
-    bytes.get(end..page_end).is_some_and(is_blank)
+    bytes.get(end..page_end).is_some_and(is_all_zeros)
 }
 
 /// Examines the pages that begin inside `record`. `bytes` begin with `first_page`.
-pub(crate) fn flaw_of(
+pub(crate) fn detect_flaw(
     bytes: &[u8],
     first_page: u64,
     record: Range<usize>,
@@ -60,7 +60,7 @@ pub(crate) fn flaw_of(
         if content.len() <= TRAILING_ZEROS || !content.contains(&0) {
             return Flaw::None;
         }
-        let is_zeroed = is_blank(content);
+        let is_zeroed = is_all_zeros(content);
         let is_aligned = is_zeroed && bytes[..start].last() != Some(&0) && {
             let zeros = bytes[start..record.end].iter().position(|byte| *byte != 0);
             zeros.map_or(content.len() >= MIN_PADDING, |zeros| {
@@ -68,7 +68,9 @@ pub(crate) fn flaw_of(
             })
         };
         let ends_like_leaf = has_padding(content) && (end == record.end || bytes[end] != 0);
-        if is_aligned || own_header(content, first_page + (start / page_bytes) as u64).is_some() {
+        if is_aligned
+            || matching_header(content, first_page + (start / page_bytes) as u64).is_some()
+        {
             Flaw::Likely
         } else if is_zeroed || ends_like_leaf || Fragment::find(bytes, start..end).is_some() {
             Flaw::Possible

@@ -7,22 +7,22 @@ use std::ops::Range;
 
 use etcd_files::format::Revision;
 
-use crate::keys::{Content, KeyId};
+use crate::keys::{ContentDigest, KeyId};
 use crate::overflow::Flaw;
 
 /// No cluster gets this far, so a higher revision is garbage.
 pub(crate) const MAX_REVISION: i64 = 1 << 50;
 /// No transaction has this many changes.
-pub(crate) const SUB_LIMIT: i64 = 1 << 32;
+pub(crate) const SUB_REVISION_LIMIT: i64 = 1 << 32;
 
 /// One copy of a record of the bucket `key`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Record {
     pub revision: Revision,
     pub key: KeyId,
-    pub content: Content,
+    pub content: ContentDigest,
     /// A checksum of the create revision and the version, which the log does not hold.
-    pub counters: u16,
+    pub counters_checksum: u16,
     /// The position of the record's database among the inputs.
     pub database: u16,
     /// The offset of the encoded record in that file.
@@ -67,8 +67,11 @@ pub(crate) struct Pages {
 
 impl Pages {
     /// Whether `page` begins with a parent's `entry` and ends before the `next` one.
-    pub fn fits(&self, page: u64, entry: Revision, next: Option<Revision>) -> bool {
-        let bounds = self.nodes.get(&page).and_then(|node| self.bounds(node));
+    pub fn fits_parent_range(&self, page: u64, entry: Revision, next: Option<Revision>) -> bool {
+        let bounds = self
+            .nodes
+            .get(&page)
+            .and_then(|node| self.revision_range(node));
         bounds.is_some_and(|(first, last)| {
             first == entry && next.is_none_or(|next| is_before(last, next))
         })
@@ -83,7 +86,7 @@ impl Pages {
     }
 
     /// The first and the last revision that a page names.
-    pub fn bounds(&self, node: &Node) -> Option<(Revision, Revision)> {
+    pub fn revision_range(&self, node: &Node) -> Option<(Revision, Revision)> {
         if let Node::Branch(children) = node {
             return Some((children.first()?.0, children.last()?.0));
         }
@@ -92,9 +95,10 @@ impl Pages {
     }
 }
 
-pub(crate) fn revision(key: &[u8]) -> Option<Revision> {
-    Revision::parse(key)
-        .filter(|parsed| (1..MAX_REVISION).contains(&parsed.main) && parsed.sub < SUB_LIMIT)
+pub(crate) fn parse_plausible_revision(key: &[u8]) -> Option<Revision> {
+    Revision::parse(key).filter(|parsed| {
+        (1..MAX_REVISION).contains(&parsed.main) && parsed.sub < SUB_REVISION_LIMIT
+    })
 }
 
 /// Whether `a` precedes `b`, ignoring whether either is a deletion.

@@ -61,7 +61,7 @@ impl Transaction {
 
 /// If `request` reads before `compact_revision`, returns bytes to append to it. Protobuf merges them
 /// into the transaction, where they add a read of a future revision to the same branches.
-pub(crate) fn failing_reads(request: &[u8], compact_revision: i64) -> Option<Vec<u8>> {
+pub(crate) fn encode_failing_reads(request: &[u8], compact_revision: i64) -> Option<Vec<u8>> {
     let mut request = Request::decode(request).ok()?;
     let transaction = request.transaction.as_mut()?;
     transaction.compare.clear();

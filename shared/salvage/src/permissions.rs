@@ -11,9 +11,9 @@ use std::io;
 use etcd_files::format::{KeyValue, Revision};
 use prost::Message;
 
-use crate::bolt::Bolt;
-use crate::finish::bucket_of;
-use crate::keys::{Content, KeyId};
+use crate::bolt::BoltFile;
+use crate::finish::required_bucket;
+use crate::keys::{ContentDigest, KeyId};
 use crate::request::Request;
 use crate::salvage::Salvage;
 
@@ -83,7 +83,7 @@ fn affected_user(request: &[u8]) -> Option<Vec<u8>> {
 
 impl Salvage {
     /// The keys of the affected transactions of which `replayed` does not show a put.
-    pub(crate) fn possibly_denied(&self, replayed: &Bolt) -> io::Result<BTreeSet<KeyId>> {
+    pub(crate) fn possibly_denied_keys(&self, replayed: &BoltFile) -> io::Result<BTreeSet<KeyId>> {
         let mut affected = self.affected_transactions()?;
         if affected.is_empty() {
             return Ok(BTreeSet::new());
@@ -94,17 +94,20 @@ impl Salvage {
         for put in self.replayed_requests().flat_map(Request::puts) {
             unwritten.entry(put).and_modify(|count| *count += 1);
         }
-        replayed.visit(&bucket_of(replayed, "key")?, &mut |revision, value| {
-            if Revision::parse(revision)
-                .is_some_and(|parsed| parsed.main > self.plan.revision && !parsed.is_tombstone)
-                && let Some(record) = KeyValue::parse(value, value.len() as u64)
-                && let Some(key) = self.inputs.keys.find(record.key)
-            {
-                let put = (key, Content::of(record.value, record.lease));
-                unwritten.entry(put).and_modify(|count| *count -= 1);
-            }
-            Ok(())
-        })?;
+        replayed.visit_bucket(
+            &required_bucket(replayed, "key")?,
+            &mut |revision, value| {
+                if Revision::parse(revision)
+                    .is_some_and(|parsed| parsed.main > self.plan.revision && !parsed.is_tombstone)
+                    && let Some(record) = KeyValue::parse(value, value.len() as u64)
+                    && let Some(key) = self.inputs.keys.find(record.key)
+                {
+                    let put = (key, ContentDigest::new(record.value, record.lease));
+                    unwritten.entry(put).and_modify(|count| *count -= 1);
+                }
+                Ok(())
+            },
+        )?;
         affected.retain(|request| !request.puts().any(|put| unwritten.get(&put) == Some(&0)));
         let writes = affected.into_iter().flat_map(Request::writes);
         Ok(writes.map(|write| write.key).collect())
@@ -112,7 +115,7 @@ impl Salvage {
 
     fn affected_transactions(&self) -> io::Result<Vec<&Request>> {
         let mut affected = Vec::new();
-        let Some((log, entries)) = self.replayed() else {
+        let Some((log, entries)) = self.entries_to_replay() else {
             return Ok(affected);
         };
         let mut is_enabled = self.is_auth_enabled();

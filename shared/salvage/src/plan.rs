@@ -14,19 +14,19 @@ use etcd_files::format::Revision;
 use crate::anchors::Anchor;
 use crate::auth::{self, AuthState};
 use crate::buckets::{BucketList, SmallBuckets, Trust};
-use crate::copies::{Dispute, Source};
+use crate::copies::{Dispute, RecordEvidence};
 use crate::database::Database;
 use crate::error::SalvageError;
 use crate::history::History;
 use crate::input::Inputs;
 use crate::keys::{KeyId, LeaseId};
-use crate::leases::leases;
+use crate::leases::base_leases;
 use crate::log::{Entry, Log};
 use crate::pages::Record;
 use crate::request::Request;
-use crate::review::Doubt;
+use crate::review::ReviewReason;
 use crate::salvage::Replay;
-use crate::settle::{BaseKeys, Basis, settle};
+use crate::settle::{BaseKeyInputs, BaseKeys, select_base_keys};
 
 /// Records beyond the end of a log cannot be verified, and are dropped. If there are more than
 /// this, the log is dropped instead.
@@ -43,13 +43,13 @@ pub(crate) struct Plan {
     /// The last entry that the base is known to contain.
     pub applied_index: u64,
     /// The position in [`Inputs::logs`] of the log that continues the base.
-    pub log: Option<usize>,
+    pub log_position: Option<usize>,
     pub keys: BaseKeys,
     pub leases: BTreeMap<LeaseId, i64>,
     pub buckets: SmallBuckets,
     pub auth: AuthState,
     /// An index at which authentication was off, or 0.
-    pub auth_off_at: u64,
+    pub auth_off_index: u64,
     /// Whether the evidence shows that no key of the base is missing or outdated.
     pub is_complete: bool,
     /// The position of the backup that is assumed to be the one from which the cluster was restored.
@@ -57,7 +57,7 @@ pub(crate) struct Plan {
     /// The confirmed records after the base, which the replay must reproduce.
     pub later_records: Vec<(Revision, KeyId)>,
     /// The newest record that the pages show.
-    pub last_shown: Option<Record>,
+    pub last_plausible_record: Option<Record>,
 }
 
 pub(crate) struct Planner<'a> {
@@ -74,8 +74,8 @@ fn count_writes(entries: &[Entry]) -> i64 {
 
 impl Planner<'_> {
     /// Chooses a plan. Prefers a whole tree that the best log continues to one rebuilt from pages.
-    pub fn best(&self) -> Result<Plan, SalvageError> {
-        let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::At(_));
+    pub fn best_plan(&self) -> Result<Plan, SalvageError> {
+        let is_exact = |plan: &Plan| plan.is_complete && matches!(plan.auth, AuthState::AtIndex(_));
         for database in self
             .databases_newest_first()
             .filter(|db| db.is_sound || db.verified.tree.is_whole())
@@ -86,7 +86,10 @@ impl Planner<'_> {
         }
         let plan = match self.plan_from_pages(false) {
             Ok(plan)
-                if is_exact(&plan) && self.best_logs().any(|(log, _)| plan.log == Some(log)) =>
+                if is_exact(&plan)
+                    && self
+                        .best_logs()
+                        .any(|(log, _)| plan.log_position == Some(log)) =>
             {
                 return Ok(plan);
             }
@@ -95,15 +98,15 @@ impl Planner<'_> {
         };
         let pages_match_log = plan
             .as_ref()
-            .is_ok_and(|plan| plan.log.is_some() && plan.auth != AuthState::Lost);
+            .is_ok_and(|plan| plan.log_position.is_some() && plan.auth != AuthState::Lost);
         self.plan_from_whole_log(pages_match_log)?.map_or(plan, Ok)
     }
 
     /// Sorts the databases by revision, which a restore keeps, unlike the raft index.
     fn databases_newest_first(&self) -> impl Iterator<Item = &Database> {
-        let mut databases: Vec<_> = self.inputs.deciding_databases().collect();
+        let mut databases: Vec<_> = self.inputs.authoritative_databases().collect();
         databases.sort_by_key(|db| {
-            let index = db.lists.first().map(|list| list.consistent_index);
+            let index = db.bucket_lists.first().map(|list| list.consistent_index);
             Reverse((db.verified.highest_revision, !db.is_backup(), index))
         });
         databases.into_iter()
@@ -111,9 +114,9 @@ impl Planner<'_> {
 
     /// The logs that end where the most advanced one does.
     fn best_logs(&self) -> impl Iterator<Item = (usize, &Log)> {
-        let best = self.inputs.logs.first().map(Log::rank);
+        let best = self.inputs.logs.first().map(Log::last_term_and_index);
         let logs = self.inputs.logs.iter().enumerate();
-        logs.filter(move |(_, log)| Some(log.rank()) == best)
+        logs.filter(move |(_, log)| Some(log.last_term_and_index()) == best)
     }
 
     /// Whether `entries` can lead from `revision` close enough to the highest one.
@@ -122,12 +125,12 @@ impl Planner<'_> {
     }
 
     fn plan_from_last_commit(&self, database: &Database) -> Result<Option<Plan>, SalvageError> {
-        if !database.shares_indexes || database.last_lists().next().is_none() {
+        if !database.has_comparable_indexes || database.last_commit_lists().next().is_none() {
             return Ok(None);
         }
-        let history = History::of(self.inputs, Some(database), self.inputs.logs.first())?;
+        let history = History::build(self.inputs, Some(database), self.inputs.logs.first())?;
         let base = database
-            .last_lists()
+            .last_commit_lists()
             .find_map(|list| self.base_at_commit(&history, list));
         Ok(base.map(|base| self.add_keys_and_leases(&history, base)))
     }
@@ -146,12 +149,12 @@ impl Planner<'_> {
         };
         let mut stored = auth::newest_buckets(self.inputs, database);
         if let Some(log) = self.inputs.logs.first() {
-            let applied = log.count_until(index.min(log.end()))?;
+            let applied = log.count_until(index.min(log.last_index()))?;
             let can_replay = self.replay == Replay::Possible;
             if !(is_newest
                 || (can_replay
-                    && index <= log.end()
-                    && self.reaches_highest_revision(revision, log.after(index))))
+                    && index <= log.last_index()
+                    && self.reaches_highest_revision(revision, log.entries_after(index))))
             {
                 return None;
             }
@@ -168,14 +171,14 @@ impl Planner<'_> {
                 );
                 let [first, end] = [anchor.revision, revision]
                     .map(|main| history.position(Revision::first_of(main + 1)));
-                let has_unlogged_put = history.found[first..end].iter().any(|found| {
+                let has_unlogged_put = history.records[first..end].iter().any(|found| {
                     found.is_confirmed()
                         && !found.record.revision.is_tombstone
                         && !history.timeline.may_put(found.record)
                 });
                 if logged < stored || has_unlogged_put {
                     // Only a database that is ahead of the log can have records that the log lacks.
-                    (index > log.end()).then_some(())?;
+                    (index > log.last_index()).then_some(())?;
                 } else if logged > stored {
                     // Some of these requests failed, or their records are lost. A replay shows which.
                     let earlier = self.base_at_anchor(history, 0, *anchor);
@@ -191,12 +194,13 @@ impl Planner<'_> {
                             ..earlier
                         });
                     }
-                    (index <= log.end() && (database.is_sound || database.bolt.meta.is_none()))
-                        .then_some(())?;
+                    (index <= log.last_index()
+                        && (database.is_sound || database.bolt.meta.is_none()))
+                    .then_some(())?;
                 }
             }
-            if index <= log.end() {
-                base.log = Some(0);
+            if index <= log.last_index() {
+                base.log_position = Some(0);
                 stored = auth::buckets_at(self.inputs, log, anchors, applied..=applied)
                     .map(|(_, buckets)| (index, buckets));
             }
@@ -205,18 +209,20 @@ impl Planner<'_> {
         }
         // No log replaces a later commit whose tree is lost.
         let mut lists = database
-            .lists
+            .bucket_lists
             .iter()
-            .filter(|other| other.trust >= list.trust.min(Trust::Previous));
+            .filter(|other| other.trust >= list.trust.min(Trust::PreviousMeta));
         base.is_complete &=
-            base.log.is_some() || lists.all(|other| other.consistent_index <= index);
-        let is_behind = base.log.is_none()
+            base.log_position.is_some() || lists.all(|other| other.consistent_index <= index);
+        let is_behind = base.log_position.is_none()
             && !database.is_sound
             && history
-                .last_shown(revision)
+                .last_plausible_record(revision)
                 .is_some_and(|last| last.record.revision.main > revision);
         base.auth = match &stored {
-            Some((auth_index, _)) if *auth_index >= index && !is_behind => AuthState::At(index),
+            Some((auth_index, _)) if *auth_index >= index && !is_behind => {
+                AuthState::AtIndex(index)
+            }
             Some(_) => AuthState::Outdated,
             None => AuthState::Lost,
         };
@@ -231,22 +237,22 @@ impl Planner<'_> {
     fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
         let whole_log = self
             .best_logs()
-            .find(|(_, log)| log.offset == 0 && self.replay == Replay::Possible);
+            .find(|(_, log)| log.index_before_first == 0 && self.replay == Replay::Possible);
         let Some((position, log)) = whole_log else {
             return Ok(None);
         };
         let mut base = Plan {
             revision: 1,
-            log: Some(position),
-            auth: AuthState::At(0),
+            log_position: Some(position),
+            auth: AuthState::AtIndex(0),
             is_complete: true,
             ..Plan::default()
         };
         if !log.is_restored {
-            if let Ok(history) = History::of(self.inputs, None, Some(log)) {
+            if let Ok(history) = History::build(self.inputs, None, Some(log)) {
                 // A member whose log was deleted begins a new one beside its old database.
-                let puts = history.found.iter().filter(|found| {
-                    found.source >= Source::Linked && !found.record.revision.is_tombstone
+                let puts = history.records.iter().filter(|found| {
+                    found.evidence >= RecordEvidence::Linked && !found.record.revision.is_tombstone
                 });
                 let logged = history
                     .timeline
@@ -268,7 +274,7 @@ impl Planner<'_> {
         }
         let backups = self.inputs.databases.iter().enumerate();
         let backups =
-            backups.filter(|(_, db)| db.is_sound && !db.shares_indexes && !pages_match_log);
+            backups.filter(|(_, db)| db.is_sound && !db.has_comparable_indexes && !pages_match_log);
         let Some((backup, database)) = backups.max_by_key(|(_, db)| db.revision()) else {
             return Ok(None);
         };
@@ -281,8 +287,10 @@ impl Planner<'_> {
             assumed_backup: Some(backup),
             ..base
         };
-        let plan =
-            self.add_keys_and_leases(&History::of(self.inputs, Some(database), Some(log))?, base);
+        let plan = self.add_keys_and_leases(
+            &History::build(self.inputs, Some(database), Some(log))?,
+            base,
+        );
         Ok(Some(Plan {
             is_complete: false,
             ..plan
@@ -293,9 +301,10 @@ impl Planner<'_> {
     /// incomplete, because a shorter replay has fewer comparisons that a lost key can fail.
     pub fn plan_from_pages(&self, is_retry: bool) -> Result<Plan, SalvageError> {
         for (position, log) in self.inputs.logs.iter().enumerate() {
-            let history = History::of(self.inputs, None, Some(log))?;
+            let history = History::build(self.inputs, None, Some(log))?;
             let usable = history.timeline.anchors.iter().rev().filter(|anchor| {
-                anchor.revision >= history.compact_revision && history.is_whole(anchor.revision)
+                anchor.revision >= history.compact_revision
+                    && history.has_whole_revision(anchor.revision)
             });
             let end = history.complete_until().filter(|_| !is_retry);
             let exact = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
@@ -303,7 +312,7 @@ impl Planner<'_> {
             let mut tried = 0..0;
             let anchors = exact.chain(usable).filter(|anchor| {
                 !tried.contains(&anchor.entry) && {
-                    tried = auth::unchanged_around(&log.entries, anchor.entry);
+                    tried = auth::unchanged_auth_range(&log.entries, anchor.entry);
                     self.reaches_highest_revision(anchor.revision, &log.entries[anchor.entry + 1..])
                 }
             });
@@ -341,17 +350,18 @@ impl Planner<'_> {
                 .take_while(keeps_revision)
                 .count();
         let stored = auth::buckets_at(self.inputs, log, &history.timeline.anchors, first..=last);
-        let applied_index = log.offset + stored.as_ref().map_or(first, |stored| stored.0) as u64;
+        let applied_index =
+            log.index_before_first + stored.as_ref().map_or(first, |stored| stored.0) as u64;
         let auth = stored
             .as_ref()
-            .map_or(AuthState::Lost, |_| AuthState::At(applied_index));
+            .map_or(AuthState::Lost, |_| AuthState::AtIndex(applied_index));
         let mut buckets = stored.map(|stored| stored.1).unwrap_or_default();
         // The anchor is a put, which an alarm would have rejected.
         buckets.clear_alarms();
         Plan {
             revision: anchor.revision,
             applied_index,
-            log: Some(position),
+            log_position: Some(position),
             buckets,
             auth,
             ..Plan::default()
@@ -361,11 +371,11 @@ impl Planner<'_> {
     /// Builds a base with no replay, for records whose end and following entry are unknown.
     fn plan_without_log(&self) -> Result<Plan, SalvageError> {
         let log = self.inputs.logs.first();
-        let history = History::of(self.inputs, None, log)?;
+        let history = History::build(self.inputs, None, log)?;
         let mut in_leaves = history
-            .found
+            .records
             .iter()
-            .filter(|found| found.source > Source::Fragment);
+            .filter(|found| found.evidence > RecordEvidence::Fragment);
         let last = in_leaves
             .rfind(|found| !found.record.revision.is_tombstone)
             .ok_or(SalvageError::NoRecords)?;
@@ -373,8 +383,8 @@ impl Planner<'_> {
         // Without a list of buckets, the compact revision is unknown, and any gap can be normal.
         let known_revision = match self
             .inputs
-            .deciding_databases()
-            .any(|db| db.lists.is_empty() && !db.pages.nodes.is_empty())
+            .authoritative_databases()
+            .any(|db| db.bucket_lists.is_empty() && !db.pages.nodes.is_empty())
         {
             true => confirmed.max(last.record.revision.main),
             false => confirmed,
@@ -385,16 +395,19 @@ impl Planner<'_> {
         let anchor = log.zip(history.timeline.anchors.last());
         let base = Plan {
             revision: history
-                .last_shown(known_revision)
+                .last_plausible_record(known_revision)
                 .map_or(known_revision, |last| last.record.revision.main),
-            applied_index: anchor.map_or(0, |(log, anchor)| log.offset + anchor.entry as u64 + 1),
+            applied_index: anchor.map_or(0, |(log, anchor)| {
+                log.index_before_first + anchor.entry as u64 + 1
+            }),
             auth: match &stored {
                 Some((db, (index, _)))
-                    if db.shares_indexes
+                    if db.has_comparable_indexes
                         && (log.is_some()
-                            || (db.lists[0].trust == Trust::Current && !db.is_backup())) =>
+                            || (db.bucket_lists[0].trust == Trust::CurrentMeta
+                                && !db.is_backup())) =>
                 {
-                    AuthState::At(*index)
+                    AuthState::AtIndex(*index)
                 }
                 Some(_) => AuthState::Outdated,
                 None => AuthState::Lost,
@@ -407,8 +420,8 @@ impl Planner<'_> {
 
     /// Adds the keys and the leases to a plan that has its base.
     fn add_keys_and_leases(&self, history: &History<'_>, mut plan: Plan) -> Plan {
-        let log = plan.log.map(|log| &self.inputs.logs[log]);
-        let mut basis = Basis {
+        let log = plan.log_position.map(|log| &self.inputs.logs[log]);
+        let mut basis = BaseKeyInputs {
             history,
             keys: &self.inputs.keys,
             buckets: &plan.buckets,
@@ -420,31 +433,31 @@ impl Planner<'_> {
             is_complete: plan.is_complete,
             is_replayed: self.replay == Replay::Possible,
         };
-        plan.keys = settle(&basis);
+        plan.keys = select_base_keys(&basis);
         if basis.is_complete && !plan.keys.is_confirmed() {
             // Now that something is known to be lost, the guesses from the log are worth their risk.
             basis.is_complete = false;
             let mut doubts = std::mem::take(&mut plan.keys).doubts;
-            plan.keys = settle(&basis);
+            plan.keys = select_base_keys(&basis);
             doubts.append(&mut plan.keys.doubts);
             plan.keys.doubts = doubts;
         }
         // etcd found that a member's data is wrong, which no page shows.
         let newest = self
             .databases_newest_first()
-            .find_map(|db| Some(db.lists.first()?.small_buckets(&db.bolt)));
+            .find_map(|db| Some(db.bucket_lists.first()?.small_buckets(&db.bolt)));
         plan.is_complete =
             basis.is_complete && !newest.is_some_and(|buckets| buckets.has_corrupt_alarm());
         plan.compact_revision = history.compact_revision;
-        plan.leases = leases(&basis, &plan.keys.records);
+        plan.leases = base_leases(&basis, &plan.keys.records);
         self.add_evidence(history, &mut plan);
         self.flag_overwritten_writes(plan)
     }
 
     /// Flags the writes that `--force-new-cluster` overwrote. The log cannot show if they applied.
     fn flag_overwritten_writes(&self, mut plan: Plan) -> Plan {
-        let entries = plan.log.map_or(&[][..], |log| {
-            self.inputs.logs[log].after(plan.applied_index)
+        let entries = plan.log_position.map_or(&[][..], |log| {
+            self.inputs.logs[log].entries_after(plan.applied_index)
         });
         for entry in entries.iter().filter(|entry| entry.is_overwritten) {
             plan.is_complete = false;
@@ -453,7 +466,7 @@ impl Planner<'_> {
                     .request
                     .writes()
                     .iter()
-                    .map(|write| (write.key, Doubt::Overwritten)),
+                    .map(|write| (write.key, ReviewReason::Overwritten)),
             );
         }
         plan
@@ -461,17 +474,18 @@ impl Planner<'_> {
 
     /// Adds what the result will be compared with.
     fn add_evidence(&self, history: &History<'_>, plan: &mut Plan) {
-        let later = history.found[history.position(Revision::first_of(plan.revision + 1))..].iter();
+        let later =
+            history.records[history.position(Revision::first_of(plan.revision + 1))..].iter();
         let later = later
             .filter(|found| found.is_confirmed() && !found.is_torn && found.dispute < Dispute::Key);
         plan.later_records = later
             .map(|found| (found.record.revision, found.record.key))
             .collect();
-        plan.last_shown = history
-            .last_shown(self.inputs.confirmed_revision())
+        plan.last_plausible_record = history
+            .last_plausible_record(self.inputs.confirmed_revision())
             .map(|found| *found.record);
-        let log = self.inputs.logs.get(plan.log.unwrap_or(0));
-        plan.auth_off_at = log.map_or(0, |log| {
+        let log = self.inputs.logs.get(plan.log_position.unwrap_or(0));
+        plan.auth_off_index = log.map_or(0, |log| {
             auth::last_anonymous_write(log, &history.timeline.anchors)
         });
     }

@@ -9,7 +9,7 @@ use etcd_files::format::messages::{
 };
 use prost::Message;
 
-use crate::keys::{Content, KeyId, Keys, LeaseId};
+use crate::keys::{ContentDigest, KeyId, KeyInterner, LeaseId};
 use crate::version::MinorVersion;
 
 pub(crate) enum Request {
@@ -48,7 +48,7 @@ pub(crate) struct Write {
 
 pub(crate) enum Action {
     /// `None` if the key keeps its value or its lease.
-    Put(Option<Content>),
+    Put(Option<ContentDigest>),
     Delete,
     /// Deletes the keys up to this one, or all further keys if it is `[0]`.
     DeleteUntil(Box<[u8]>),
@@ -98,7 +98,7 @@ struct V2Request {
 
 impl Request {
     /// Decodes a request, and its sender's authentication revision, which is 0 without a user.
-    pub fn of(entry: &FullEntry, keys: &mut Keys) -> (Self, u64) {
+    pub fn from_entry(entry: &FullEntry, keys: &mut KeyInterner) -> (Self, u64) {
         let data = entry.data.as_slice();
         let envelope = Envelope::decode(data).unwrap_or_default();
         let request = match Self::decode_change(entry, keys) {
@@ -121,7 +121,7 @@ impl Request {
         )
     }
 
-    fn decode_change(entry: &FullEntry, keys: &mut Keys) -> Self {
+    fn decode_change(entry: &FullEntry, keys: &mut KeyInterner) -> Self {
         let Some(request) = decode(entry) else {
             return Self::Other;
         };
@@ -155,7 +155,7 @@ impl Request {
             let (key, action) = match change {
                 Change::Put(put) => {
                     let is_stated = !put.keeps_value && !put.keeps_lease;
-                    let content = is_stated.then(|| Content::of(&put.value, put.lease));
+                    let content = is_stated.then(|| ContentDigest::new(&put.value, put.lease));
                     (put.key, Action::Put(content))
                 }
                 Change::Delete(delete) if delete.range_end.is_empty() => {
@@ -166,7 +166,7 @@ impl Request {
                 }
             };
             Write {
-                key: keys.add(&key),
+                key: keys.intern(&key),
                 action,
                 condition,
             }
@@ -185,7 +185,7 @@ impl Request {
     }
 
     /// The puts that state what they store.
-    pub fn puts(&self) -> impl DoubleEndedIterator<Item = (KeyId, Content)> {
+    pub fn puts(&self) -> impl DoubleEndedIterator<Item = (KeyId, ContentDigest)> {
         self.writes().iter().filter_map(|write| match write.action {
             Action::Put(content) => Some((write.key, content?)),
             _ => None,
@@ -220,7 +220,7 @@ impl Request {
 }
 
 /// The value that the write at `position` of an entry puts.
-pub(crate) fn value_of(entry: &FullEntry, position: usize) -> Option<Vec<u8>> {
+pub(crate) fn put_value(entry: &FullEntry, position: usize) -> Option<Vec<u8>> {
     match changes(decode(entry)?).into_iter().nth(position)?.0 {
         Change::Put(put) => Some(put.value),
         Change::Delete(_) => None,

@@ -12,7 +12,7 @@ use etcd_files::format::{KeyValue, resource_of};
 
 use crate::error::SalvageError;
 use crate::salvage::Salvage;
-use crate::snapshot::create_private;
+use crate::snapshot::create_private_file;
 use crate::summary::unconfirmed_file;
 
 /// A wrong object of these resources can grant access.
@@ -28,7 +28,7 @@ const REVIEWED_FIRST: [&str; 7] = [
 
 /// Why a key should be reviewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Doubt {
+pub(crate) enum ReviewReason {
     /// The only reason that a complete result can have.
     OtherCopy,
     Unlinked,
@@ -43,7 +43,7 @@ pub(crate) enum Doubt {
     PossiblyDenied,
 }
 
-impl Doubt {
+impl ReviewReason {
     fn reason(self) -> &'static str {
         match self {
             Self::OtherCopy => "has a less credible copy with another value, and may be garbled",
@@ -103,7 +103,7 @@ impl Salvage {
                 *key,
             )
         });
-        let mut out = BufWriter::new(create_private(path)?);
+        let mut out = BufWriter::new(create_private_file(path)?);
         for (key, doubt) in doubts {
             writeln!(out, "{}\t{}", key.escape_ascii(), doubt.reason())?;
         }
@@ -111,7 +111,7 @@ impl Salvage {
     }
 
     fn write_withheld(&self, path: &Path) -> io::Result<()> {
-        let mut out = BufWriter::new(create_private(path)?);
+        let mut out = BufWriter::new(create_private_file(path)?);
         for record in &self.plan.keys.withheld {
             let mut bytes = vec![0; record.bytes as usize];
             let source = &self.inputs.databases[usize::from(record.database)]

@@ -33,7 +33,7 @@ pub(crate) struct VerifiedTrees {
     pub compact_revision: i64,
     pub highest_revision: i64,
     /// The keys on which two versions disagree, although both are intact up to the compact revision.
-    pub ambiguous: BTreeSet<KeyId>,
+    pub ambiguous_keys: BTreeSet<KeyId>,
 }
 
 /// The evidence below one page.
@@ -69,7 +69,7 @@ pub(crate) struct RootVerifier<'a> {
     /// The list of the newest meta page comes first.
     pub lists: &'a [BucketList],
     /// For each record, the index of the first entry that puts its value, or 0.
-    pub logged_at: &'a [u64],
+    pub put_indexes: &'a [u64],
     /// The revisions at which the logs request a compaction.
     pub compactions: &'a [i64],
     pub key_count: usize,
@@ -91,7 +91,7 @@ impl RootVerifier<'_> {
             .pages
             .records
             .iter()
-            .zip(self.logged_at)
+            .zip(self.put_indexes)
             .filter(|(_, index)| **index > 0);
         let reached = logged
             .map(|(record, _)| record.revision.main)
@@ -107,9 +107,11 @@ impl RootVerifier<'_> {
         let is_confirmed = |page| match self.pages.nodes.get(&page) {
             Some(Node::Leaf { records, .. }) => {
                 records.clone().all(|position| {
-                    self.logged_at[position] > 0
+                    self.put_indexes[position] > 0
                         || self.pages.records[position].revision.is_tombstone
-                }) && records.clone().any(|position| self.logged_at[position] > 0)
+                }) && records
+                    .clone()
+                    .any(|position| self.put_indexes[position] > 0)
             }
             _ => evidence_by_page
                 .get(&page)
@@ -118,7 +120,7 @@ impl RootVerifier<'_> {
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
             if !children.contains(&page) {
-                tree.oldest = self.first_revision_if_root(&tree, evidence, &in_use);
+                tree.first_revision = self.first_revision_if_root(&tree, evidence, &in_use);
             }
             // A commit holds whole transactions, and a compaction can remove the last of them.
             let end = self
@@ -126,7 +128,7 @@ impl RootVerifier<'_> {
                 .map(|list| list.compact_revision)
                 .max()
                 .filter(|_| tree.has_end);
-            if let Some((last, end)) = tree.pieces.last_mut().zip(end) {
+            if let Some((last, end)) = tree.runs.last_mut().zip(end) {
                 let end = if self.is_sound || !self.has_meta {
                     end.min(stored_compaction)
                 } else {
@@ -145,10 +147,10 @@ impl RootVerifier<'_> {
                 .map(|list| (list.trust, list.consistent_index))
                 .max();
             let is_current =
-                tree.is_whole() && named.is_some_and(|named| named.0 == Trust::Current);
+                tree.is_whole() && named.is_some_and(|named| named.0 == Trust::CurrentMeta);
             (
                 tree.coverage(compaction),
-                tree.oldest.is_some(),
+                tree.first_revision.is_some(),
                 evidence.last_index,
                 is_current,
                 tree.intact_until(),
@@ -161,7 +163,7 @@ impl RootVerifier<'_> {
             roots: roots.iter().map(|root| root.0).collect(),
             compact_revision: stored_compaction.max(total.compacted),
             highest_revision: total.highest_put.max(stored_compaction).max(1),
-            ambiguous: BTreeSet::new(),
+            ambiguous_keys: BTreeSet::new(),
         };
         for (tree, _) in trees {
             self.add_version(&mut verified, &tree, compaction);
@@ -202,7 +204,7 @@ impl RootVerifier<'_> {
             .zip(theirs)
             .filter(|(a, b)| revision(*a) != revision(*b));
         verified
-            .ambiguous
+            .ambiguous_keys
             .extend(differing.filter_map(|(a, b)| Some(a.or(b)?.key)));
     }
 
@@ -239,7 +241,7 @@ impl RootVerifier<'_> {
         let current = self
             .lists
             .first()
-            .filter(|list| list.trust == Trust::Current);
+            .filter(|list| list.trust == Trust::CurrentMeta);
         let current = current.and_then(|list| list.key_root);
         // Where the real branches are lost, an imitated one must not win for lack of a rival.
         let leaves = leaves.max(self.pages.nodes.len().min(2 * MIN_SIBLING_LEAVES) as u64 / 2);
@@ -270,7 +272,8 @@ impl RootVerifier<'_> {
                 evidence.leaves = 1;
                 let mut previous = None;
                 for position in records.clone() {
-                    let (record, index) = (&self.pages.records[position], self.logged_at[position]);
+                    let (record, index) =
+                        (&self.pages.records[position], self.put_indexes[position]);
                     let Revision {
                         main, is_tombstone, ..
                     } = record.revision;
@@ -292,7 +295,7 @@ impl RootVerifier<'_> {
             Some(Node::Branch(_)) if cache.contains_key(&page) => return cache[&page],
             Some(Node::Branch(children)) => {
                 for (child_index, &(entry, child)) in children.iter().enumerate() {
-                    if self.pages.fits(
+                    if self.pages.fits_parent_range(
                         child,
                         entry,
                         children.get(child_index + 1).map(|next| next.0),
@@ -311,7 +314,7 @@ impl RootVerifier<'_> {
         let meta_lists = self
             .lists
             .iter()
-            .filter(|list| list.trust >= Trust::Previous);
+            .filter(|list| list.trust >= Trust::PreviousMeta);
         let tree_lists = roots.iter().flat_map(|(page, evidence)| {
             self.lists_with_root(*page).filter(|list| {
                 !self.is_sound
@@ -334,15 +337,15 @@ impl RootVerifier<'_> {
         in_use: &[Revision],
     ) -> Option<Revision> {
         let node = self.pages.nodes.get(&tree.root)?;
-        let (first, _) = self.pages.bounds(node)?;
+        let (first, _) = self.pages.revision_range(node)?;
         let earlier_leaves = in_use.partition_point(|revision| *revision < first);
         let is_branch = matches!(node, Node::Branch(_));
         let is_same_commit = |list: &BucketList| {
             let later = evidence.last_index + 1..=list.consistent_index;
-            (self.is_sound && list.trust == Trust::Current)
+            (self.is_sound && list.trust == Trust::CurrentMeta)
                 || ((evidence.logged > 0 || !self.has_meta)
                     && evidence.last_index <= list.consistent_index
-                    && !self.logged_at.iter().any(|index| later.contains(index)))
+                    && !self.put_indexes.iter().any(|index| later.contains(index)))
         };
         let is_named = self.lists_with_root(tree.root).take(MAX_ROOTS).any(|list| {
             (is_branch && earlier_leaves < MIN_SIBLING_LEAVES)
@@ -356,7 +359,7 @@ impl RootVerifier<'_> {
                 .filter(|node| matches!(node, Node::Branch(_)));
             branches.all(|other| {
                 self.pages
-                    .bounds(other)
+                    .revision_range(other)
                     .is_some_and(|other| other.0 >= first)
             })
         };
@@ -392,7 +395,7 @@ impl RootVerifier<'_> {
     /// The pages that a list names as the root, although a branch links them after another child.
     fn named_inner_pages(&self) -> HashSet<u64> {
         let named: HashSet<_> = self.lists.iter().filter_map(|list| list.key_root).collect();
-        let fits = |child: &&(Revision, u64)| self.pages.fits(child.1, child.0, None);
+        let fits = |child: &&(Revision, u64)| self.pages.fits_parent_range(child.1, child.0, None);
         let children = self.pages.nodes.values().flat_map(|node| match node {
             Node::Branch(children) => &children[1..],
             Node::Leaf { .. } => &[],

@@ -5,21 +5,21 @@
 
 use std::path::PathBuf;
 
-use crate::Watch;
+use crate::ProgressCallback;
 use crate::auth::{AuthRequirements, AuthState};
 use crate::error::SalvageError;
 use crate::input::Inputs;
 use crate::log::{Entry, Log};
 use crate::plan::{Plan, Planner};
 use crate::request::Request;
-use crate::summary::{Case, Summary, Tally};
+use crate::summary::{ResourceKeyCounts, SalvageCompleteness, Summary};
 use crate::version::MinorVersion;
 
 /// The first release with all of [`REPLAY_FLAGS`](crate::REPLAY_FLAGS). Requests for keys and leases
 /// have had the same fields since then.
 const OLDEST_ETCD: MinorVersion = MinorVersion(3, 4);
 /// The first release that logs a password as its hash.
-pub const HASHES_PASSWORDS: MinorVersion = MinorVersion(3, 5);
+pub const FIRST_VERSION_WITH_PASSWORD_HASHES: MinorVersion = MinorVersion(3, 5);
 
 /// Whether an etcd is at hand that can replay the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl Salvage {
     pub fn read(
         paths: &[PathBuf],
         options: Options,
-        watch: Watch<'_>,
+        watch: ProgressCallback<'_>,
     ) -> Result<Self, SalvageError> {
         let inputs = Inputs::read(paths, watch)?;
         let mut salvage = Self {
@@ -81,7 +81,7 @@ impl Salvage {
     }
 
     fn make_plan(&mut self) -> Result<(), SalvageError> {
-        self.plan = self.planner().best()?;
+        self.plan = self.planner().best_plan()?;
         self.check_expected_auth()
     }
 
@@ -119,15 +119,15 @@ impl Salvage {
 
     pub(crate) fn auth_requirements(&self) -> AuthRequirements {
         let state = match self.plan.auth {
-            AuthState::At(index) if self.plan.log.is_some() => {
-                AuthState::At(index.max(self.last_index()))
+            AuthState::AtIndex(index) if self.plan.log_position.is_some() => {
+                AuthState::AtIndex(index.max(self.last_index()))
             }
             state => state,
         };
-        AuthRequirements::of(
+        AuthRequirements::from_inputs(
             &self.inputs,
             state,
-            self.plan.auth_off_at,
+            self.plan.auth_off_index,
             self.options.auth_was_off,
         )
     }
@@ -139,7 +139,7 @@ impl Salvage {
     }
 
     /// Whether there is no etcd, and a replay would recover more.
-    pub fn gains_from_etcd(&self) -> bool {
+    pub fn would_gain_from_replay(&self) -> bool {
         self.gains_from_etcd
     }
 
@@ -164,7 +164,7 @@ impl Salvage {
             )
         });
         let oldest_for_format = if has_hash {
-            HASHES_PASSWORDS
+            FIRST_VERSION_WITH_PASSWORD_HASHES
         } else {
             OLDEST_ETCD
         };
@@ -177,7 +177,7 @@ impl Salvage {
     pub(crate) fn highest_revision(&self) -> i64 {
         let shown = self
             .plan
-            .last_shown
+            .last_plausible_record
             .map_or(0, |record| record.revision.main);
         self.inputs
             .confirmed_revision()
@@ -186,7 +186,7 @@ impl Salvage {
     }
 
     pub(crate) fn replayed_requests(&self) -> impl Iterator<Item = &Request> {
-        self.replayed()
+        self.entries_to_replay()
             .into_iter()
             .flat_map(|(_, entries)| entries)
             .map(|entry| &entry.request)
@@ -195,13 +195,13 @@ impl Salvage {
     fn continuing_log(&self) -> Option<&Log> {
         let log = self
             .plan
-            .log
+            .log_position
             .filter(|_| self.options.replay == Replay::Possible);
         log.map(|log| &self.inputs.logs[log])
     }
 
     /// The log that is replayed, and its entries after the base.
-    pub(crate) fn replayed(&self) -> Option<(&Log, &[Entry])> {
+    pub(crate) fn entries_to_replay(&self) -> Option<(&Log, &[Entry])> {
         let log = self.continuing_log()?;
         let entries = &log.entries[log.count_until(self.plan.applied_index)?..];
         let has_effect = entries.iter().any(|entry| entry.request.is_replayed());
@@ -209,13 +209,13 @@ impl Salvage {
     }
 
     pub fn needs_replay(&self) -> bool {
-        self.replayed().is_some()
+        self.entries_to_replay().is_some()
     }
 
     /// The last log entry that the result contains.
     pub fn last_index(&self) -> u64 {
         self.continuing_log()
-            .map_or(self.plan.applied_index, Log::end)
+            .map_or(self.plan.applied_index, Log::last_index)
     }
 
     /// The member list that goes into the result.
@@ -242,8 +242,8 @@ impl Salvage {
             .map(|position| &self.inputs.databases[position].path);
         Summary {
             case: match self.plan.is_complete {
-                true => Case::Complete,
-                false => Case::Incomplete,
+                true => SalvageCompleteness::Complete,
+                false => SalvageCompleteness::Incomplete,
             },
             is_final: !self.needs_replay(),
             revision: self.plan.revision,
@@ -257,12 +257,12 @@ impl Salvage {
             verified_records: 0,
             differing_records: 0,
             keys_to_review: self.plan.keys.doubts.len() as u64,
-            resources: self.tally().into_resources(),
+            resources: self.count_base_keys().into_resources(),
         }
     }
 
-    pub(crate) fn tally(&self) -> Tally {
-        let mut tally = Tally::default();
+    pub(crate) fn count_base_keys(&self) -> ResourceKeyCounts {
+        let mut tally = ResourceKeyCounts::default();
         for base_record in &self.plan.keys.records {
             tally.add(self.inputs.keys.name(base_record.key), 1);
         }

@@ -6,19 +6,19 @@ use std::ops::Range;
 
 use etcd_files::format::{
     BranchElement, BucketHeader, KeyValue, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind,
-    Revision, Window, is_blank, misplaced_element, packed_end,
+    ReadAheadBuffer, Revision, is_all_zeros, misplaced_element, packed_end,
 };
-use etcd_files::{Part, Progress, Source as _};
+use etcd_files::{CheckPhase, Progress, Source as _};
 use prost::encoding::encoded_len_varint;
 
-use crate::Watch;
-use crate::bolt::Bolt;
+use crate::ProgressCallback;
+use crate::bolt::BoltFile;
 use crate::error::SalvageError;
 use crate::fragments::Fragment;
-use crate::keys::{Content, Keys};
-use crate::memory::{Memory, RECORD_BYTES};
-use crate::overflow::{Flaw, ends_leaf, flaw_of, own_header};
-use crate::pages::{Node, Pages, Record, is_before, revision};
+use crate::keys::{ContentDigest, KeyInterner};
+use crate::memory::{MemoryBudget, RECORD_BYTES};
+use crate::overflow::{Flaw, detect_flaw, ends_leaf, matching_header};
+use crate::pages::{Node, Pages, Record, is_before, parse_plausible_revision};
 
 /// No etcd has more pages, but a sparse file can claim any size.
 const MAX_PAGES: u64 = 1 << 26;
@@ -32,26 +32,26 @@ struct Scan<'a> {
     pages: Pages,
     page_bytes: usize,
     database: u16,
-    keys: &'a mut Keys,
-    memory: &'a mut Memory,
+    keys: &'a mut KeyInterner,
+    memory: &'a mut MemoryBudget,
     /// Reads the leaves that have another header among their overflow pages.
-    overlap_reader: Option<Window<'a>>,
+    overlap_reader: Option<ReadAheadBuffer<'a>>,
     /// Limits those reads, because every page could claim the whole file.
     overlap_bytes_left: u64,
 }
 
 /// Collects the records, tree nodes and bucket lists on all pages. `database` is the file's
 /// position among the inputs.
-pub(crate) fn scan(
-    bolt: &Bolt,
+pub(crate) fn scan_pages(
+    bolt: &BoltFile,
     database: u16,
-    keys: &mut Keys,
-    memory: &mut Memory,
-    watch: Watch<'_>,
+    keys: &mut KeyInterner,
+    memory: &mut MemoryBudget,
+    watch: ProgressCallback<'_>,
 ) -> Result<Pages, SalvageError> {
     let file_bytes = bolt.source.len();
-    watch(Progress::Begins {
-        part: Part::AllPages,
+    watch(Progress::PhaseStarted {
+        part: CheckPhase::AllPages,
         bytes: file_bytes,
     });
     let mut scan = Scan {
@@ -60,10 +60,10 @@ pub(crate) fn scan(
         database,
         keys,
         memory,
-        overlap_reader: Some(Window::new(&bolt.source)),
+        overlap_reader: Some(ReadAheadBuffer::new(&bolt.source)),
         overlap_bytes_left: file_bytes,
     };
-    let mut window = Window::new(&bolt.source);
+    let mut window = ReadAheadBuffer::new(&bolt.source);
     // The pages since the last header, the first of them, and the bytes that the header claims.
     let (mut run, mut start, mut claimed_bytes) = (Vec::new(), 2, 0);
     for page in 2..file_bytes.div_ceil(bolt.page_bytes).min(MAX_PAGES) {
@@ -73,8 +73,8 @@ pub(crate) fn scan(
         let offset = page * bolt.page_bytes;
         let length = bolt.page_bytes.min(file_bytes - offset);
         let bytes = window.read(offset, length as usize).unwrap_or_default();
-        let header = own_header(bytes, page);
-        let is_unused = run.len() >= claimed_bytes && is_blank(bytes);
+        let header = matching_header(bytes, page);
+        let is_unused = run.len() >= claimed_bytes && is_all_zeros(bytes);
         if header.is_some() || bytes.is_empty() || is_unused || run.len() >= MAX_NODE_BYTES {
             scan.read_page_run(start, &run, claimed_bytes)?;
             run.clear();
@@ -133,7 +133,13 @@ impl Scan<'_> {
         let first = LeafElement::parse(bytes, 0)?;
         match header.kind() {
             PageKind::Branch => self.read_branch(page, bytes),
-            PageKind::Leaf if first.is_bucket && first.key(bytes).and_then(revision).is_none() => {
+            PageKind::Leaf
+                if first.is_bucket
+                    && first
+                        .key(bytes)
+                        .and_then(parse_plausible_revision)
+                        .is_none() =>
+            {
                 self.read_bucket_list(page, header.count, bytes)
             }
             PageKind::Leaf => self.read_leaf(page, 0, bytes),
@@ -147,10 +153,13 @@ impl Scan<'_> {
         if first.key(bytes)? == b"alarm" {
             self.pages.bucket_lists.push(page);
         }
-        let count = verified_count(bytes, first.key_at)?;
+        let count = verified_count(bytes, first.key_offset)?;
         let children = (0..count).map(|index| {
             let element = BranchElement::parse(bytes, index)?;
-            Some((revision(element.key(bytes)?)?, element.child))
+            Some((
+                parse_plausible_revision(element.key(bytes)?)?,
+                element.child,
+            ))
         });
         let children: Vec<_> = children.collect::<Option<_>>()?;
         if misplaced_element(bytes.get(..self.page_bytes)?, count).is_none()
@@ -171,7 +180,7 @@ impl Scan<'_> {
             return Some(());
         }
         // A small bucket lies inside the list, and goes by the number of that page here.
-        let offset_in_page = element.value_at() + BucketHeader::BYTES as u64;
+        let offset_in_page = element.value_offset() + BucketHeader::BYTES as u64;
         self.read_leaf(page, offset_in_page, value.get(BucketHeader::BYTES..)?)
     }
 
@@ -180,7 +189,7 @@ impl Scan<'_> {
     fn read_leaf(&mut self, page: u64, offset_in_page: u64, bytes: &[u8]) -> Option<()> {
         let header_count = PageHeader::parse(bytes)?.count;
         let count =
-            verified_count(bytes, LeafElement::parse(bytes, 0)?.key_at).unwrap_or(header_count);
+            verified_count(bytes, LeafElement::parse(bytes, 0)?.key_offset).unwrap_or(header_count);
         let file_offset = page * self.page_bytes as u64 + offset_in_page;
         let first = self.pages.records.len();
         let (mut end, mut has_gap) = (0, false);
@@ -190,12 +199,17 @@ impl Scan<'_> {
                 break;
             };
             let previous = self.pages.records[first..].last().map(|last| last.revision);
-            let revision = element.key(bytes).and_then(revision).filter(|revision| {
-                element.key_at >= end && previous.is_none_or(|last| is_before(last, *revision))
-            });
+            let revision = element
+                .key(bytes)
+                .and_then(parse_plausible_revision)
+                .filter(|revision| {
+                    element.key_offset >= end
+                        && previous.is_none_or(|last| is_before(last, *revision))
+                });
             let record = revision.and_then(|revision| {
-                end = element.end();
-                let range = usize::try_from(element.value_at()).ok()?..usize::try_from(end).ok()?;
+                end = element.end_offset();
+                let range =
+                    usize::try_from(element.value_offset()).ok()?..usize::try_from(end).ok()?;
                 self.read_record(bytes, file_offset, revision, range)
             });
             let follows_gap = std::mem::replace(&mut has_gap, record.is_none());
@@ -228,12 +242,13 @@ impl Scan<'_> {
         next: Option<LeafElement>,
     ) -> bool {
         let Some(next) = next else {
-            return ends_leaf(bytes, element.end() as usize, self.page_bytes);
+            return ends_leaf(bytes, element.end_offset() as usize, self.page_bytes);
         };
         let page_of = |end: u64| (end - 1) / self.page_bytes as u64;
-        let is_shared =
-            page_of(next.key_at) > 0 && page_of(next.key_at) == page_of(next.value_at());
-        next.key_at == element.end() && (!is_shared || next.key(bytes).and_then(revision).is_some())
+        let is_shared = page_of(next.key_offset) > 0
+            && page_of(next.key_offset) == page_of(next.value_offset());
+        next.key_offset == element.end_offset()
+            && (!is_shared || next.key(bytes).and_then(parse_plausible_revision).is_some())
     }
 
     /// Decodes the record in `range` of `bytes`, which begin at the file offset `file_offset`.
@@ -260,14 +275,14 @@ impl Scan<'_> {
         let counters = [kv.create_revision, kv.version].map(i64::to_le_bytes);
         Some(Record {
             revision,
-            key: self.keys.add(kv.key),
-            content: Content::of(kv.value, kv.lease),
-            counters: crc32c::crc32c(counters.as_flattened()) as u16,
+            key: self.keys.intern(kv.key),
+            content: ContentDigest::new(kv.value, kv.lease),
+            counters_checksum: crc32c::crc32c(counters.as_flattened()) as u16,
             database: self.database,
             offset: file_offset + range.start as u64,
             bytes: u32::try_from(length).ok()?,
             flaw: match whole.is_some() && encoded_bytes(&kv) == length {
-                true => flaw_of(
+                true => detect_flaw(
                     bytes,
                     file_offset / self.page_bytes as u64,
                     range,
@@ -315,14 +330,14 @@ fn repair_pointers(pages: &mut Pages) {
         for (position, &(entry, child)) in children.iter().enumerate() {
             let next = children.get(position + 1).map(|next| next.0);
             if repairs.len() < MAX_REPAIRS
-                && !pages.fits(child, entry, next)
+                && !pages.fits_parent_range(child, entry, next)
                 && children.iter().filter(|other| other.1 == child).count() > 1
             {
                 let kind = pages.nodes.get(&child).map(is_branch);
                 let mut fitting = pages.nodes.iter().filter(|(page, node)| {
                     *page != parent
                         && Some(is_branch(node)) == kind
-                        && pages.fits(**page, entry, next)
+                        && pages.fits_parent_range(**page, entry, next)
                 });
                 let only = fitting.next().filter(|_| fitting.next().is_none());
                 repairs.push((*parent, position, only.map_or(child, |(page, _)| *page)));

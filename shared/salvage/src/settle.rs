@@ -8,17 +8,17 @@ use std::ops::RangeInclusive;
 
 use etcd_files::format::Revision;
 
-use crate::anchors::{Anchor, bounds};
+use crate::anchors::{Anchor, revision_bounds};
 use crate::buckets::SmallBuckets;
-use crate::copies::{Dispute, FoundRecord, Source};
-use crate::guess::{Guess, Outcome, guess};
+use crate::copies::{Dispute, FoundRecord, RecordEvidence};
+use crate::guess::{Guess, Outcome, guess_key_states};
 use crate::history::History;
-use crate::keys::{KeyId, Keys, LeaseId};
+use crate::keys::{KeyId, KeyInterner, LeaseId};
 use crate::log::Entry;
 use crate::newest::NewestRecords;
-use crate::pages::{Record, SUB_LIMIT};
+use crate::pages::{Record, SUB_REVISION_LIMIT};
 use crate::request::{Condition, Request};
-use crate::review::Doubt;
+use crate::review::ReviewReason;
 
 /// The record that a key has in the base.
 #[derive(Clone, Copy)]
@@ -45,7 +45,7 @@ pub(crate) enum Origin {
 pub(crate) struct BaseKeys {
     /// Sorted by revision.
     pub records: Vec<BaseRecord>,
-    pub doubts: BTreeMap<KeyId, Doubt>,
+    pub doubts: BTreeMap<KeyId, ReviewReason>,
     /// The records that lack the evidence to go into the database.
     pub withheld: Vec<Record>,
 }
@@ -53,14 +53,16 @@ pub(crate) struct BaseKeys {
 impl BaseKeys {
     /// Whether every key has its evidence.
     pub fn is_confirmed(&self) -> bool {
-        self.doubts.values().all(|doubt| *doubt == Doubt::OtherCopy)
+        self.doubts
+            .values()
+            .all(|doubt| *doubt == ReviewReason::OtherCopy)
     }
 }
 
 /// The inputs of [`select_base_keys`].
-pub(crate) struct Basis<'a> {
+pub(crate) struct BaseKeyInputs<'a> {
     pub history: &'a History<'a>,
-    pub keys: &'a Keys,
+    pub keys: &'a KeyInterner,
     pub buckets: &'a SmallBuckets,
     pub revision: i64,
     /// The entries of the log, and how many of them the base contains.
@@ -82,13 +84,13 @@ enum Correction {
     },
 }
 
-pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
+pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
     let NewestRecords {
         records: newest,
-        torn,
+        damaged_revisions: torn,
         doubts,
         withheld,
-    } = NewestRecords::at(
+    } = NewestRecords::at_revision(
         inputs.revision,
         inputs.history,
         inputs.keys,
@@ -96,7 +98,7 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
     );
     let corrector = Corrector::new(inputs);
     let positions = (inputs.history.timeline.anchors.as_slice(), corrector.end);
-    let guesses = guess(
+    let guesses = guess_key_states(
         &inputs.entries[..inputs.applied],
         positions,
         &newest,
@@ -127,7 +129,7 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
         let record_from_log = |main: i64, entry, write, lease| BaseRecord {
             revision: Revision {
                 // No real record has this place in its revision.
-                sub: SUB_LIMIT + key.position() as i64,
+                sub: SUB_REVISION_LIMIT + key.position() as i64,
                 ..Revision::first_of(main.clamp(1, inputs.revision))
             },
             key,
@@ -136,22 +138,28 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
         };
         if let Some(correction) = corrector.correction(guess, put) {
             (base_record, doubt) = match correction {
-                Correction::Restore => (put.map(BaseRecord::from_found), Some(Doubt::Unlinked)),
+                Correction::Restore => (
+                    put.map(BaseRecord::from_found),
+                    Some(ReviewReason::Unlinked),
+                ),
                 // The log also holds the requests that etcd denied.
                 Correction::Remove => (
                     base_record.filter(|_| corrector.has_auth),
-                    Some(Doubt::DeletedInLog),
+                    Some(ReviewReason::DeletedInLog),
                 ),
                 Correction::Put {
                     entry,
                     write,
                     lease,
                 } => {
-                    let lowest = bounds(positions.0, positions.1, entry).0 + 1;
-                    let main = torn.get(&key).copied().unwrap_or(lowest.max(guess.floor));
+                    let lowest = revision_bounds(positions.0, positions.1, entry).0 + 1;
+                    let main = torn
+                        .get(&key)
+                        .copied()
+                        .unwrap_or(lowest.max(guess.min_revision));
                     (
                         Some(record_from_log(main, entry, write, lease)),
-                        Some(Doubt::FromLog),
+                        Some(ReviewReason::FromLog),
                     )
                 }
             };
@@ -162,17 +170,17 @@ pub(crate) fn settle(inputs: &Basis<'_>) -> BaseKeys {
             let known = newest.map_or(0, |found| found.record.revision.main);
             let is_from_log = base_record
                 .is_some_and(|base_record| matches!(base_record.origin, Origin::Log { .. }));
-            let is_newer = main > known && main >= guess.floor && !inputs.is_complete;
-            if is_newer || (is_from_log && main >= guess.floor) {
+            let is_newer = main > known && main >= guess.min_revision && !inputs.is_complete;
+            if is_newer || (is_from_log && main >= guess.min_revision) {
                 base_record = Some(record_from_log(main, entry, write, LeaseId::NONE));
             }
         }
         base_keys.records.extend(base_record);
         base_keys.doubts.extend(doubt.map(|doubt| (key, doubt)));
     }
-    base_keys
-        .doubts
-        .extend(keys_with_flipped_bit(inputs, &newest).map(|key| (key, Doubt::BrokenHistory)));
+    base_keys.doubts.extend(
+        keys_with_flipped_bit(inputs, &newest).map(|key| (key, ReviewReason::BrokenHistory)),
+    );
     base_keys
         .records
         .sort_unstable_by_key(|base_record| base_record.revision);
@@ -195,14 +203,16 @@ impl BaseRecord {
 }
 
 /// Why a record is kept without enough evidence.
-fn doubt_about(found: FoundRecord<'_>, inputs: &Basis<'_>) -> Option<Doubt> {
+fn doubt_about(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Option<ReviewReason> {
     let may_be_deleted =
         found.record.revision.main <= inputs.history.compact_revision && !inputs.is_complete;
     match found.dispute {
-        Dispute::Value | Dispute::Key => Some(Doubt::Disputed),
-        _ if !found.is_confirmed() || found.is_substitute => Some(Doubt::Unlinked),
-        _ if may_be_deleted && found.source < Source::Linked => Some(Doubt::Unlinked),
-        Dispute::UnlinkedValue => Some(Doubt::OtherCopy),
+        Dispute::Value | Dispute::Key => Some(ReviewReason::Disputed),
+        _ if !found.is_confirmed() || found.is_substitute => Some(ReviewReason::Unlinked),
+        _ if may_be_deleted && found.evidence < RecordEvidence::Linked => {
+            Some(ReviewReason::Unlinked)
+        }
+        Dispute::UnlinkedValue => Some(ReviewReason::OtherCopy),
         Dispute::None => None,
     }
 }
@@ -210,7 +220,7 @@ fn doubt_about(found: FoundRecord<'_>, inputs: &Basis<'_>) -> Option<Doubt> {
 /// Finds stored keys that differ in one bit from an unknown key whose later write expects their
 /// revision. A client can only have learned that revision from the same record.
 fn keys_with_flipped_bit(
-    inputs: &Basis<'_>,
+    inputs: &BaseKeyInputs<'_>,
     newest: &[Option<FoundRecord<'_>>],
 ) -> impl Iterator<Item = KeyId> {
     let writes = inputs.entries[inputs.applied..]
@@ -222,7 +232,7 @@ fn keys_with_flipped_bit(
         };
         let found = inputs
             .history
-            .found
+            .records
             .get(inputs.history.position(Revision::first_of(main)))?;
         let [stored, requested] = [found.record.key, write.key].map(|key| inputs.keys.name(key));
         let differing_bits: u32 = stored
@@ -240,7 +250,7 @@ fn keys_with_flipped_bit(
 
 /// Decides when a guess from the log overrules the pages.
 struct Corrector<'a> {
-    inputs: &'a Basis<'a>,
+    inputs: &'a BaseKeyInputs<'a>,
     end: Anchor,
     lost: Vec<RangeInclusive<i64>>,
     has_auth: bool,
@@ -248,7 +258,7 @@ struct Corrector<'a> {
 }
 
 impl<'a> Corrector<'a> {
-    fn new(inputs: &'a Basis<'a>) -> Self {
+    fn new(inputs: &'a BaseKeyInputs<'a>) -> Self {
         let mut requests = inputs.entries.iter().map(|entry| &entry.request);
         Self {
             inputs,
@@ -269,7 +279,7 @@ impl<'a> Corrector<'a> {
         let is_incomplete = !self.inputs.is_complete;
         match guess.outcome {
             Outcome::Unknown => None,
-            Outcome::Found => put?.is_compacted().then_some(Correction::Restore),
+            Outcome::MatchesNewestRecord => put?.is_compacted().then_some(Correction::Restore),
             Outcome::Deleted { .. } => {
                 // A complete tree shows that etcd denied the request.
                 let applies =
@@ -295,14 +305,15 @@ impl<'a> Corrector<'a> {
     }
 
     fn may_be_lost(&self, entry: usize) -> bool {
-        let (lowest, highest) = bounds(&self.inputs.history.timeline.anchors, self.end, entry);
+        let (lowest, highest) =
+            revision_bounds(&self.inputs.history.timeline.anchors, self.end, entry);
         let next = self.lost.partition_point(|range| *range.end() <= lowest);
         (self.lost.get(next)).is_some_and(|range| *range.start() < highest)
     }
 }
 
 /// The highest revision of the base that the replay expects of each key, and the first such write.
-fn expected_revisions(inputs: &Basis<'_>) -> HashMap<KeyId, (i64, usize, usize)> {
+fn expected_revisions(inputs: &BaseKeyInputs<'_>) -> HashMap<KeyId, (i64, usize, usize)> {
     let mut expected: HashMap<KeyId, (i64, usize, usize)> = HashMap::new();
     let entries = inputs.entries.iter().enumerate().skip(inputs.applied);
     for (entry, request) in entries.filter(|_| inputs.is_replayed) {

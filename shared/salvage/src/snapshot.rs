@@ -8,11 +8,11 @@ use std::path::Path;
 
 use cli::system::private_file;
 use etcd_files::format::Revision;
-use etcd_files::{Part, Progress, Source as _};
+use etcd_files::{CheckPhase, Progress, Source as _};
 use sha2::{Digest as _, Sha256};
 
-use crate::Watch;
-use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
+use crate::ProgressCallback;
+use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::SCHEDULED_COMPACTION;
 use crate::error::SalvageError;
 
@@ -24,30 +24,32 @@ use crate::error::SalvageError;
 ///
 /// # Errors
 /// `from` is damaged or has already reached `revision`, or `to` cannot be written.
-pub fn write_bumped(
+pub fn write_bumped_snapshot(
     from: &Path,
     to: &Path,
     revision: i64,
-    watch: Watch<'_>,
+    watch: ProgressCallback<'_>,
 ) -> Result<(), SalvageError> {
-    let bolt = Bolt::open(from).map_err(SalvageError::reading(from))?;
+    let bolt = BoltFile::open(from).map_err(SalvageError::reading(from))?;
     let buckets = bolt.buckets().map_err(SalvageError::reading(from))?;
-    watch(Progress::Begins {
-        part: Part::Writing,
+    watch(Progress::PhaseStarted {
+        part: CheckPhase::Writing,
         bytes: bolt.source.len(),
     });
     let bump = Revision::first_of(revision).to_bytes();
     write_snapshot(to, |writer| {
         for (name, bucket) in &buckets {
             match name.as_slice() {
-                b"members" | b"members_removed" => writer.small_bucket(name, &Pairs::new())?,
-                b"meta" => {
-                    let mut meta = bolt.pairs(bucket)?;
-                    mark_compacted(&mut meta, revision);
-                    writer.small_bucket(name, &meta)?;
+                b"members" | b"members_removed" => {
+                    writer.write_small_bucket(name, &BucketRecords::new())?
                 }
-                b"key" => writer.bucket(name, |copy| {
-                    bolt.visit(bucket, &mut |key, value| {
+                b"meta" => {
+                    let mut meta = bolt.read_bucket(bucket)?;
+                    mark_compacted(&mut meta, revision);
+                    writer.write_small_bucket(name, &meta)?;
+                }
+                b"key" => writer.write_bucket(name, |copy| {
+                    bolt.visit_bucket(bucket, &mut |key, value| {
                         watch(Progress::Bytes(value.len() as u64));
                         match key < bump.as_slice() {
                             true => copy.put(key, value),
@@ -56,9 +58,11 @@ pub fn write_bumped(
                             ))),
                         }
                     })?;
-                    put_bump(copy, revision)
+                    put_revision_bump(copy, revision)
                 })?,
-                _ => writer.bucket(name, |copy| bolt.visit(bucket, &mut |k, v| copy.put(k, v)))?,
+                _ => writer.write_bucket(name, |copy| {
+                    bolt.visit_bucket(bucket, &mut |k, v| copy.put(k, v))
+                })?,
             }
         }
         Ok(())
@@ -66,12 +70,15 @@ pub fn write_bumped(
 }
 
 /// Raises the revision with an empty record, because etcd takes it from the last record.
-pub(crate) fn put_bump(records: &mut BucketWriter<'_, '_>, revision: i64) -> io::Result<()> {
+pub(crate) fn put_revision_bump(
+    records: &mut BucketWriter<'_, '_>,
+    revision: i64,
+) -> io::Result<()> {
     records.put(&Revision::first_of(revision).to_bytes(), &[])
 }
 
 /// Schedules a compaction, which etcd carries out when it starts.
-pub(crate) fn mark_compacted(meta: &mut Pairs, revision: i64) {
+pub(crate) fn mark_compacted(meta: &mut BucketRecords, revision: i64) {
     let revision = Revision::first_of(revision).to_bytes();
     meta.insert(SCHEDULED_COMPACTION.to_vec(), revision);
 }
@@ -81,7 +88,7 @@ pub(crate) fn write_snapshot(
     fill: impl FnOnce(&mut BoltWriter<'_>) -> io::Result<()>,
 ) -> Result<(), SalvageError> {
     let write = || {
-        let mut file = create_private(path)?;
+        let mut file = create_private_file(path)?;
         let mut writer = BoltWriter::new(&file)?;
         fill(&mut writer)?;
         writer.finish()?;
@@ -96,7 +103,7 @@ pub(crate) fn write_snapshot(
 }
 
 /// Creates a file that only its owner can read, because it will hold every Secret.
-pub(crate) fn create_private(path: &Path) -> io::Result<File> {
+pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
     let mut options = private_file();
     (options.read(true).write(true).create(true).truncate(true)).open(path)
 }

@@ -11,21 +11,21 @@ use std::path::Path;
 use cli::system::create_private_dir;
 use etcd_files::format::messages::ENTRY_NORMAL;
 use etcd_files::format::{
-    ConfChange, ENTRY_CONF_CHANGE, FullEntry, Metadata, RecordKind, Revision, SnapshotRecord,
-    State, Window, encode_frame,
+    ConfChange, ENTRY_CONF_CHANGE, FullEntry, Metadata, ReadAheadBuffer, RecordKind, Revision,
+    SnapshotRecord, State, encode_frame,
 };
-use etcd_files::{Alarm, BOOTSTRAP_TERM, Part, Progress};
+use etcd_files::{Alarm, BOOTSTRAP_TERM, CheckPhase, Progress};
 use prost::Message;
 
-use crate::Watch;
-use crate::bolt::{Bolt, BoltWriter, BucketWriter, Pairs};
+use crate::ProgressCallback;
+use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::{AUTH_BUCKETS, FINISHED_COMPACTION, Lease, SCHEDULED_COMPACTION};
 use crate::error::SalvageError;
-use crate::past_reads::failing_reads;
-use crate::request::{Request, value_of};
+use crate::past_reads::encode_failing_reads;
+use crate::request::{Request, put_value};
 use crate::salvage::Salvage;
 use crate::settle::{BaseRecord, Origin};
-use crate::snapshot::create_private;
+use crate::snapshot::create_private_file;
 
 /// The files that [`Salvage::stage`] writes, below its directory.
 pub const STAGED_DATABASE: &str = "member/snap/db";
@@ -104,12 +104,13 @@ fn encode_end_marker() -> Vec<u8> {
 }
 
 /// Whether the etcd that writes `database` has committed the whole staged log.
-pub fn is_replayed(database: &Path) -> bool {
+pub fn is_replay_finished(database: &Path) -> bool {
     let alarms = || {
-        let bolt = Bolt::open(database).ok()?;
-        bolt.pairs(bolt.buckets().ok()?.get(&b"alarm"[..])?).ok()
+        let bolt = BoltFile::open(database).ok()?;
+        bolt.read_bucket(bolt.buckets().ok()?.get(&b"alarm"[..])?)
+            .ok()
     };
-    let mut alarms = alarms().into_iter().flat_map(Pairs::into_keys);
+    let mut alarms = alarms().into_iter().flat_map(BucketRecords::into_keys);
     alarms.any(|key| Alarm::parse(&key).is_some_and(|alarm| alarm.member_id == END_OF_REPLAY))
 }
 
@@ -118,7 +119,11 @@ impl Salvage {
     ///
     /// # Errors
     /// An input has changed, or the files cannot be written.
-    pub fn stage(&self, directory: &Path, watch: Watch<'_>) -> Result<u64, SalvageError> {
+    pub fn stage(
+        &self,
+        directory: &Path,
+        watch: ProgressCallback<'_>,
+    ) -> Result<u64, SalvageError> {
         let [database, log] = [STAGED_DATABASE, STAGED_LOG].map(|name| directory.join(name));
         for parent in [&database, &log].map(|path| path.parent().unwrap_or(directory)) {
             create_private_dir(parent).map_err(SalvageError::writing(parent))?;
@@ -128,15 +133,15 @@ impl Salvage {
     }
 
     /// Writes the base like a new member's database: without members, versions or consistent index.
-    fn write_base(&self, path: &Path, watch: Watch<'_>) -> io::Result<()> {
-        let file = create_private(path)?;
+    fn write_base(&self, path: &Path, watch: ProgressCallback<'_>) -> io::Result<()> {
+        let file = create_private_file(path)?;
         let mut writer = BoltWriter::new(&file)?;
         // A read of an earlier revision must not fail only because the base is marked as compacted. An
         // empty record then gives etcd its revision instead.
         let reads_past = self
-            .replayed()
-            .is_some_and(|(_, entries)| entries.iter().any(|entry| entry.reads_past));
-        writer.bucket(b"key", |bucket| {
+            .entries_to_replay()
+            .is_some_and(|(_, entries)| entries.iter().any(|entry| entry.reads_past_revision));
+        writer.write_bucket(b"key", |bucket| {
             self.write_records(bucket, watch)?;
             let end = Revision {
                 sub: i64::MAX,
@@ -148,26 +153,26 @@ impl Salvage {
             }
         })?;
         for name in AUTH_BUCKETS.into_iter().chain(["alarm"]) {
-            writer.small_bucket(name.as_bytes(), &self.plan.buckets.get(name))?;
+            writer.write_small_bucket(name.as_bytes(), &self.plan.buckets.get(name))?;
         }
-        writer.small_bucket(b"lease", &self.lease_bucket())?;
+        writer.write_small_bucket(b"lease", &self.lease_bucket())?;
         let marks = if reads_past {
-            Pairs::new()
+            BucketRecords::new()
         } else {
             self.compaction_marks()
         };
-        writer.small_bucket(b"meta", &marks)?;
+        writer.write_small_bucket(b"meta", &marks)?;
         writer.finish()
     }
 
     /// Returns the `meta` fields that mark the base as compacted, since it has one record per key.
-    pub(crate) fn compaction_marks(&self) -> Pairs {
+    pub(crate) fn compaction_marks(&self) -> BucketRecords {
         let revision = Revision::first_of(self.plan.revision).to_bytes();
         let names = [FINISHED_COMPACTION, SCHEDULED_COMPACTION];
-        Pairs::from(names.map(|name| (name.to_vec(), revision.clone())))
+        BucketRecords::from(names.map(|name| (name.to_vec(), revision.clone())))
     }
 
-    pub(crate) fn lease_bucket(&self) -> Pairs {
+    pub(crate) fn lease_bucket(&self) -> BucketRecords {
         let leases = self.plan.leases.iter().map(|(id, &ttl_seconds)| {
             let lease = Lease {
                 id: id.0,
@@ -181,19 +186,21 @@ impl Salvage {
     pub(crate) fn write_records(
         &self,
         bucket: &mut BucketWriter<'_, '_>,
-        watch: Watch<'_>,
+        watch: ProgressCallback<'_>,
     ) -> io::Result<()> {
         let records = &self.plan.keys.records;
         let sizes = records.iter().map(|base_record| match base_record.origin {
             Origin::Page { bytes, .. } => u64::from(bytes),
             Origin::Log { .. } => 0,
         });
-        watch(Progress::Begins {
-            part: Part::Writing,
+        watch(Progress::PhaseStarted {
+            part: CheckPhase::Writing,
             bytes: sizes.sum(),
         });
         let databases = self.inputs.databases.iter();
-        let mut windows: Vec<_> = databases.map(|db| Window::new(&db.bolt.source)).collect();
+        let mut windows: Vec<_> = databases
+            .map(|db| ReadAheadBuffer::new(&db.bolt.source))
+            .collect();
         for base_record in records {
             let key = base_record.revision.to_bytes();
             match base_record.origin {
@@ -220,14 +227,14 @@ impl Salvage {
         entry: usize,
         write: usize,
     ) -> io::Result<Vec<u8>> {
-        let log = self.plan.log.map(|log| &self.inputs.logs[log]);
+        let log = self.plan.log_position.map(|log| &self.inputs.logs[log]);
         let entry = log.map(|log| log.load(&log.entries[entry])).transpose()?;
         let record = NewRecord {
             key: self.inputs.keys.name(base_record.key).to_vec(),
             create_revision: base_record.revision.main,
             mod_revision: base_record.revision.main,
             version: 1,
-            value: entry.and_then(|e| value_of(&e, write)).unwrap_or_default(),
+            value: entry.and_then(|e| put_value(&e, write)).unwrap_or_default(),
             lease: base_record.lease.0,
         };
         Ok(record.encode_to_vec())
@@ -235,14 +242,14 @@ impl Salvage {
 
     /// The encoded requests of the replay.
     fn requests(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
-        self.replayed().into_iter().flat_map(move |(log, entries)| {
+        self.entries_to_replay().into_iter().flat_map(move |(log, entries)| {
             let stored_compaction = self.plan.compact_revision;
             let is_requested_after_base = entries
                 .iter()
                 .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored_compaction));
             let (mut compacted, mut reachable) =
                 (if is_requested_after_base { 0 } else { stored_compaction }, self.plan.revision);
-            log.indexed().filter_map(move |(index, entry)| {
+            log.indexed_entries().filter_map(move |(index, entry)| {
                 if let Request::Compact { revision } = entry.request
                     && revision <= reachable
                 {
@@ -256,7 +263,7 @@ impl Salvage {
                 }
                 reachable += i64::from(entry.request.changes_keys());
                 Some(log.load(entry).map(|loaded| {
-                    let failing = failing_reads(&loaded.data, compacted).unwrap_or_default();
+                    let failing = encode_failing_reads(&loaded.data, compacted).unwrap_or_default();
                     [loaded.data, failing].concat()
                 }))
             })
@@ -264,7 +271,7 @@ impl Salvage {
     }
 
     fn write_log(&self, path: &Path) -> io::Result<u64> {
-        let (mut out, mut crc) = (BufWriter::new(create_private(path)?), 0);
+        let (mut out, mut crc) = (BufWriter::new(create_private_file(path)?), 0);
         let mut append = |kind, data| {
             let (bytes, next) = encode_frame(kind, data, crc);
             crc = next;

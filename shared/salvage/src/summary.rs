@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use base::human::counted;
+use base::human::pluralize;
 use etcd_files::format::resource_of;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ const OTHER_KEYS: &str = "(other keys)";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Case {
+pub enum SalvageCompleteness {
     /// A verified tree or the log confirms every record, and shows that none is missing.
     Complete,
     Incomplete,
@@ -22,7 +22,7 @@ pub enum Case {
 /// The result of a salvage or, before its replay, the expected result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    pub case: Case,
+    pub case: SalvageCompleteness,
     /// False while the replay is still to come.
     pub is_final: bool,
     /// The revision of the keys, before any bump.
@@ -76,35 +76,39 @@ pub struct ResourceKeys {
 impl Summary {
     /// Whether the result needs `--accept-data-loss`.
     pub fn loses_data(&self) -> bool {
-        self.case == Case::Incomplete || self.missing_revisions > 0 || !self.omissions.is_empty()
+        self.case == SalvageCompleteness::Incomplete
+            || self.missing_revisions > 0
+            || !self.omissions.is_empty()
     }
 
     /// The case and its consequences, in full sentences.
     pub fn claims(&self) -> Vec<String> {
-        let (revision, writes) = (self.revision, counted(self.replayed_writes, "write"));
+        let (revision, writes) = (self.revision, pluralize(self.replayed_writes, "write"));
         let at_risk = "Keys may be missing or outdated, and deleted objects may return.";
         let mut claims = vec![match self.case {
-            Case::Complete if self.loses_data() => format!(
+            SalvageCompleteness::Complete if self.loses_data() => format!(
                 "The result lacks later writes. Its keys are confirmed only as of revision {revision}."
             ),
-            Case::Incomplete if self.assumed_backup.is_some() => format!(
+            SalvageCompleteness::Incomplete if self.assumed_backup.is_some() => format!(
                 "The log begins with a restore, and no file proves that {} is the backup that was restored. If it is another one, or if that restore bumped the revision, keys may be missing or outdated.",
                 self.assumed_backup.as_deref().unwrap_or_default()
             ),
-            Case::Complete if self.is_final => format!(
+            SalvageCompleteness::Complete if self.is_final => format!(
                 "A complete tree was found. No key is missing, outdated or resurrected as of revision {revision}."
             ),
-            Case::Complete => format!("A complete tree was found. It is at revision {revision}."),
-            Case::Incomplete if self.differing_records > 0 => format!(
+            SalvageCompleteness::Complete => {
+                format!("A complete tree was found. It is at revision {revision}.")
+            }
+            SalvageCompleteness::Incomplete if self.differing_records > 0 => format!(
                 "The replay differs from the pages in {}. {at_risk}",
-                counted(self.differing_records, "record")
+                pluralize(self.differing_records, "record")
             ),
-            Case::Incomplete => format!("No complete tree was found. {at_risk}"),
+            SalvageCompleteness::Incomplete => format!("No complete tree was found. {at_risk}"),
         }];
         if !self.is_final {
             claims.push(format!("etcd will replay {writes} from the log, and the result will be compared with the pages."));
         } else if self.replayed_writes > 0 {
-            let records = counted(self.verified_records, "record");
+            let records = pluralize(self.verified_records, "record");
             claims.push(format!(
                 "etcd replayed {writes} from the log, and reproduced {records} found on the pages."
             ));
@@ -124,13 +128,13 @@ impl Summary {
 
     /// The sentence that names the file with the keys to review.
     pub fn review_advice(&self, file: &Path) -> String {
-        let keys = counted(self.keys_to_review, "key");
+        let keys = pluralize(self.keys_to_review, "key");
         let unconfirmed = match self.unconfirmed_records {
             0 => String::new(),
             count => format!(
                 " {} holds {} that the result does not use.",
                 unconfirmed_file(file).display(),
-                counted(count, "unconfirmed record")
+                pluralize(count, "unconfirmed record")
             ),
         };
         format!(
@@ -149,9 +153,9 @@ impl Summary {
 
 /// Counts keys by resource.
 #[derive(Default)]
-pub(crate) struct Tally(BTreeMap<String, i64>);
+pub(crate) struct ResourceKeyCounts(BTreeMap<String, i64>);
 
-impl Tally {
+impl ResourceKeyCounts {
     pub fn add(&mut self, key: &[u8], change: i64) {
         let name = resource_of(key).map_or_else(|| OTHER_KEYS.to_owned(), |object| object.resource);
         *self.0.entry(name).or_default() += change;

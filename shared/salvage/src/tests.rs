@@ -7,9 +7,9 @@ use std::fs;
 
 use etcd_files::format::{KeyValue, Revision};
 
-use crate::bolt::{BoltWriter, Pairs};
+use crate::bolt::{BoltWriter, BucketRecords};
 use crate::buckets::{AUTH_BUCKETS, SCHEDULED_COMPACTION};
-use crate::review::Doubt;
+use crate::review::ReviewReason;
 use crate::settle::Origin;
 use crate::{Options, Replay, Salvage};
 
@@ -42,16 +42,18 @@ fn database(large: &[u8]) -> Vec<u8> {
         (40, "last", &[b'4'; 100]),
     ];
     let name = |revision: u8| Revision::first_of(revision.into()).to_bytes();
-    let written = writer.bucket(b"key", |bucket| {
+    let written = writer.write_bucket(b"key", |bucket| {
         (records.iter())
             .try_for_each(|(main, key, value)| bucket.put(&name(*main), &record(*main, key, value)))
     });
     written.unwrap();
     for name in AUTH_BUCKETS {
-        writer.small_bucket(name.as_bytes(), &Pairs::new()).unwrap();
+        writer
+            .write_small_bucket(name.as_bytes(), &BucketRecords::new())
+            .unwrap();
     }
-    let meta = Pairs::from([(SCHEDULED_COMPACTION.to_vec(), name(40))]);
-    writer.small_bucket(b"meta", &meta).unwrap();
+    let meta = BucketRecords::from([(SCHEDULED_COMPACTION.to_vec(), name(40))]);
+    writer.write_small_bucket(b"meta", &meta).unwrap();
     writer.finish().unwrap();
     let mut bytes = fs::read(file.path()).unwrap();
     bytes[..2 * PAGE].fill(0);
@@ -68,7 +70,7 @@ fn with_page(mut bytes: Vec<u8>, page: usize, content: &[u8], filler: u8) -> Vec
 
 struct Salvaged {
     values: BTreeMap<String, Vec<u8>>,
-    doubts: BTreeMap<String, Doubt>,
+    doubts: BTreeMap<String, ReviewReason>,
     is_complete: bool,
 }
 
@@ -112,7 +114,7 @@ fn a_record_without_the_first_page_of_its_leaf_is_withheld() {
     for filler in [0, b'x'] {
         let result = salvage(&[&with_page(database(&LARGE), LEAF, &[], filler)]);
         assert!(result.values.keys().eq(["last", "third"]));
-        assert_eq!(result.doubts["small"], Doubt::Withheld);
+        assert_eq!(result.doubts["small"], ReviewReason::Withheld);
         assert!(!result.is_complete);
     }
 }
@@ -139,7 +141,7 @@ fn a_value_with_a_page_of_another_leaf_is_not_served() {
         let damaged = with_page(damaged, LEAF + 4, &[], 0);
         let result = salvage(&[&damaged]);
         assert!(result.values.contains_key("small") && !result.values.contains_key("large"));
-        assert_eq!(result.doubts["large"], Doubt::Torn);
+        assert_eq!(result.doubts["large"], ReviewReason::Torn);
         assert!(!result.is_complete);
 
         let intact = database(&LARGE);
@@ -164,13 +166,13 @@ fn only_a_majority_of_linked_copies_decides() {
     assert!(result.values["large"] == LARGE && result.is_complete);
 
     let result = salvage(&[&changed, &intact]);
-    assert!(result.doubts["large"] == Doubt::Disputed && !result.is_complete);
+    assert!(result.doubts["large"] == ReviewReason::Disputed && !result.is_complete);
 
     // Without its branch, this file links no leaf.
     let unlinked = with_page(changed, LEAF + 5, &[], 0);
     let result = salvage(&[&unlinked, &intact, &unlinked]);
     assert!(result.values["large"] == LARGE);
-    assert_eq!(result.doubts["large"], Doubt::OtherCopy);
+    assert_eq!(result.doubts["large"], ReviewReason::OtherCopy);
 }
 
 /// This stands in for a kernel with larger pages: each node moves to the page with its own number.

@@ -15,7 +15,7 @@ const MAX_VERSIONS: usize = 8;
 
 /// Consecutive records of a linked leaf. Between `first` and `until`, the tree had no others.
 #[derive(Clone)]
-pub(crate) struct Piece {
+pub(crate) struct RecordRun {
     /// Positions in [`Pages::records`].
     pub records: Range<usize>,
     pub first: Revision,
@@ -25,11 +25,11 @@ pub(crate) struct Piece {
 #[derive(Clone, Default)]
 pub(crate) struct Tree {
     pub root: u64,
-    pub pieces: Vec<Piece>,
+    pub runs: Vec<RecordRun>,
     /// The first revision of each page on the way from the root to the compact revision.
     path: Vec<Revision>,
     /// The first revision that the root names, if the page is known to be a root.
-    pub oldest: Option<Revision>,
+    pub first_revision: Option<Revision>,
     /// Whether the last piece is the end of the last leaf.
     pub has_end: bool,
     /// Whether a page or a record is unreadable.
@@ -64,7 +64,7 @@ impl Tree {
                     let until = next
                         .filter(|_| is_last)
                         .unwrap_or(next_sub_revision(run[run.len() - 1].revision));
-                    self.pieces.push(Piece {
+                    self.runs.push(RecordRun {
                         records: start..end,
                         first: run[0].revision,
                         until,
@@ -81,7 +81,7 @@ impl Tree {
                     if entry.main <= compact_revision && is_last_before {
                         self.path.push(entry);
                     }
-                    match pages.fits(child, entry, next) {
+                    match pages.fits_parent_range(child, entry, next) {
                         true => self.descend(pages, child, next, compact_revision, depth + 1),
                         false => self.has_gap = true,
                     }
@@ -92,21 +92,21 @@ impl Tree {
 
     /// The positions of the tree's records in [`Pages::records`], in the order of their revisions.
     pub fn records(&self) -> impl DoubleEndedIterator<Item = usize> + Clone {
-        self.pieces.iter().flat_map(|piece| piece.records.clone())
+        self.runs.iter().flat_map(|piece| piece.records.clone())
     }
 
     /// Whether the top page is known to be a root and all pages are readable.
     pub fn is_whole(&self) -> bool {
-        self.oldest.is_some() && !self.has_gap
+        self.first_revision.is_some() && !self.has_gap
     }
 
     /// Returns whether the tree is intact up to the compact revision, and how many revisions it
     /// covers up to there.
     pub fn coverage(&self, compact_revision: i64) -> (bool, i64) {
         let end = compact_revision + 1;
-        let pieces = self.pieces.iter();
+        let pieces = self.runs.iter();
         let covered = pieces.map(|piece| piece.until.main.min(end) - piece.first.main.min(end));
-        let before = self.oldest.map_or(0, |oldest| oldest.main.min(end));
+        let before = self.first_revision.map_or(0, |oldest| oldest.main.min(end));
         (
             self.intact_until().main >= end,
             before + covered.sum::<i64>(),
@@ -116,12 +116,12 @@ impl Tree {
     /// The first revision from which records may be lost. An empty store is at revision 1.
     pub fn intact_until(&self) -> Revision {
         let start = Revision::first_of(2);
-        (self.oldest).map_or(start, |oldest| self.contiguous_until(oldest).max(start))
+        (self.first_revision).map_or(start, |oldest| self.contiguous_until(oldest).max(start))
     }
 
     /// Returns the revision at which the first gap from `until` on begins.
     fn contiguous_until(&self, mut until: Revision) -> Revision {
-        for piece in &self.pieces {
+        for piece in &self.runs {
             if is_before(until, piece.first) {
                 break;
             }
@@ -140,7 +140,7 @@ impl Tree {
         is_confirmed: impl Fn(u64) -> bool,
     ) -> Self {
         let intact = self.intact_until();
-        if self.oldest.is_none() || intact.main > compact_revision {
+        if self.first_revision.is_none() || intact.main > compact_revision {
             return self;
         }
         for &first in self
@@ -151,15 +151,15 @@ impl Tree {
         {
             let nodes = pages.nodes.iter();
             let versions = nodes.filter(|(page, node)| {
-                pages.bounds(node).is_some_and(|b| b.0 == first) && is_confirmed(**page)
+                pages.revision_range(node).is_some_and(|b| b.0 == first) && is_confirmed(**page)
             });
             let mut versions = (versions.take(MAX_VERSIONS))
                 .map(|(page, _)| Self::walk(pages, *page, compact_revision));
             if let Some(other) =
                 versions.find(|t| t.contiguous_until(first).main > compact_revision)
             {
-                self.pieces.retain(|piece| piece.first < first);
-                self.pieces.extend(other.pieces);
+                self.runs.retain(|piece| piece.first < first);
+                self.runs.extend(other.runs);
                 (self.has_end, self.has_gap) = (false, true);
                 break;
             }

@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::report::{Object, Rates, Report, Resource, Source, Space};
+use crate::report::{KeyGroupUsage, Object, Rates, Report, Resource, Source};
 use crate::tally::LISTED_OBJECTS;
 
 /// The figures in one `/metrics` response. The maps are keyed by resource.
@@ -84,11 +84,11 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
     };
     for (name, objects) in now.objects.iter().filter(|(_, count)| **count > 0) {
         let current_bytes = now.bytes.get(name).copied();
-        let total = Space {
+        let total = KeyGroupUsage {
             name: name.clone(),
             objects: *objects,
             current_bytes,
-            ..Space::default()
+            ..KeyGroupUsage::default()
         };
         report.resources.push(Resource {
             total,
@@ -98,7 +98,7 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
     }
     report
         .resources
-        .sort_by_key(|it| Reverse((it.total.bytes(), it.total.objects)));
+        .sort_by_key(|it| Reverse((it.total.total_bytes(), it.total.objects)));
     let writes = now.writes.iter().map(|(name, count)| {
         (
             (count - before.writes.get(name).unwrap_or(&0.0)) as u64,

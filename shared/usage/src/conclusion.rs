@@ -7,11 +7,13 @@
 
 use std::cmp::Reverse;
 
-use base::human::counted;
+use base::human::pluralize;
 use base::terminal::printable;
 
 use crate::kubectl;
-use crate::report::{Cause, Conclusion, Object, Rates, Report, Resource, Source, Space, size};
+use crate::report::{
+    Cause, Conclusion, KeyGroupUsage, Object, Rates, Report, Resource, Source, format_size,
+};
 
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 /// An API server keeps up to ten minutes of history.
@@ -80,7 +82,7 @@ impl Report {
     }
 
     /// The bytes per second that stay after a compaction.
-    fn growth_per_second(&self, space: &Space) -> f64 {
+    fn growth_per_second(&self, space: &KeyGroupUsage) -> f64 {
         let rates = space.rates.unwrap_or_default();
         let objects =
             rates.new_objects_per_second.unwrap_or(0.0) * self.sample_seconds.unwrap_or(0.0);
@@ -104,13 +106,13 @@ impl Report {
     /// Finds a resource whose current objects take too much space or grow too fast.
     fn accumulation(&self) -> Option<WeightedConclusion> {
         let (quota, current) = (self.quota(), self.current_bytes.unwrap_or(0));
-        let weight = |group: &Space| {
+        let weight = |group: &KeyGroupUsage| {
             group
                 .current_bytes
                 .unwrap_or(0)
                 .saturating_add((self.growth_per_second(group) * HISTORY_SECONDS) as u64)
         };
-        let is_culprit = |group: &Space| {
+        let is_culprit = |group: &KeyGroupUsage| {
             let Some(bytes) = group.current_bytes else {
                 return group.objects >= 10 * MANY_OBJECTS;
             };
@@ -130,7 +132,7 @@ impl Report {
         else {
             let text = format!(
                 "Current values take {}, but no single resource stands out. The cluster may need a larger quota.",
-                size(current)
+                format_size(current)
             );
             let is_full = self.is_nearly_full() && current >= quota / 4;
             return is_full.then(|| (current, conclusion(Cause::Accumulation, &text, None)));
@@ -144,12 +146,12 @@ impl Report {
         text.extend(
             space
                 .current_bytes
-                .map(|bytes| format!(" ({})", size(bytes))),
+                .map(|bytes| format!(" ({})", format_size(bytes))),
         );
         if self.growth_per_second(space) > 0.0 {
             text += &format!(
                 ", and new ones add {} a second",
-                size(self.growth_per_second(space) as u64)
+                format_size(self.growth_per_second(space) as u64)
             );
         }
         text += &format!(".{}", writer_sentence(space.creator.as_deref()));
@@ -199,8 +201,8 @@ impl Report {
             Some(rates) => format!("is rewritten {}", describe_write_rate(rates)),
             None => format!(
                 "has about {} of history in {}",
-                size(history),
-                counted(object.old_revisions.unwrap_or(0), "old revision")
+                format_size(history),
+                pluralize(object.old_revisions.unwrap_or(0), "old revision")
             ),
         };
         let writer_text = match (&object.writer, object.rates) {
@@ -210,13 +212,13 @@ impl Report {
         let text = format!("The object {} {activity}.{}", object.label(), writer_text);
         Some((
             history.max(self.expected_history_bytes(object.rates)),
-            conclusion(Cause::Rewrites, &text, kubectl::managers(object)),
+            conclusion(Cause::Rewrites, &text, kubectl::show_managed_fields(object)),
         ))
     }
 
     /// Finds a resource whose updates together produce a large history.
     fn rewritten_resource(&self) -> Option<WeightedConclusion> {
-        let weight = |group: &Space| {
+        let weight = |group: &KeyGroupUsage| {
             group
                 .history_bytes
                 .unwrap_or(0)
@@ -238,7 +240,10 @@ impl Report {
             .filter(|_| self.expected_history_bytes(space.rates) > bytes / 10)
         {
             Some(rates) => format!("are written {}", describe_write_rate(rates)),
-            None => format!("have about {} of history", size(space.history_bytes?)),
+            None => format!(
+                "have about {} of history",
+                format_size(space.history_bytes?)
+            ),
         };
         let text = format!(
             "The {} {activity}.{}",
@@ -259,7 +264,7 @@ impl Report {
                 format!(
                     "The history takes {} and reaches back about {} minutes, but an API server normally keeps ten. \
                      Check its --etcd-compaction-interval. It cannot compact during a NOSPACE alarm.",
-                    size(history),
+                    format_size(history),
                     seconds / 60
                 ),
                 "kubectl etcd-health",
@@ -267,7 +272,7 @@ impl Report {
             None if is_large && self.compact_revision == Some(0) => (
                 format!(
                     "The history takes {} and has never been compacted. Unless a client compacts it, set etcd's --auto-compaction-retention.",
-                    size(history)
+                    format_size(history)
                 ),
                 "kubectl etcd-health",
             ),
@@ -291,8 +296,8 @@ impl Report {
             || self.is_nearly_full() && free > file / 10;
         let text = format!(
             "Free pages take {} of {}. They count towards the quota until the database is defragmented.",
-            size(free),
-            size(file)
+            format_size(free),
+            format_size(file)
         );
         applies.then(|| {
             (
@@ -310,7 +315,7 @@ impl Report {
         let text = format!(
             "Existing objects do not explain {}, which is probably the history of deleted or shrunken ones. A compaction \
              frees it. To see those objects, save a snapshot and pass it to this command.",
-            size(other)
+            format_size(other)
         );
         let command = "kubectl etcd-replace snapshot".to_owned();
         (self.source == Source::Member && self.revision > self.compact_revision)
@@ -348,8 +353,8 @@ fn conclusion(kind: Cause, text: &str, command: Option<String>) -> Conclusion {
 /// The namespace with three quarters of the weight, or else the whole resource.
 fn dominant_namespace<'a>(
     resource: &'a Resource,
-    weight: &dyn Fn(&Space) -> u64,
-) -> (&'a Space, Option<&'a str>) {
+    weight: &dyn Fn(&KeyGroupUsage) -> u64,
+) -> (&'a KeyGroupUsage, Option<&'a str>) {
     let most = weight(&resource.total) / 4 * 3;
     let namespace = resource.namespaces.iter().find(|it| weight(it) > most);
     namespace.map_or((&resource.total, None), |it| (it, Some(it.name.as_str())))
@@ -374,7 +379,7 @@ fn describe_write_rate(rates: Rates) -> String {
     format!(
         "{:.1} times a second ({}/s)",
         rates.writes_per_second,
-        size(rates.bytes_per_second.unwrap_or(0.0) as u64)
+        format_size(rates.bytes_per_second.unwrap_or(0.0) as u64)
     )
 }
 

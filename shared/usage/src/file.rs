@@ -9,8 +9,8 @@ use std::path::Path;
 use base::error::ShownError;
 use base::shell::quote;
 use etcd_files::format::{
-    BranchElement, BucketHeader, KeyValue, LeafElement, PageHeader, PageKind, Revision, Window,
-    find_files, misplaced_element, read_metas,
+    BranchElement, BucketHeader, KeyValue, LeafElement, PageHeader, PageKind, ReadAheadBuffer,
+    Revision, find_files, misplaced_element, read_metas,
 };
 use etcd_files::{FileSource, Source as _};
 
@@ -28,15 +28,15 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
     let name = path.display().to_string();
     let failed = || ShownError::unknown(format!("cannot read an etcd database from {name:?}"));
     let database = find_files(path, None)?.database;
-    let database =
-        database.ok_or_else(|| failed().hinted("name a snapshot, or the file member/snap/db"))?;
+    let database = database
+        .ok_or_else(|| failed().with_hint("name a snapshot, or the file member/snap/db"))?;
     let report = Report {
         source_name: name.clone(),
         quota_bytes,
         ..Report::default()
     };
     tally_database(&database, report).map_err(|error| {
-        failed().caused_by(error).hinted(format!(
+        failed().caused_by(error).with_hint(format!(
             "check it with `kubectl etcd-health db {}`. If etcd is running, omit the file",
             quote(&name)
         ))
@@ -54,7 +54,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     // bbolt extends the file in advance, but only the pages below this mark count towards the quota.
     let file_bytes = meta.high_water.saturating_mul(page_bytes).min(file.len());
     let mut walk = TreeWalker {
-        window: Window::new(&file),
+        window: ReadAheadBuffer::new(&file),
         page_bytes,
         unread_bytes: file_bytes.saturating_sub(2 * page_bytes),
     };
@@ -68,7 +68,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     }
     let mut tally = Tally::default();
     let (mut newest, mut compacted) = (Revision::first_of(0), 0);
-    let keys = revisions::by_key(&mut |keys| {
+    let keys = revisions::group_by_key(&mut |keys| {
         for (name, bucket, offset) in &buckets {
             walk.visit_bucket(bucket, *offset, &mut |key, value, offset| {
                 if name == b"key" {
@@ -113,7 +113,9 @@ fn metadata_at(file: &FileSource, record: &Range<u64>) -> Option<Metadata> {
     let length = record.end - record.start;
     let mut bytes = vec![0; length as usize];
     file.read_exact_at(record.start, &mut bytes).ok()?;
-    Some(Metadata::of(KeyValue::parse(&bytes, length)?.value))
+    Some(Metadata::from_stored_value(
+        KeyValue::parse(&bytes, length)?.value,
+    ))
 }
 
 /// Receives a key, its value and the value's offset in the file. Returns `None` if they are invalid.
@@ -121,7 +123,7 @@ type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> Option<()>;
 
 /// Walks the B+trees of a bbolt file.
 struct TreeWalker<'a> {
-    window: Window<'a>,
+    window: ReadAheadBuffer<'a>,
     page_bytes: u64,
     /// Pages do not overlap, so this limits the work. What remains at the end is free.
     unread_bytes: u64,
@@ -176,7 +178,7 @@ fn visit_leaf(node: &[u8], offset: u64, visit: Visit<'_>) -> Option<()> {
     (0..header.count).try_for_each(|index| {
         let element = LeafElement::parse(node, index)?;
         let (key, value) = element.record(node)?.split_at(element.key_bytes as usize);
-        visit(key, value, offset + element.value_at())
+        visit(key, value, offset + element.value_offset())
     })
 }
 

@@ -6,7 +6,7 @@
 
 use etcd_files::format::resource_of;
 
-use crate::metadata::is_object;
+use crate::metadata::is_kubernetes_object;
 use crate::report::Object;
 
 const KNOWN_ROOTS: [&[u8]; 3] = [b"/registry/", b"/kubernetes.io/", b"/openshift.io/"];
@@ -29,10 +29,10 @@ const MAX_KEY_BYTES: usize = 1024;
 
 /// The values of `--etcd-prefix` that were found.
 #[derive(Default)]
-pub(crate) struct Roots(Vec<Vec<u8>>);
+pub(crate) struct KeyRoots(Vec<Vec<u8>>);
 
 /// The parts of a key. All but the name include their final slash.
-pub(crate) struct Place<'a> {
+pub(crate) struct KeyParts<'a> {
     /// The length of the API server's prefix, if the key belongs to Kubernetes.
     pub root_bytes: Option<usize>,
     /// The key up to the end of the resource.
@@ -41,13 +41,16 @@ pub(crate) struct Place<'a> {
     pub name: &'a [u8],
 }
 
-impl Roots {
+impl KeyRoots {
     /// Remembers the prefix of a key whose value is a Kubernetes object.
     pub fn learn(&mut self, key: &[u8], value: &[u8]) {
-        if self.root_bytes(key).is_some() || !is_object(value) || self.0.len() >= MAX_CUSTOM_ROOTS {
+        if self.root_bytes(key).is_some()
+            || !is_kubernetes_object(value)
+            || self.0.len() >= MAX_CUSTOM_ROOTS
+        {
             return;
         }
-        let key = shortened(key);
+        let key = truncate_key(key);
         let (mut offset, mut root) = (first_segment(key).len(), None);
         while let next @ [_, ..] = segment(&key[offset..]) {
             if next == b"registry/" {
@@ -76,8 +79,8 @@ impl Roots {
         known.map(|root| root.len()).or_else(custom)
     }
 
-    pub fn place<'a>(&self, key: &'a [u8]) -> Place<'a> {
-        let key = shortened(key);
+    pub fn split_key<'a>(&self, key: &'a [u8]) -> KeyParts<'a> {
+        let key = truncate_key(key);
         let root_bytes = self
             .root_bytes(key)
             .filter(|offset| key[*offset..].contains(&b'/'));
@@ -99,7 +102,7 @@ impl Roots {
         );
         let (prefix, rest) = key.split_at(end);
         let (namespace, name) = rest.split_at(segment(rest).len());
-        Place {
+        KeyParts {
             root_bytes,
             prefix,
             namespace,
@@ -108,7 +111,7 @@ impl Roots {
     }
 }
 
-impl Place<'_> {
+impl KeyParts<'_> {
     /// The name that kubectl accepts.
     pub fn resource(&self) -> Option<String> {
         let key = [b"/registry/", &self.prefix[self.root_bytes?..], b"name"].concat();
@@ -117,7 +120,7 @@ impl Place<'_> {
 
     pub fn object(&self) -> Object {
         let Some(resource) = self.resource() else {
-            let name = text(&[self.prefix, self.namespace, self.name].concat());
+            let name = lossy_string(&[self.prefix, self.namespace, self.name].concat());
             return Object {
                 name,
                 ..Object::default()
@@ -125,18 +128,18 @@ impl Place<'_> {
         };
         Object {
             resource: Some(resource),
-            namespace: self.namespace.strip_suffix(b"/").map(text),
-            name: text(self.name),
+            namespace: self.namespace.strip_suffix(b"/").map(lossy_string),
+            name: lossy_string(self.name),
             ..Object::default()
         }
     }
 }
 
-pub(crate) fn shortened(key: &[u8]) -> &[u8] {
+pub(crate) fn truncate_key(key: &[u8]) -> &[u8] {
     key.get(..MAX_KEY_BYTES).unwrap_or(key)
 }
 
-pub(crate) fn text(bytes: &[u8]) -> String {
+pub(crate) fn lossy_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 

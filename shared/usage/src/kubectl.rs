@@ -4,7 +4,7 @@
 
 use diagnosis::rules::kubectl_with;
 
-use crate::report::{Conclusion, Object, Report, Space};
+use crate::report::{Conclusion, KeyGroupUsage, Object, Report};
 
 /// Built-in resources that pile up beside objects that are needed, so their names must match too.
 const DELETED_BY_NAME: [&str; 4] = [
@@ -38,7 +38,7 @@ pub(crate) fn list(resource: &str, namespace: Option<&str>) -> Option<String> {
 }
 
 /// Shows which fields each manager writes, without their values.
-pub(crate) fn managers(object: &Object) -> Option<String> {
+pub(crate) fn show_managed_fields(object: &Object) -> Option<String> {
     let (resource, name) = (object.resource.as_deref()?, &object.name);
     let flag =
         namespace_flag(resource, object.namespace.as_deref()).filter(|_| is_valid_name(name))?;
@@ -48,7 +48,11 @@ pub(crate) fn managers(object: &Object) -> Option<String> {
 }
 
 /// Returns a command that deletes the accumulated objects, or `None` if they cannot be selected safely.
-pub(crate) fn delete(resource: &str, namespace: Option<&str>, space: &Space) -> Option<String> {
+pub(crate) fn delete(
+    resource: &str,
+    namespace: Option<&str>,
+    space: &KeyGroupUsage,
+) -> Option<String> {
     let flag = namespace_flag(resource, namespace)?;
     // Deleting a definition, a machine or a volume snapshot destroys much more than the object.
     let is_custom = resource.contains('.')

@@ -24,6 +24,6 @@ mod votes;
 pub use api_metrics::from_api_metrics;
 pub use file::read_file;
 pub use pager::{Page, PageLimits, Pager};
-pub use report::{Cause, Conclusion, Object, Rates, Report, Resource, Source, Space};
-pub use tally::{Change, Stored, Tally};
+pub use report::{Cause, Conclusion, KeyGroupUsage, Object, Rates, Report, Resource, Source};
+pub use tally::{Change, KeyUsage, Tally};
 pub use text::render;

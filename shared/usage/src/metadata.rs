@@ -76,7 +76,7 @@ impl<'de> Deserialize<'de> for Time {
 }
 
 /// Whether a value begins like one that an API server wrote.
-pub(crate) fn is_object(value: &[u8]) -> bool {
+pub(crate) fn is_kubernetes_object(value: &[u8]) -> bool {
     let starts: [&[u8]; 5] = [
         PROTOBUF_PREFIX,
         ENCRYPTED_PREFIX,
@@ -89,7 +89,7 @@ pub(crate) fn is_object(value: &[u8]) -> bool {
 
 impl Metadata {
     /// Decodes a stored value. One that cannot be decoded has no writer and no owner.
-    pub fn of(value: &[u8]) -> Self {
+    pub fn from_stored_value(value: &[u8]) -> Self {
         let object = match value.strip_prefix(PROTOBUF_PREFIX) {
             Some(envelope) => Envelope::decode(envelope).ok().and_then(|it| it.object),
             // serde would also fill a struct from an array, whose elements are not metadata.

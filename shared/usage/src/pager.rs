@@ -64,12 +64,12 @@ impl Pager {
     }
 
     /// The next request, or `None` when all keys are read.
-    pub fn page(&self) -> Option<&Page> {
+    pub fn next_page(&self) -> Option<&Page> {
         self.next.as_ref()
     }
 
     /// Asks for less after a failure. Returns whether that was possible.
-    pub fn reduce(&mut self) -> bool {
+    pub fn reduce_limit(&mut self) -> bool {
         let page = self.next.as_mut().filter(|page| page.limit > 1);
         page.map(|page| page.limit = page.limit.div_ceil(INITIAL_LIMIT))
             .is_some()
@@ -88,7 +88,7 @@ impl Pager {
         self.keys_left = keys_left_before.saturating_sub(count);
         self.page_first_keys.extend(
             keys.first()
-                .map(|(key, _)| crate::keys::shortened(key).to_vec()),
+                .map(|(key, _)| crate::keys::truncate_key(key).to_vec()),
         );
         let start = match (keys.last().filter(|_| in_range > count), page.end) {
             (Some((last, _)), _) => {

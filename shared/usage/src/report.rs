@@ -68,16 +68,16 @@ pub enum Source {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Resource {
     #[serde(flatten)]
-    pub total: Space,
+    pub total: KeyGroupUsage,
     pub prefix: Option<String>,
     pub is_kubernetes: bool,
     /// The largest comes first. For other keys, these are the second path segments.
-    pub namespaces: Vec<Space>,
+    pub namespaces: Vec<KeyGroupUsage>,
 }
 
 /// The keys of a resource, or its keys in one namespace.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Space {
+pub struct KeyGroupUsage {
     pub name: String,
     pub objects: u64,
     pub current_bytes: Option<u64>,
@@ -93,8 +93,8 @@ pub struct Space {
     pub name_prefix: Option<String>,
 }
 
-impl Space {
-    pub(crate) fn bytes(&self) -> u64 {
+impl KeyGroupUsage {
+    pub(crate) fn total_bytes(&self) -> u64 {
         self.current_bytes
             .unwrap_or(0)
             .saturating_add(self.history_bytes.unwrap_or(0))
@@ -157,6 +157,6 @@ pub enum Cause {
     NothingUnusual,
 }
 
-pub(crate) fn size(bytes: u64) -> String {
+pub(crate) fn format_size(bytes: u64) -> String {
     base::human::human_bytes(i64::try_from(bytes).unwrap_or(i64::MAX))
 }

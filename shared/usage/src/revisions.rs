@@ -9,8 +9,8 @@ use std::{io, mem, thread};
 
 use etcd_files::format::{KeyValue, value_digest};
 
-use crate::keys::shortened;
-use crate::tally::Stored;
+use crate::keys::truncate_key;
+use crate::tally::KeyUsage;
 
 const BATCH_BYTES: usize = 128 << 10;
 
@@ -26,11 +26,11 @@ pub(crate) struct Key {
     pub name: Range<usize>,
     /// The position in the file of the newest record that has a value.
     pub record: Range<u64>,
-    pub stored: Stored,
+    pub stored: KeyUsage,
 }
 
 impl Keys {
-    fn push(&mut self, name: &[u8], record: Range<u64>, stored: Stored) -> usize {
+    fn push(&mut self, name: &[u8], record: Range<u64>, stored: KeyUsage) -> usize {
         let start = self.names.len();
         self.names.extend_from_slice(name);
         self.list.push(Key {
@@ -43,25 +43,25 @@ impl Keys {
 }
 
 /// Sends revisions to the grouping thread in batches.
-pub(crate) struct Revisions {
+pub(crate) struct RevisionSender {
     /// Has one entry for each revision.
     batch: Keys,
     sender: SyncSender<Keys>,
 }
 
-impl Revisions {
+impl RevisionSender {
     /// Revisions must be added in ascending order.
     pub fn add(&mut self, pair: &KeyValue<'_>, is_deletion: bool, record: Range<u64>) {
         let bytes = pair.key.len() as u64 + pair.value_bytes;
         let stored = match is_deletion {
-            true => Stored {
+            true => KeyUsage {
                 current_bytes: 0,
                 history_bytes: bytes,
                 old_revisions: 1,
             },
-            false => Stored {
+            false => KeyUsage {
                 current_bytes: bytes,
-                ..Stored::default()
+                ..KeyUsage::default()
             },
         };
         self.batch.push(pair.key, record, stored);
@@ -77,10 +77,12 @@ impl Revisions {
 }
 
 /// Calls `read`, and returns one entry for each key among the revisions that it adds.
-pub(crate) fn by_key(read: &mut dyn FnMut(&mut Revisions) -> io::Result<()>) -> io::Result<Keys> {
+pub(crate) fn group_by_key(
+    read: &mut dyn FnMut(&mut RevisionSender) -> io::Result<()>,
+) -> io::Result<Keys> {
     let (sender, receiver) = sync_channel(16);
     let grouping = thread::Builder::new().spawn(move || group(receiver.into_iter()))?;
-    let mut revisions = Revisions {
+    let mut revisions = RevisionSender {
         batch: Keys::default(),
         sender,
     };
@@ -99,7 +101,7 @@ fn group(batches: impl Iterator<Item = Keys>) -> Keys {
             let name = &batch.names[revision.name];
             let index = *by_digest
                 .entry(value_digest(name))
-                .or_insert_with(|| keys.push(shortened(name), 0..0, Stored::default()));
+                .or_insert_with(|| keys.push(truncate_key(name), 0..0, KeyUsage::default()));
             let Key { stored, record, .. } = &mut keys.list[index];
             stored.old_revisions +=
                 u64::from(stored.current_bytes > 0) + revision.stored.old_revisions;

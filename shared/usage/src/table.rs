@@ -10,7 +10,7 @@ const MAX_COLUMNS: usize = 200;
 const MIN_NAME_COLUMNS: usize = 10;
 /// The symbols for current, history, other and free bytes. They differ, so that a bar can be read
 /// without colour.
-pub(crate) const PARTS: [(&str, Style); 4] = [
+pub(crate) const BAR_SYMBOLS: [(&str, Style); 4] = [
     ("█", Style::Good),
     ("▒", Style::Warning),
     ("░", Style::Dim),
@@ -29,7 +29,7 @@ pub(crate) enum Column {
 /// Draws the parts in proportion to `whole`, and pads them to `width`.
 pub(crate) fn bar(parts: &[u64], whole: u64, width: usize) -> String {
     let (mut text, mut sum, mut drawn) = (String::new(), 0.0, 0);
-    for (bytes, (symbol, style)) in parts.iter().zip(PARTS) {
+    for (bytes, (symbol, style)) in parts.iter().zip(BAR_SYMBOLS) {
         sum += *bytes as f64;
         let end = ((sum / whole.max(1) as f64 * width as f64).round() as usize).min(width);
         if end > drawn {

@@ -6,10 +6,10 @@ use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::keys::{Place, Roots, shortened, text};
+use crate::keys::{KeyParts, KeyRoots, lossy_string, truncate_key};
 use crate::metadata::Metadata;
-use crate::report::{Object, Rates, Report, Resource, Space};
-use crate::votes::Votes;
+use crate::report::{KeyGroupUsage, Object, Rates, Report, Resource};
+use crate::votes::MajorityVote;
 
 pub(crate) const LISTED_OBJECTS: usize = 10;
 /// Beyond these limits, keys are only counted in the next larger total.
@@ -21,7 +21,7 @@ const MASTER_LEASE_SECONDS: u64 = 10;
 
 /// The space that one key takes. Sizes include the key.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Stored {
+pub struct KeyUsage {
     /// 0 if the key is deleted.
     pub current_bytes: u64,
     pub history_bytes: u64,
@@ -37,7 +37,7 @@ pub enum Change {
 
 #[derive(Default)]
 pub struct Tally {
-    pub(crate) roots: Roots,
+    pub(crate) roots: KeyRoots,
     /// The position in `resources` of each key prefix.
     index: BTreeMap<Vec<u8>, usize>,
     resources: Vec<ResourceSums>,
@@ -64,10 +64,10 @@ struct Sums {
     history_bytes: u64,
     /// The bytes since the last value that was decoded.
     undecoded_bytes: u64,
-    writers: Votes,
-    creators: Votes,
-    owners: Votes,
-    name_prefixes: Votes,
+    writers: MajorityVote,
+    creators: MajorityVote,
+    owners: MajorityVote,
+    name_prefixes: MajorityVote,
     writes: Writes,
 }
 
@@ -78,7 +78,7 @@ struct Writes {
     created: u64,
     created_bytes: u64,
     deleted: u64,
-    writers: Votes,
+    writers: MajorityVote,
 }
 
 /// The objects with the highest scores, the highest first.
@@ -87,21 +87,28 @@ struct Ranking(Vec<(u64, Object)>);
 
 impl Tally {
     /// Counts a key once.
-    pub fn add(&mut self, key: &[u8], value: &[u8], stored: Stored) {
+    pub fn add(&mut self, key: &[u8], value: &[u8], stored: KeyUsage) {
         self.roots.learn(key, value);
-        self.add_lazily(key, stored, &|| Metadata::of(value));
+        self.add_lazily(key, stored, &|| Metadata::from_stored_value(value));
     }
 
     /// Calls `decode` only for a sample of the keys, and for those that may be listed.
-    pub(crate) fn add_lazily(&mut self, key: &[u8], stored: Stored, decode: &dyn Fn() -> Metadata) {
-        let parts = self.roots.place(key);
+    pub(crate) fn add_lazily(
+        &mut self,
+        key: &[u8],
+        stored: KeyUsage,
+        decode: &dyn Fn() -> Metadata,
+    ) {
+        let parts = self.roots.split_key(key);
         let metadata = LazyCell::new(decode);
         let mut is_encrypted = false;
         self.update_sums(&parts, &mut |sums| {
             if let Some(weight) = sums.add(stored) {
                 let end = parts.name.iter().rposition(|byte| *byte == b'-');
-                sums.name_prefixes
-                    .add(end.map(|end| text(&parts.name[..=end])).as_deref(), weight);
+                sums.name_prefixes.add(
+                    end.map(|end| lossy_string(&parts.name[..=end])).as_deref(),
+                    weight,
+                );
                 sums.writers.add(metadata.writer.as_deref(), weight);
                 sums.creators.add(metadata.creator.as_deref(), weight);
                 sums.owners.add(metadata.owner.as_deref(), weight);
@@ -128,14 +135,17 @@ impl Tally {
     /// Counts a write that was seen while sampling.
     pub fn add_write(&mut self, key: &[u8], value: &[u8], change: Change) {
         self.roots.learn(key, value);
-        let parts = self.roots.place(key);
-        let (bytes, writer) = ((key.len() + value.len()) as u64, Metadata::of(value).writer);
+        let parts = self.roots.split_key(key);
+        let (bytes, writer) = (
+            (key.len() + value.len()) as u64,
+            Metadata::from_stored_value(value).writer,
+        );
         self.update_sums(&parts, &mut |sums| {
             sums.writes.add(change, bytes, writer.as_deref())
         });
         // An object is created only once, so creations matter only together.
         let row = match change {
-            Change::Updated => shortened(key).to_vec(),
+            Change::Updated => truncate_key(key).to_vec(),
             _ => [parts.prefix, parts.namespace, b"*"].concat(),
         };
         if self.writes_by_key.len() < MAX_WRITTEN_KEYS || self.writes_by_key.contains_key(&row) {
@@ -148,7 +158,7 @@ impl Tally {
 
     /// The part of `key` that all keys of its resource share.
     pub fn resource_prefix<'a>(&self, key: &'a [u8]) -> &'a [u8] {
-        let parts = self.roots.place(key);
+        let parts = self.roots.split_key(key);
         match parts.root_bytes {
             Some(_) => parts.prefix,
             None => &key[..parts.prefix.len() + parts.namespace.len()],
@@ -156,14 +166,14 @@ impl Tally {
     }
 
     /// Applies `change` to the sums of a key's resource and of its namespace.
-    fn update_sums(&mut self, parts: &Place<'_>, change: &mut dyn FnMut(&mut Sums)) {
+    fn update_sums(&mut self, parts: &KeyParts<'_>, change: &mut dyn FnMut(&mut Sums)) {
         let existing_index = self.index.get(parts.prefix).copied();
         let is_over_limit = existing_index.is_none() && self.resources.len() >= MAX_RESOURCES;
         let index = existing_index.unwrap_or_else(|| {
             let prefix = if is_over_limit { &[][..] } else { parts.prefix };
             *self.index.entry(prefix.to_vec()).or_insert_with(|| {
                 self.resources.push(ResourceSums {
-                    prefix: text(prefix),
+                    prefix: lossy_string(prefix),
                     kubernetes_name: parts.resource().filter(|_| !is_over_limit),
                     ..ResourceSums::default()
                 });
@@ -195,7 +205,9 @@ impl Tally {
             .iter()
             .map(|it| it.resource(seconds))
             .collect();
-        report.resources.sort_by_key(|it| Reverse(it.total.bytes()));
+        report
+            .resources
+            .sort_by_key(|it| Reverse(it.total.total_bytes()));
         let totals = || self.resources.iter().map(|it| &it.total);
         let current: u64 = totals().map(|it| it.current_bytes).sum();
         let history: u64 = totals().map(|it| it.history_bytes).sum();
@@ -244,7 +256,7 @@ impl Tally {
             ranking.offer(writes.bytes, &|| Object {
                 rates: Some(writes.rates(seconds)),
                 writer: writes.writers.majority(),
-                ..self.roots.place(key).object()
+                ..self.roots.split_key(key).object()
             });
         }
         ranking.objects()
@@ -256,9 +268,9 @@ impl ResourceSums {
         let mut namespaces = Vec::from_iter(
             self.namespaces
                 .iter()
-                .map(|(name, sums)| sums.space(text(name), seconds)),
+                .map(|(name, sums)| sums.space(lossy_string(name), seconds)),
         );
-        namespaces.sort_by_key(|it| Reverse(it.bytes()));
+        namespaces.sort_by_key(|it| Reverse(it.total_bytes()));
         let path = if self.prefix.is_empty() {
             "(other keys)"
         } else {
@@ -279,7 +291,7 @@ impl ResourceSums {
 impl Sums {
     /// Returns the bytes that this key represents if it joins the sample. That happens whenever the sum has
     /// grown by a sixteenth, so large objects are always included.
-    fn add(&mut self, stored: Stored) -> Option<u64> {
+    fn add(&mut self, stored: KeyUsage) -> Option<u64> {
         self.objects += u64::from(stored.current_bytes > 0);
         self.current_bytes += stored.current_bytes;
         self.history_bytes += stored.history_bytes;
@@ -288,8 +300,8 @@ impl Sums {
         is_due.then(|| std::mem::take(&mut self.undecoded_bytes))
     }
 
-    fn space(&self, name: String, seconds: Option<f64>) -> Space {
-        Space {
+    fn space(&self, name: String, seconds: Option<f64>) -> KeyGroupUsage {
+        KeyGroupUsage {
             name,
             objects: self.objects,
             current_bytes: Some(self.current_bytes),

@@ -5,9 +5,9 @@
 use fastrand::Rng;
 use serde_json::json;
 
-use crate::keys::Roots;
+use crate::keys::KeyRoots;
 use crate::metadata::Metadata;
-use crate::{Cause, Change, PageLimits, Pager, Report, Stored, Tally, from_api_metrics, render};
+use crate::{Cause, Change, KeyUsage, PageLimits, Pager, Report, Tally, from_api_metrics, render};
 
 const MIB: u64 = 1 << 20;
 
@@ -55,13 +55,13 @@ fn the_newest_managers_are_found_and_damage_is_tolerated() {
             .filter(|it| managers.iter().all(|other| other.1 <= it.1));
         let expected = Vec::from_iter(newest.map(|it| it.0)).join(" or ");
         for mut value in encode_object(&managers) {
-            let found = Metadata::of(&value);
+            let found = Metadata::from_stored_value(&value);
             assert_eq!(found.writer.as_ref(), Some(&expected));
             assert_eq!(found.owner.as_deref(), Some("Job/scan"));
             let offset = rng.usize(..value.len());
             value[offset] = rng.u8(..);
             for damaged in [&value[..], &value[..offset]] {
-                assert!(!format!("{:?}", Metadata::of(damaged)).contains("hunter2"));
+                assert!(!format!("{:?}", Metadata::from_stored_value(damaged)).contains("hunter2"));
             }
         }
     }
@@ -76,7 +76,8 @@ fn deep_and_encrypted_values_have_no_writer() {
         ("k8s:enc:", "x"),
     ] {
         assert_eq!(
-            Metadata::of((start.to_owned() + &open.repeat(200_000)).as_bytes()).writer,
+            Metadata::from_stored_value((start.to_owned() + &open.repeat(200_000)).as_bytes())
+                .writer,
             None
         );
     }
@@ -98,9 +99,9 @@ fn object_labels_are_parsed_under_any_etcd_prefix() {
         ("/app/secrets/n/a", "text", "/app/secrets/n/a"),
         ("compact_rev_key", "1", "compact_rev_key"),
     ] {
-        let mut roots = Roots::default();
+        let mut roots = KeyRoots::default();
         roots.learn(key.as_bytes(), value.as_bytes());
-        assert_eq!(roots.place(key.as_bytes()).object().label(), label);
+        assert_eq!(roots.split_key(key.as_bytes()).object().label(), label);
     }
 }
 
@@ -133,9 +134,9 @@ fn any_key_is_counted_and_escaped() {
             tally.add(
                 &random_key(&mut rng),
                 &value,
-                Stored {
+                KeyUsage {
                     current_bytes: 300 * MIB,
-                    ..Stored::default()
+                    ..KeyUsage::default()
                 },
             );
         }
@@ -158,7 +159,7 @@ fn simulate_paging(mut keys: Vec<(Vec<u8>, u64)>) -> (usize, u64) {
         u64::MAX,
     );
     let (mut read, mut visited, mut largest) = (0, 0, 0);
-    while let Some(page) = pager.page() {
+    while let Some(page) = pager.next_page() {
         let position = |key: &Vec<u8>| keys.partition_point(|it| it.0 < *key);
         assert_eq!(position(&page.start), read);
         let range = &keys[read..page.end.as_ref().map_or(keys.len(), position)];
@@ -214,7 +215,7 @@ fn build_report(
 ) -> Report {
     let (mut tally, [value, _]) = (Tally::default(), encode_object(&[("scanner", 1)]));
     for n in 0..objects {
-        let stored = Stored {
+        let stored = KeyUsage {
             current_bytes: bytes,
             history_bytes: bytes * old_revisions,
             old_revisions,

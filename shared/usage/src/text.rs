@@ -4,14 +4,16 @@
 
 use std::cmp::Reverse;
 
-use base::human::counted;
+use base::human::pluralize;
 use base::terminal::printable;
-use base::wrap::Room;
+use base::wrap::TextWidth;
 use cli::output::Style;
 
-use crate::report::{Cause, Conclusion, Object, Report, Resource, Source, Space, size};
+use crate::report::{
+    Cause, Conclusion, KeyGroupUsage, Object, Report, Resource, Source, format_size,
+};
 use crate::table::Column::{Bar, Name, Number};
-use crate::table::{PARTS, bar, table};
+use crate::table::{BAR_SYMBOLS, bar, table};
 
 const RESOURCE_ROWS: usize = 6;
 const OBJECT_ROWS: usize = 3;
@@ -51,7 +53,7 @@ struct Screen<'a> {
 
 impl Screen<'_> {
     fn wrap(&self, text: &str, indentation: usize) -> Vec<String> {
-        Room::of(self.width.filter(|_| !self.plain)).lines(text, indentation)
+        TextWidth::new(self.width.filter(|_| !self.plain)).wrap(text, indentation)
     }
 
     fn summary(&self) -> Vec<String> {
@@ -61,14 +63,16 @@ impl Screen<'_> {
             .iter()
             .map(|it| it.total.objects)
             .fold(0, u64::saturating_add);
-        let mut title = format!("etcd holds {}", counted(objects, "object"));
+        let mut title = format!("etcd holds {}", pluralize(objects, "object"));
         if let Some(file) = report.file_bytes {
-            title += &format!(" in {}", size(file));
-            title.extend(
-                report.quota_bytes.map(|quota| {
-                    format!(", {} of its {} quota", percent(file, quota), size(quota))
-                }),
-            );
+            title += &format!(" in {}", format_size(file));
+            title.extend(report.quota_bytes.map(|quota| {
+                format!(
+                    ", {} of its {} quota",
+                    percent(file, quota),
+                    format_size(quota)
+                )
+            }));
         }
         let mut lines = vec![Style::Heading.paint(title + ".")];
         lines.extend(
@@ -88,7 +92,7 @@ impl Screen<'_> {
         let labels = ["current", "history", "other", "free"]
             .into_iter()
             .zip(parts)
-            .map(|(name, bytes)| format!("{name} {}", size(bytes)));
+            .map(|(name, bytes)| format!("{name} {}", format_size(bytes)));
         if self.plain {
             lines.push(format!("Space: {}.", Vec::from_iter(labels).join(", ")));
         } else {
@@ -98,7 +102,7 @@ impl Screen<'_> {
                 self.width.unwrap_or(78).min(78),
             ));
             let legend = labels
-                .zip(PARTS)
+                .zip(BAR_SYMBOLS)
                 .map(|(label, (symbol, style))| format!("{} {label}", style.paint(symbol)));
             lines.push(Vec::from_iter(legend).join("  "));
         }
@@ -107,23 +111,27 @@ impl Screen<'_> {
 
     fn resource_table(&self) -> Vec<String> {
         let mut spaces = Vec::from_iter(self.report.resources.iter().flat_map(resource_rows));
-        spaces.sort_by_key(|(_, space)| Reverse(space.bytes()));
+        spaces.sort_by_key(|(_, space)| Reverse(space.total_bytes()));
         if spaces.len() > RESOURCE_ROWS + 1 {
             let rest = spaces.split_off(RESOURCE_ROWS);
-            let sum = |part: fn(&Space) -> Option<u64>| {
+            let sum = |part: fn(&KeyGroupUsage) -> Option<u64>| {
                 rest.iter()
                     .filter_map(|it| part(&it.1))
                     .reduce(u64::saturating_add)
             };
-            let space = Space {
+            let space = KeyGroupUsage {
                 objects: sum(|it| Some(it.objects)).unwrap_or(0),
                 current_bytes: sum(|it| it.current_bytes),
                 history_bytes: sum(|it| it.history_bytes),
-                ..Space::default()
+                ..KeyGroupUsage::default()
             };
             spaces.push((format!("({} more)", rest.len()), space));
         }
-        let largest_bytes = spaces.iter().map(|it| it.1.bytes()).max().unwrap_or(0);
+        let largest_bytes = spaces
+            .iter()
+            .map(|it| it.1.total_bytes())
+            .max()
+            .unwrap_or(0);
         let bar_width = if self.width.is_some_and(|it| it < 100) {
             6
         } else {
@@ -131,7 +139,7 @@ impl Screen<'_> {
         };
         let rows = Vec::from_iter(spaces.into_iter().map(|(resource, space)| {
             let parts = [space.current_bytes, space.history_bytes];
-            let [current, history] = parts.map(|it| it.map(size).unwrap_or_default());
+            let [current, history] = parts.map(|it| it.map(format_size).unwrap_or_default());
             let creator = space
                 .creator
                 .filter(|_| space.current_bytes > space.history_bytes);
@@ -165,7 +173,12 @@ impl Screen<'_> {
         self.object_table(
             ["Largest", "current", "history"],
             &self.report.largest,
-            &|it| [it.current_bytes.map(size), it.history_bytes.map(size)],
+            &|it| {
+                [
+                    it.current_bytes.map(format_size),
+                    it.history_bytes.map(format_size),
+                ]
+            },
         )
     }
 
@@ -191,7 +204,7 @@ impl Screen<'_> {
             let rates = it.rates.unwrap_or_default();
             [
                 Some(format!("{:.1}", rates.writes_per_second)),
-                rates.bytes_per_second.map(|it| size(it as u64)),
+                rates.bytes_per_second.map(|it| format_size(it as u64)),
             ]
         })
     }
@@ -267,11 +280,11 @@ impl Screen<'_> {
 }
 
 /// One row for each namespace with a fifth of the resource, and one for the rest.
-fn resource_rows(resource: &Resource) -> Vec<(String, Space)> {
+fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
     let (total, all) = (&resource.total, &resource.namespaces);
     let large_count = all
         .iter()
-        .take_while(|it| it.bytes() > total.bytes() / 5)
+        .take_while(|it| it.total_bytes() > total.total_bytes() / 5)
         .count();
     let shown_count = if all.len() == large_count + 1 {
         all.len()
@@ -281,17 +294,17 @@ fn resource_rows(resource: &Resource) -> Vec<(String, Space)> {
     let (mut rows, mut rest) = (Vec::new(), total.clone());
     for space in &all[..shown_count] {
         let minus = |all: Option<u64>, part: Option<u64>| Some(all? - part?);
-        rest = Space {
+        rest = KeyGroupUsage {
             objects: rest.objects - space.objects,
             current_bytes: minus(rest.current_bytes, space.current_bytes),
             history_bytes: minus(rest.history_bytes, space.history_bytes),
-            ..Space::default()
+            ..KeyGroupUsage::default()
         };
         rows.push(match resource.is_kubernetes {
             true => (total.name.clone(), space.clone()),
             false => (
                 format!("{}{}/", total.name, space.name),
-                Space {
+                KeyGroupUsage {
                     name: String::new(),
                     ..space.clone()
                 },
@@ -303,7 +316,7 @@ fn resource_rows(resource: &Resource) -> Vec<(String, Space)> {
         count if shown_count == 0 => format!("(all {count})"),
         count => format!("({count} more)"),
     };
-    if rest.objects > 0 || rest.bytes() > 0 {
+    if rest.objects > 0 || rest.total_bytes() > 0 {
         rows.push((total.name.clone(), rest));
     }
     rows

@@ -7,12 +7,12 @@ const MAX_CANDIDATES: usize = 8;
 /// Finds the name with more than half of the weight, in bounded memory. It may miss a narrow majority,
 /// but it never reports a minority.
 #[derive(Default)]
-pub(crate) struct Votes {
+pub(crate) struct MajorityVote {
     candidates: Vec<(String, u64)>,
     total: u64,
 }
 
-impl Votes {
+impl MajorityVote {
     pub fn add(&mut self, name: Option<&str>, weight: u64) {
         self.total += weight;
         let Some(name) = name else { return };

@@ -112,7 +112,7 @@ fn measure(
         return Err(ShownError::failed(format!(
             "{healthy} contexts had three healthy members instead of {expected}"
         ))
-        .hinted("run the benchmark on an idle machine"));
+        .with_hint("run the benchmark on an idle machine"));
     }
     Ok(Cost { seconds, megabytes })
 }

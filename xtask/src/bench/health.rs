@@ -110,7 +110,7 @@ impl Programs {
         }
         Err(
             ShownError::failed(format!("{:?} is not built", program.display()))
-                .hinted("build it with `cargo build --release -p kubectl-etcd-health`"),
+                .with_hint("build it with `cargo build --release -p kubectl-etcd-health`"),
         )
     }
 }

@@ -133,12 +133,12 @@ impl BenchLogs {
             .then(|| programs.folder.join("kubectl-etcd_health"));
         let binary = self.binary.clone().or(release).ok_or_else(|| {
             ShownError::failed("there is no release build")
-                .hinted("run `cargo build --release -p kubectl-etcd-health`")
+                .with_hint("run `cargo build --release -p kubectl-etcd-health`")
         })?;
         let version = Command::new("rg").arg("-V").output().map_err(|error| {
             ShownError::failed("cannot run ripgrep")
                 .caused_by(error)
-                .hinted("run `apt-get install ripgrep`")
+                .with_hint("run `apt-get install ripgrep`")
         })?;
         printer.data(&String::from_utf8_lossy(&version.stdout));
         match self.measure(&binary, printer) {
@@ -160,7 +160,7 @@ impl BenchLogs {
             .flat_map(|signature| &signature.texts);
         fs::write(
             &literals,
-            Vec::from_iter(texts.map(|text| text.pattern.key())).join("\n"),
+            Vec::from_iter(texts.map(|text| text.pattern.prefilter_key())).join("\n"),
         )?;
 
         let mut on_target = true;

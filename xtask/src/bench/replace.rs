@@ -44,7 +44,7 @@ impl BenchReplace {
         if !program.is_file() {
             return Err(
                 ShownError::failed(format!("{:?} is not built", program.display()))
-                    .hinted("build it with `cargo build --release -p kubectl-etcd-replace`"),
+                    .with_hint("build it with `cargo build --release -p kubectl-etcd-replace`"),
             );
         }
         printer.note(&format!(

@@ -64,7 +64,7 @@ impl BenchService {
         if !binary.is_file() {
             return Err(
                 ShownError::failed(format!("{:?} is not built", binary.display()))
-                    .hinted("build it with `cargo build --release -p kubectl-etcd-replace`"),
+                    .with_hint("build it with `cargo build --release -p kubectl-etcd-replace`"),
             );
         }
         printer.note(&format!(

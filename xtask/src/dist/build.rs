@@ -97,7 +97,7 @@ pub fn build(root: &Path, target: &str, target_dir: &Path) -> Result<PathBuf, Sh
     } else {
         Err(
             ShownError::failed(format!("the release does not build for {target}"))
-                .hinted("see cargo's output above"),
+                .with_hint("see cargo's output above"),
         )
     }
 }

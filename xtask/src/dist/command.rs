@@ -177,7 +177,7 @@ fn same_again(
             return Err(ShownError::failed(format!(
                 "two builds of {name} differ: sha256 {one} and {two}"
             ))
-            .hinted(format!(
+            .with_hint(format!(
                 "compare \"{}\" with \"{}\"",
                 first.display(),
                 again.display()

@@ -19,7 +19,7 @@ impl Krew {
     /// Checked before the build, which takes minutes.
     pub fn find() -> Result<Self, ShownError> {
         kubectl(&["krew", "version"]).map(|()| Self(())).map_err(|error| {
-            error.hinted("install kubectl and krew first, or install without krew:\n  cargo xtask install")
+            error.with_hint("install kubectl and krew first, or install without krew:\n  cargo xtask install")
         })
     }
 
@@ -37,8 +37,9 @@ impl Krew {
                 &format!("--archive={}", archive.display()),
             ])?;
             // krew cannot install kubectl's completion helper (kubernetes-sigs/krew#812).
-            kubectl(&[package.krew, "completion", "install"])
-                .map_err(|error| error.hinted("check that krew's bin directory is on your PATH"))?;
+            kubectl(&[package.krew, "completion", "install"]).map_err(|error| {
+                error.with_hint("check that krew's bin directory is on your PATH")
+            })?;
             printer.data(&format!("installed kubectl {}", package.krew));
         }
         Ok(())

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cli::completion::helper;
+use cli::completion::kubectl_helper_script;
 use cli::invocation::PLUGINS;
 use docker_inspect_run::{KUBECTL_FILE, NAMES as INSPECT_RUN};
 
@@ -45,6 +45,6 @@ impl Package {
         let name = self
             .kubectl_file
             .replacen("kubectl-", "kubectl_complete-", 1);
-        (name, helper(self.program))
+        (name, kubectl_helper_script(self.program))
     }
 }

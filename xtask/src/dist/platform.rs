@@ -57,7 +57,7 @@ impl Platform {
         ALL.iter().find(same).copied().ok_or_else(|| {
             let known: Vec<&str> = ALL.iter().map(|platform| platform.triple).collect();
             ShownError::usage(format!("releases are not made for \"{triple}\""))
-                .hinted(format!("those are: {}", known.join(", ")))
+                .with_hint(format!("those are: {}", known.join(", ")))
         })
     }
 

@@ -36,7 +36,7 @@ impl Docs {
                 "these pages are out of date: {}",
                 shown(&differing)
             ))
-            .hinted("regenerate them with `cargo xtask docs`"));
+            .with_hint("regenerate them with `cargo xtask docs`"));
         }
         write(&root, &pages, &differing).map_err(unusable)?;
         printer.note(&if differing.is_empty() {

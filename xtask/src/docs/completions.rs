@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use cli::completion::{Shell, helper, script};
+use cli::completion::{Shell, kubectl_helper_script, script};
 use cli::invocation::PLUGINS;
 use docker_inspect_run::{KUBECTL_FILE, NAMES as INSPECT_RUN};
 
@@ -23,7 +23,7 @@ pub fn pages() -> Vec<Page> {
     let plugins = PLUGINS.iter().map(|names| names.file);
     let helpers = plugins.chain([KUBECTL_FILE]).map(|plugin| {
         let name = plugin.replacen("kubectl-", "kubectl_complete-", 1);
-        Page::new(FOLDER, &name, helper(plugin)).executable()
+        Page::new(FOLDER, &name, kubectl_helper_script(plugin)).executable()
     });
     let mut pages: Vec<Page> = scripts.chain(helpers).collect();
     pages.push(Page::new(FOLDER, "README.md", README.to_owned()));

@@ -71,7 +71,7 @@ fn chosen(names: &[String]) -> Result<Vec<&'static Entry>, ShownError> {
             .find(|entry| entry.name == name)
             .ok_or_else(|| {
                 ShownError::usage(format!("there is no soak \"{name}\""))
-                    .hinted("see them with `cargo xtask soak --list`")
+                    .with_hint("see them with `cargo xtask soak --list`")
             })
     };
     names.iter().map(find).collect()

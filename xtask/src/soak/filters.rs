@@ -30,7 +30,7 @@ pub fn check(entry: &Entry) -> Result<(), ShownError> {
             "the filter \"{filter}\" of the soak entry \"{}\" matches no test",
             entry.name
         ))
-        .hinted("correct the entry in xtask/src/soak/entries.rs")),
+        .with_hint("correct the entry in xtask/src/soak/entries.rs")),
     }
 }
 

@@ -20,7 +20,7 @@ use crate::exit;
 
 /// Connects to the cluster, observes it and assesses it. A thorough check also compares the members'
 /// hashes and inspects the files of crashed members.
-pub async fn once(
+pub async fn assess_cluster(
     args: &CheckArgs,
     settings: Settings,
     is_thorough: bool,
@@ -115,7 +115,7 @@ pub fn exit_code(verdict: Verdict, fail_on: FailOn) -> u8 {
         FailOn::Degraded => exit::DEGRADED,
         FailOn::QuorumLost => exit::QUORUM_LOST,
     };
-    let code = exit::of_verdict(verdict);
+    let code = exit::code_for_verdict(verdict);
     if verdict != Verdict::Unknown && code < lowest_failing_code {
         exit::HEALTHY
     } else {

@@ -8,13 +8,13 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::{AccessArgs, ViaArg};
-use cluster::access::{Environment, Settings, follows_context, settings, with_password};
+use cluster::access::{Environment, Settings, prompt_for_password, settings, targets_kube_context};
 use diagnosis::model::{Assessment, Via};
 use diagnosis::view::ClusterView;
 use health_report::{ContextReport, FleetReport, OutputFormat, render};
 use kubernetes::{KubeOptions, cluster_roles, current_context};
 
-use super::assess::{exit_code, once, remove_helper_pods, report_options, runtime};
+use super::assess::{assess_cluster, exit_code, remove_helper_pods, report_options, runtime};
 use super::check_args::CheckArgs;
 use super::{fleet, watch};
 use crate::exit;
@@ -25,9 +25,9 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         let roles = cluster_roles(args.access.via().map(Via::from));
         if roles.is_empty() {
             return Err(ShownError::usage("this access method needs no Kubernetes permissions")
-                .hinted("`--rbac` applies to `--via api`, `api-portforward`, `api-exec` and `api-helper`"));
+                .with_hint("`--rbac` applies to `--via api`, `api-portforward`, `api-exec` and `api-helper`"));
         }
-        printer.exact(&roles);
+        printer.raw_data(&roles);
         return Ok(exit::HEALTHY);
     }
     net::install_crypto();
@@ -36,20 +36,20 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     }
     if args.watch.is_some() && args.output == OutputFormat::Prometheus {
         return Err(
-            ShownError::usage("`-o prometheus` cannot be used with `--watch`").hinted(
+            ShownError::usage("`-o prometheus` cannot be used with `--watch`").with_hint(
                 "run the check from cron or a systemd timer, and write each result to a file",
             ),
         );
     }
     // Prompt before any output, and only once for all rounds of a watch.
     let args = &CheckArgs {
-        access: with_password(&args.access)?,
+        access: prompt_for_password(&args.access)?,
         ..args.clone()
     };
     runtime()?.block_on(async {
         let work = async {
             if let Some(target) = args.upgrade_to {
-                return super::upgrade::cluster(args, target, printer).await;
+                return super::upgrade::check_running_cluster(args, target, printer).await;
             }
             match args.watch {
                 Some(seconds) => watch::run(args, Duration::from_secs(seconds), printer).await,
@@ -68,7 +68,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
 async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&args.access)?;
     settings.progress = Some(printer);
-    let mut result = once(args, settings.clone(), true).await;
+    let mut result = assess_cluster(args, settings.clone(), true).await;
     if let Ok(assessment) = &mut result
         && args.output != OutputFormat::Prometheus
     {
@@ -111,7 +111,7 @@ fn context_name(access: &AccessArgs) -> String {
     };
     let current = || Some(current_context(&selection).ok()??.name);
     let name = access.kube.context.clone().or_else(current);
-    name.filter(|_| follows_context(access, &Environment::from_process()))
+    name.filter(|_| targets_kube_context(access, &Environment::from_process()))
         .unwrap_or_default()
 }
 

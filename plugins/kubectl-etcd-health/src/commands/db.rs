@@ -8,8 +8,8 @@ use base::error::ShownError;
 use clap::{ValueEnum, ValueHint};
 use cli::output::Printer;
 use db_report::{
-    CheckOptions, HashOptions, InspectOptions, exit_code, follow, inspect, inspect_bytes, render,
-    render_json,
+    CheckOptions, HashOptions, InspectOptions, database_file_size, exit_code, inspect,
+    progress_callback, render, render_json,
 };
 use diagnosis::upgrade::UpgradeTarget;
 
@@ -74,17 +74,18 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
         wal_dir: args.wal_dir.clone(),
     };
     let spinner = printer.progress("opening the file", None);
-    let unpacked = archive::Temporary::unpack(&args.path);
+    let unpacked = archive::TemporarySnapshot::unpack(&args.path);
     spinner.finish_and_clear();
     let unpacked = unpacked?;
     let path = unpacked.as_ref().map_or(&*args.path, |file| file.path());
-    let bar = printer.progress("reading the pages", inspect_bytes(path));
-    let report = inspect(path, &options, &follow(&bar));
+    let bar = printer.progress("reading the pages", database_file_size(path));
+    let report = inspect(path, &options, &progress_callback(&bar));
     bar.finish_and_clear();
     let mut report = report?;
     report.path = args.path.display().to_string();
     if let Some(target) = args.upgrade_to {
-        let report = upgrade::files(&args.path, args.wal_dir.as_deref(), &report, target);
+        let report =
+            upgrade::check_inspected_files(&args.path, args.wal_dir.as_deref(), &report, target);
         return Ok(upgrade::print(
             &report,
             args.output == DbFormat::Json,

@@ -9,7 +9,7 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use cli::system::{forbid_prompts, shutdown_signal};
 use cluster::access::args::KubeArgs;
-use cluster::access::{ContextFile, Environment, follows_context, settings};
+use cluster::access::{ContextFile, Environment, settings, targets_kube_context};
 use diagnosis::model::Assessment;
 use futures_util::{StreamExt as _, stream};
 use health_report::{ContextReport, FleetReport, Outcome, OutputFormat};
@@ -18,7 +18,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use wildmatch::WildMatch;
 
-use super::assess::{exit_code, once, remove_helper_pods, report_options, runtime};
+use super::assess::{assess_cluster, exit_code, remove_helper_pods, report_options, runtime};
 use super::check_args::CheckArgs;
 use crate::exit;
 
@@ -95,24 +95,28 @@ fn validate(args: &CheckArgs) -> Result<(), ShownError> {
         return Err(ShownError::usage(
             "`-o name` and `-o componentstatus` describe a single cluster",
         )
-        .hinted("for multiple contexts, use `-o table`, `wide`, `json`, `yaml` or `prometheus`"));
+        .with_hint(
+            "for multiple contexts, use `-o table`, `wide`, `json`, `yaml` or `prometheus`",
+        ));
     }
     // Otherwise one cluster would be reported under the name of every context.
     let mut access = args.access.clone();
     access.kube = KubeArgs::default();
-    if !follows_context(&access, &Environment::default()) {
+    if !targets_kube_context(&access, &Environment::default()) {
         return Err(ShownError::usage(format!(
             "`{}` selects a single cluster and cannot be used for multiple contexts",
             access.to_flags().join(" ")
         ))
-        .hinted("store each cluster's addresses in ~/.config/kubectl-etcd/contexts/CONTEXT.yaml"));
+        .with_hint(
+            "store each cluster's addresses in ~/.config/kubectl-etcd/contexts/CONTEXT.yaml",
+        ));
     }
     if args.fleet.context_timeout <= args.sample.unwrap_or_default() {
         return Err(ShownError::usage(format!(
             "`--context-timeout {:?}` leaves no time for a check",
             args.fleet.context_timeout
         ))
-        .hinted("choose a timeout that is longer than zero and longer than `--sample`"));
+        .with_hint("choose a timeout that is longer than zero and longer than `--sample`"));
     }
     Ok(())
 }
@@ -122,7 +126,7 @@ fn select_contexts(
     globs: &[String],
 ) -> Result<Vec<String>, ShownError> {
     let selection_error = |message: String| {
-        ShownError::usage(message).hinted("list the contexts:\n  kubectl config get-contexts")
+        ShownError::usage(message).with_hint("list the contexts:\n  kubectl config get-contexts")
     };
     let (mut include, mut exclude) = (Vec::new(), Vec::new());
     for glob in globs {
@@ -164,7 +168,7 @@ fn ambiguous_settings(all_contexts: &BTreeSet<String>) -> BTreeMap<&String, Show
             let error = ShownError::usage(format!(
                 "the contexts {other:?} and {name:?} share the settings file {path:?}"
             ))
-            .hinted("rename one of them with `kubectl config rename-context`")
+            .with_hint("rename one of them with `kubectl config rename-context`")
             .with_id("settings-ambiguous");
             errors.extend([(other, error.clone()), (name, error)]);
         }
@@ -187,7 +191,7 @@ async fn check_in_thread(
         let runtime = runtime()?;
         let result = runtime.block_on(async {
             let result = tokio::select! {
-                result = once(&args, settings, true) => result,
+                result = assess_cluster(&args, settings, true) => result,
                 error = stop => Err(error),
             };
             remove_helper_pods(printer).await;
@@ -204,7 +208,7 @@ async fn check_in_thread(
         .map_err(|error| {
             ShownError::failed("cannot start a thread")
                 .caused_by(error)
-                .hinted("use a lower `--concurrency`")
+                .with_hint("use a lower `--concurrency`")
         })?;
     let error = tokio::select! {
         Ok(result) = &mut result => return result,
@@ -221,7 +225,7 @@ async fn wait_for_stop(limit: Duration, mut cancelled: watch::Receiver<bool>) ->
     tokio::select! {
         _ = cancelled.changed() => interrupted(),
         () = sleep(limit) => ShownError::unknown(format!("the check did not finish within {limit:?}"))
-            .hinted("check this context alone, or raise `--context-timeout`")
+            .with_hint("check this context alone, or raise `--context-timeout`")
             .with_id("check-timeout"),
     }
 }

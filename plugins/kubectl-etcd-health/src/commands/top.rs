@@ -13,7 +13,7 @@ use cli::invocation::with_invoked_names;
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::AccessArgs;
-use cluster::access::{Settings, parse_duration, settings, with_password};
+use cluster::access::{Settings, parse_duration, prompt_for_password, settings};
 use cluster::top::read_cluster;
 use usage::{Cause, Report};
 
@@ -71,7 +71,7 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
         return Ok(print(report?, &args.access.to_flags(), args, printer));
     }
     net::install_crypto();
-    let mut settings = settings(&with_password(&args.access)?)?;
+    let mut settings = settings(&prompt_for_password(&args.access)?)?;
     settings.progress = Some(printer);
     runtime()?.block_on(async {
         let last_exit_code = Cell::new(None);
@@ -86,13 +86,13 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
 
 fn read_file(path: &Path) -> Result<Report, ShownError> {
     let source_name = path.display().to_string();
-    let mut report = match archive::Temporary::unpack(path)? {
+    let mut report = match archive::TemporarySnapshot::unpack(path)? {
         None => usage::read_file(path, None)?,
         // The error must not name the temporary file.
         Some(file) => usage::read_file(file.path(), None).map_err(|error| {
             ShownError::unknown(format!("cannot read the etcd database in {source_name:?}"))
                 .caused_by(error.causes().join(": "))
-                .hinted(format!(
+                .with_hint(format!(
                     "check it with `kubectl etcd-health db {}`",
                     quote(&source_name)
                 ))

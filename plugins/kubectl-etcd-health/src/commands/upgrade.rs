@@ -16,12 +16,12 @@ use diagnosis::upgrade::{
 };
 use health_report::OutputFormat;
 
-use super::assess::once;
+use super::assess::assess_cluster;
 use super::check_args::CheckArgs;
 use crate::exit;
 
 /// Checks the running cluster.
-pub async fn cluster(
+pub async fn check_running_cluster(
     args: &CheckArgs,
     target: UpgradeTarget,
     printer: Printer,
@@ -32,15 +32,18 @@ pub async fn cluster(
     ) {
         return Err(
             ShownError::usage("`--upgrade-to` does not support this output format")
-                .hinted("use `-o json`, or omit `-o`"),
+                .with_hint("use `-o json`, or omit `-o`"),
         );
     }
-    let report = check_cluster(&once(args, settings(&args.access)?, true).await?, target);
+    let report = check_cluster(
+        &assess_cluster(args, settings(&args.access)?, true).await?,
+        target,
+    );
     Ok(print(&report, args.output == OutputFormat::Json, printer))
 }
 
 /// Checks the files that `db` has inspected.
-pub fn files(
+pub fn check_inspected_files(
     path: &Path,
     wal_dir: Option<&Path>,
     files: &FilesReport,

@@ -11,7 +11,7 @@ use cli::system::shutdown_signal;
 use diagnosis::model::Assessment;
 use health_report::{OutputFormat, render};
 
-use super::assess::{exit_code, once, report_options};
+use super::assess::{assess_cluster, exit_code, report_options};
 use super::check_args::CheckArgs;
 use crate::exit;
 
@@ -27,7 +27,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
     loop {
         let round = async {
             // A watch skips the hashes, because they make etcd read the whole database.
-            let result = once(args, settings.clone(), false).await;
+            let result = assess_cluster(args, settings.clone(), false).await;
             let text = match &result {
                 Ok(assessment) => {
                     code = exit_code(assessment.verdict, args.fail_on);

@@ -8,12 +8,12 @@ use clap::Args;
 use cli::output::Printer;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::view::ClusterView;
-use engine::interrupt::{read_line, unless_stopped};
-use engine::journal::{Outcome, Run, load_all};
+use engine::interrupt::{cancel_on_interrupt, read_line};
+use engine::journal::{Outcome, Run, load_runs};
 use node::Leftover;
 use operations::replace::Replacement;
 
-use crate::args::{RunArgs, open};
+use crate::args::{RunArgs, open_with_spinner};
 use crate::{exit, show};
 
 const EXAMPLES: &str = "\
@@ -24,7 +24,7 @@ Examples:
   kubectl etcd-replace cleanup node-1 --confirm etcd-before-20261122T101530Z";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES, defer(crate::args::accept_released_flags))]
+#[command(after_help = EXAMPLES, defer(crate::args::accept_legacy_flags))]
 pub struct CleanupArgs {
     /// A Kubernetes node, an etcd member's name or id, or its address
     pub name: String,
@@ -51,14 +51,14 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     let mut environment = flags.environment(printer)?;
     environment.options.aside_dir.clone_from(&args.aside_dir);
     // The replacement is never run. Opening it finds the member and its node.
-    let replacement = open(environment, async |env| {
+    let replacement = open_with_spinner(environment, async |env| {
         Replacement::open(env, &args.name).await
     })
     .await?;
     if let Some(refusal) =
         unfinished_run_refusal(&replacement)?.or_else(|| unhealthy_refusal(&replacement))
     {
-        show::refusals(printer, &[refusal]);
+        show::print_refusals(printer, &[refusal]);
         return Ok(exit::REFUSED);
     }
     if let Some(directory) = earlier_aside_dir(&replacement)? {
@@ -66,11 +66,11 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
             "old data of this member went to \"{directory}\" on its node; list it with `--aside-dir {directory}`"
         ));
     }
-    let leftovers = unless_stopped(async { Ok(replacement.node.leftovers().await?) }).await?;
+    let leftovers = cancel_on_interrupt(async { Ok(replacement.node.leftovers().await?) }).await?;
     if leftovers.is_empty() {
         printer.data(&format!(
             "nothing is set aside in {}",
-            replacement.node.place()
+            replacement.node.description()
         ));
         return Ok(exit::DONE);
     }
@@ -83,7 +83,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         let known: Vec<_> = leftovers.iter().map(|l| l.name.as_str()).collect();
         return Err(
             ShownError::usage(format!("nothing named \"{name}\" is set aside"))
-                .hinted(format!("these items are set aside: {}", known.join(", "))),
+                .with_hint(format!("these items are set aside: {}", known.join(", "))),
         );
     }
     let mut kept_count = 0;
@@ -117,7 +117,7 @@ fn earlier_aside_dir(replacement: &Replacement) -> Result<Option<String>, ShownE
     if replacement.context.options.aside_dir.is_some() {
         return Ok(None);
     }
-    let runs = load_all(&replacement.context.options.runs)?;
+    let runs = load_runs(&replacement.context.options.runs_dir)?;
     let of_member = |run: &Run| run.member == replacement.state.target.name;
     let mut runs = runs.into_iter().filter(of_member);
     Ok(runs.find_map(|run| run.aside_dir))
@@ -126,11 +126,11 @@ fn earlier_aside_dir(replacement: &Replacement) -> Result<Option<String>, ShownE
 /// Refuses while a run still needs the old data. A recovery does until all members have joined.
 fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, ShownError> {
     let (options, view) = (&replacement.context.options, &replacement.state.node);
-    let mut runs = load_all(&options.runs)?
+    let mut runs = load_runs(&options.runs_dir)?
         .into_iter()
         .filter(Run::is_unfinished);
     let uses_this_node = |run: &Run| {
-        run.run == replacement.context.holder.run
+        run.run == replacement.context.lock_holder.run
             || view
                 .data
                 .set_aside
@@ -147,7 +147,7 @@ fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, 
             format!("{} is not finished", run.title()),
             "Finish it first.",
         )
-        .with([options.resume_command(run.resume_name())])
+        .with_commands([options.resume_command(run.resume_name())])
     }))
 }
 
@@ -159,7 +159,7 @@ fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
         .is_some_and(|h| h.is_healthy());
     // A member that was removed on purpose is not expected to run.
     let view = ClusterView::new(&replacement.state.observation);
-    let runs = load_all(&replacement.context.options.runs).unwrap_or_default();
+    let runs = load_runs(&replacement.context.options.runs_dir).unwrap_or_default();
     let last = runs
         .iter()
         .find(|run| run.member == *name && run.cluster == replacement.context.run().cluster);
@@ -172,7 +172,7 @@ fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
             format!("member \"{name}\" is not healthy: its old data may still be needed"),
             "run `kubectl etcd-health` and fix the member first",
         )
-        .with([replacement.context.options.health_command()])
+        .with_commands([replacement.context.options.health_command()])
     })
 }
 

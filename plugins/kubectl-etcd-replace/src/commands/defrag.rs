@@ -8,7 +8,7 @@ use diagnosis::model::RefusalId;
 use engine::command;
 use operations::defrag::Defrag;
 
-use crate::args::{ModeArgs, RunArgs, open};
+use crate::args::{ModeArgs, RunArgs, open_with_spinner};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +43,7 @@ fn parse_quota(text: &str) -> Result<u64, &'static str> {
 
 pub async fn run(args: &DefragArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut defrag = open(environment, async |env| {
+    let mut defrag = open_with_spinner(environment, async |env| {
         Defrag::open(env, name, args.quota).await
     })
     .await?;

@@ -5,7 +5,7 @@ use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
-use engine::journal::{load_all, runs_directory};
+use engine::journal::{load_runs, runs_directory};
 use serde_json::json;
 
 use crate::exit;
@@ -30,15 +30,15 @@ pub struct HistoryArgs {
 }
 
 pub fn run(args: &HistoryArgs, printer: Printer) -> Result<u8, ShownError> {
-    let runs = load_all(&runs_directory()?)?;
+    let runs = load_runs(&runs_directory()?)?;
     match args.output {
         Format::Text if runs.is_empty() => {
             printer.note("no run was started on this machine");
         }
-        Format::Text => show::runs(printer, &runs),
+        Format::Text => show::print_runs(printer, &runs),
         format => {
             let history = json!({ "schema": "kubectl-etcd/replace-history/v1", "runs": runs });
-            show::data(printer, format, &history)?;
+            show::print_data(printer, format, &history)?;
         }
     }
     Ok(exit::DONE)

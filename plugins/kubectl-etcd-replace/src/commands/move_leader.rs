@@ -7,7 +7,7 @@ use cli::output::Printer;
 use engine::command;
 use operations::move_leader::LeaderMove;
 
-use crate::args::{ModeArgs, RunArgs, open};
+use crate::args::{ModeArgs, RunArgs, open_with_spinner};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,6 +32,7 @@ pub struct MoveLeaderArgs {
 
 pub async fn run(args: &MoveLeaderArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut transfer = open(environment, async |env| LeaderMove::open(env, name).await).await?;
+    let mut transfer =
+        open_with_spinner(environment, async |env| LeaderMove::open(env, name).await).await?;
     command::start(&mut transfer, args.mode.mode()).await
 }

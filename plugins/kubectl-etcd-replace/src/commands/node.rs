@@ -7,7 +7,7 @@ use cli::output::Printer;
 use engine::command::{self, Mode};
 use operations::replace::Repair;
 
-use crate::args::{ReplaceArgs, environment, open};
+use crate::args::{ReplaceArgs, environment, open_with_spinner};
 use crate::show::Format;
 
 const EXAMPLES: &str = "\
@@ -50,7 +50,8 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
         args.replace.run.access.clone(),
         printer,
     )?;
-    let repair = open(environment, async |env| Repair::open(env, &args.name).await).await?;
+    let repair =
+        open_with_spinner(environment, async |env| Repair::open(env, &args.name).await).await?;
     let mode = Mode {
         dry_run: args.dry_run,
         yes: args.yes,

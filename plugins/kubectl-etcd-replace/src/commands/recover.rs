@@ -8,7 +8,7 @@ use clap::Args;
 use cli::output::Printer;
 use diagnosis::model::RefusalId;
 use engine::command;
-use engine::interrupt::unless_stopped;
+use engine::interrupt::cancel_on_interrupt;
 use operations::recover::{Choices, Recovery};
 
 use crate::args::{ModeArgs, RunArgs};
@@ -91,6 +91,6 @@ pub async fn run(args: &RecoverArgs, printer: Printer) -> Result<u8, ShownError>
         etcd_binary: args.etcd_binary.clone(),
     };
     let environment = args.run.environment(printer)?;
-    let mut recovery = unless_stopped(Recovery::open(environment, choices)).await?;
+    let mut recovery = cancel_on_interrupt(Recovery::open(environment, choices)).await?;
     command::start(&mut recovery, args.mode.mode()).await
 }

@@ -96,7 +96,7 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
     let mut spec = cluster_spec(args, settings, printer).await?;
     if let Some(members) = args.members {
         spec.members = usize::from(members);
-        spec.target = spec.target.min(spec.members - 1);
+        spec.target_index = spec.target_index.min(spec.members - 1);
     }
     let options = RehearsalOptions {
         image: ImageChoice {
@@ -131,7 +131,7 @@ async fn cluster_spec(
     let is_named = args.name.is_some() || args.access.any_given();
     match observe_read_only(settings).await {
         Ok(observation) => {
-            let spec = ClusterSpec::of(&observation, args.name.as_deref())?;
+            let spec = ClusterSpec::from_observation(&observation, args.name.as_deref())?;
             printer.note(&format!(
                 "using the settings of the cluster reached by {}",
                 observation.access.source

@@ -8,7 +8,7 @@ use diagnosis::model::RefusalId;
 use engine::command;
 use operations::remove::{Removal, Request};
 
-use crate::args::{ModeArgs, RunArgs, open};
+use crate::args::{ModeArgs, RunArgs, open_with_spinner};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -54,6 +54,7 @@ pub async fn run(args: &RemoveArgs, printer: Printer) -> Result<u8, ShownError> 
     };
     let mut environment = args.run.environment(printer)?;
     environment.options.aside_dir.clone_from(&args.aside_dir);
-    let mut removal = open(environment, async |env| Removal::open(env, request).await).await?;
+    let mut removal =
+        open_with_spinner(environment, async |env| Removal::open(env, request).await).await?;
     command::start(&mut removal, args.mode.mode()).await
 }

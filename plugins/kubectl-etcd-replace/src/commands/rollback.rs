@@ -15,7 +15,7 @@ Examples:
   kubectl etcd-replace rollback";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES, defer(crate::args::accept_released_flags))]
+#[command(after_help = EXAMPLES, defer(crate::args::accept_legacy_flags))]
 pub struct RollbackArgs {
     /// The member name or run id. Required if several runs are unfinished, or if the run was started on another machine
     pub name: Option<String>,

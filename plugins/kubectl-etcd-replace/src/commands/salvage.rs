@@ -13,11 +13,11 @@ use cli::system::sync_dir;
 use diagnosis::distributions::restore_snapshot;
 use diagnosis::model::{Distribution, Remedy};
 use diagnosis::recovery::REVISION_BUMP;
-use engine::interrupt::unless_stopped;
+use engine::interrupt::cancel_on_interrupt;
 use engine::output;
 use salvage::{
-    MinorVersion, Options, Replay, STAGED_DATABASE, Salvage, SalvageError, Summary, Watch,
-    unconfirmed_file,
+    MinorVersion, Options, ProgressCallback, Replay, STAGED_DATABASE, Salvage, SalvageError,
+    Summary, unconfirmed_file,
 };
 use serde::Serialize;
 
@@ -77,25 +77,25 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
     if args.file.symlink_metadata().is_ok() {
         let sentence = format!("\"{}\" already exists", args.file.display());
         return Err(ShownError::usage(sentence)
-            .hinted("end the command with the name of a new file for the snapshot"));
+            .with_hint("end the command with the name of a new file for the snapshot"));
     }
     let etcd = args.etcd_binary.clone();
     let etcd = etcd.or_else(|| std::path::absolute(which::which("etcd").ok()?).ok());
     let report = tokio::select! {
         biased;
         () = wait_for_sighup() => return Err(ShownError::new(Kind::Interrupted, "stopped by SIGHUP: nothing was changed")),
-        report = unless_stopped(rebuild(args, etcd.as_deref(), printer)) => report?,
+        report = cancel_on_interrupt(rebuild(args, etcd.as_deref(), printer)) => report?,
     };
     match args.output {
         Format::Text => printer.text(&format_report(&report)),
-        format => output::data(printer, format, &report)?,
+        format => output::print_data(printer, format, &report)?,
     }
     let download = etcd::download_hint(report.cluster_version);
     match (report.snapshot, report.needs_etcd) {
         (None, true) => Err(ShownError::refused("no snapshot was written, because there is no etcd in PATH to replay the log")
-            .hinted(download)
-            .hinted("to write the snapshot without the writes in the log, add `--accept-data-loss`")),
-        (None, false) => Err(ShownError::refused("no snapshot was written, because it may lack data").hinted(
+            .with_hint(download)
+            .with_hint("to write the snapshot without the writes in the log, add `--accept-data-loss`")),
+        (None, false) => Err(ShownError::refused("no snapshot was written, because it may lack data").with_hint(
             "add the directories of other members or a recent backup. To write it from these files, add `--accept-data-loss`",
         )),
         (Some(_), true) => {
@@ -131,7 +131,7 @@ async fn rebuild<'a>(
     .await?;
     let mut salvage = read.map_err(|error| match error {
         SalvageError::NeedsEtcd { version } => {
-            ShownError::refused(error.to_string()).hinted(etcd::download_hint(version))
+            ShownError::refused(error.to_string()).with_hint(etcd::download_hint(version))
         }
         error => error.into(),
     })?;
@@ -171,7 +171,7 @@ async fn rebuild<'a>(
             .as_deref()
             .filter(|_| summary.unconfirmed_records > 0)
             .map(unconfirmed_file),
-        needs_etcd: salvage.gains_from_etcd(),
+        needs_etcd: salvage.would_gain_from_replay(),
         cluster_version: salvage.cluster_version(),
         summary,
         review_file,
@@ -188,8 +188,10 @@ fn distribution_of(directory: &Path) -> Option<Distribution> {
         .lines()
         .find_map(|line| line.strip_prefix("data-dir:"));
     original
-        .and_then(Distribution::of_data_directory)
-        .or_else(|| Distribution::of_data_directory(std::path::absolute(directory).ok()?.to_str()?))
+        .and_then(Distribution::from_data_directory)
+        .or_else(|| {
+            Distribution::from_data_directory(std::path::absolute(directory).ok()?.to_str()?)
+        })
 }
 
 /// Replays the log, if there is an etcd, and writes the result to `draft`.
@@ -204,13 +206,14 @@ async fn write_draft(
     let mut replayed = None;
     if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
         let staged = directory.clone();
-        let stage = move |watch: Watch<'_>| salvage.stage(&staged, watch).map(|_| salvage);
+        let stage =
+            move |watch: ProgressCallback<'_>| salvage.stage(&staged, watch).map(|_| salvage);
         salvage = run_with_progress(printer, stage).await?;
         let _progress = printer.progress("replaying the log", None);
         etcd::replay(etcd, &directory).await.map_err(|cause| {
             ShownError::failed(format!("\"{}\" cannot replay the log", etcd.display()))
                 .caused_by(cause)
-                .hinted(etcd::download_hint(salvage.cluster_version()))
+                .with_hint(etcd::download_hint(salvage.cluster_version()))
         })?;
         replayed = Some(directory.join(STAGED_DATABASE));
     }
@@ -246,10 +249,11 @@ async fn wait_for_sighup() {
 /// Runs `work` on another thread, so that Ctrl-C is noticed, and shows its progress.
 async fn run_with_progress<T: Send + 'static>(
     printer: Printer,
-    work: impl FnOnce(Watch<'_>) -> Result<T, SalvageError> + Send + 'static,
+    work: impl FnOnce(ProgressCallback<'_>) -> Result<T, SalvageError> + Send + 'static,
 ) -> Result<T, ShownError> {
     let progress = printer.progress("reading the files", Some(0));
-    let result = tokio::task::spawn_blocking(move || work(&db_report::follow(&progress))).await;
+    let result =
+        tokio::task::spawn_blocking(move || work(&db_report::progress_callback(&progress))).await;
     Ok(
         result
             .map_err(|error| ShownError::failed("the salvage was aborted").caused_by(error))??,

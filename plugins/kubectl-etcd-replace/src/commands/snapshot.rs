@@ -8,7 +8,7 @@ use base::human::human_bytes;
 use clap::Args;
 use cli::output::{Printer, Style};
 use cluster::access::args::AccessArgs;
-use engine::interrupt::unless_stopped;
+use engine::interrupt::cancel_on_interrupt;
 use operations::backup;
 
 use crate::args::RunArgs;
@@ -40,7 +40,7 @@ pub async fn run(args: &SnapshotArgs, printer: Printer) -> Result<u8, ShownError
         access: args.access.clone(),
         ..RunArgs::default()
     };
-    let saved = unless_stopped(backup::save(
+    let saved = cancel_on_interrupt(backup::save(
         flags.environment(printer)?,
         args.file.as_deref(),
     ))
@@ -54,7 +54,7 @@ pub async fn run(args: &SnapshotArgs, printer: Printer) -> Result<u8, ShownError
             saved.member,
             saved.revision.unwrap_or_default(),
         )),
-        format => show::data(printer, format, &saved)?,
+        format => show::print_data(printer, format, &saved)?,
     }
     if !saved.is_current {
         printer.warning(&format!(

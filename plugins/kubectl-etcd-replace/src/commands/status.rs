@@ -7,9 +7,9 @@ use base::error::{Kind, ShownError};
 use clap::Args;
 use cli::output::Printer;
 use cluster::access::{self, args::AccessArgs};
-use engine::interrupt::unless_stopped;
-use engine::journal::{Run, load_all, runs_directory};
-use engine::{Cluster, Network};
+use engine::interrupt::cancel_on_interrupt;
+use engine::journal::{Run, load_runs, runs_directory};
+use engine::{Cluster, NetworkBackend};
 use node::view::LockHolder;
 use serde::Serialize;
 
@@ -46,9 +46,9 @@ struct Status {
 }
 
 pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> {
-    let mut unfinished = load_all(&runs_directory()?)?;
+    let mut unfinished = load_runs(&runs_directory()?)?;
     unfinished.retain(Run::is_unfinished);
-    let (lock, lock_error) = match unless_stopped(read_lock_holder(args)).await {
+    let (lock, lock_error) = match cancel_on_interrupt(read_lock_holder(args)).await {
         Ok(holder) => (holder, None),
         Err(error) if error.kind() == Kind::Interrupted => return Err(error),
         // The local runs are shown even if etcd is unreachable, unless a flag may be wrong.
@@ -68,13 +68,13 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
             lock,
             lock_error,
         };
-        show::data(printer, args.output, &status)?;
+        show::print_data(printer, args.output, &status)?;
         return Ok(exit::DONE);
     }
     if unfinished.is_empty() {
         printer.data("no run that was started on this machine is unfinished");
     } else {
-        show::runs(printer, &unfinished);
+        show::print_runs(printer, &unfinished);
     }
     match (lock, lock_error) {
         (Some(holder), _) => printer.data(&format!(
@@ -88,7 +88,7 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
 }
 
 async fn read_lock_holder(args: &StatusArgs) -> Result<Option<LockHolder>, ShownError> {
-    let cluster = Cluster::new(Rc::new(Network), access::settings(&args.access)?);
+    let cluster = Cluster::new(Rc::new(NetworkBackend), access::settings(&args.access)?);
     let holder = cluster.lock_holder(&cluster.observe_fully().await?).await?;
     // The token is only meaningful to the lock.
     Ok(holder.map(|holder| LockHolder {

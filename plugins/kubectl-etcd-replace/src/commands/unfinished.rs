@@ -6,7 +6,7 @@ use base::error::ShownError;
 use clap::Parser;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
-use engine::journal::{Run, load_all};
+use engine::journal::{Run, load_runs};
 use operations::{Continuation, Unfinished};
 
 use crate::args::environment;
@@ -20,9 +20,9 @@ pub async fn continue_run(
     continuation: Continuation,
     printer: Printer,
 ) -> Result<u8, ShownError> {
-    let run = select_run(load_all(&options.runs)?, name)?;
+    let run = select_run(load_runs(&options.runs_dir)?, name)?;
     if let Some(run) = &run {
-        options.choices = options.choices.or(run.choices.clone());
+        options.choices = options.choices.merge_with_earlier(run.choices.clone());
         options.aside_dir = options.aside_dir.or(run.aside_dir.clone());
         if !access.any_given() {
             access = stored_access_flags(run)?;
@@ -38,13 +38,17 @@ pub async fn continue_run(
         run: run.as_ref(),
         destroyed,
     }
-    .proceed(environment, continuation)
+    .resume_or_roll_back(environment, continuation)
     .await
 }
 
 /// Selects the unfinished run. Returns `None` if it may have been started on another machine.
 fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, ShownError> {
-    runs.retain(|run| name.map_or(run.is_unfinished(), |name| run.is_called(name)));
+    runs.retain(|run| {
+        name.map_or(run.is_unfinished(), |name| {
+            run.is_unfinished_with_name(name)
+        })
+    });
     if runs.len() > 1 {
         let names: Vec<_> = runs
             .iter()
@@ -54,11 +58,11 @@ fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, Sho
             "several runs are unfinished: {}",
             names.join(", ")
         ))
-        .hinted("pass a member name, or the run id if two have the same name"));
+        .with_hint("pass a member name, or the run id if two have the same name"));
     }
     if runs.is_empty() && name.is_none() {
         return Err(
-            ShownError::usage("no run that was started on this machine is unfinished").hinted(
+            ShownError::usage("no run that was started on this machine is unfinished").with_hint(
                 "if it was started on another machine, pass the member's name and the access flags",
             ),
         );
@@ -87,6 +91,6 @@ fn stored_access_flags(run: &Run) -> Result<AccessArgs, ShownError> {
                 run.folder.display()
             ))
             .caused_by(error)
-            .hinted("pass them again on the command line")
+            .with_hint("pass them again on the command line")
         })
 }

@@ -40,7 +40,7 @@ impl CompletionCommand {
                 return Ok(());
             }
         };
-        printer.exact(&script(shell, program));
+        printer.raw_data(&script(shell, program));
         Ok(())
     }
 }

@@ -16,8 +16,8 @@ pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError
     let plugin_path = which::which(plugin).map_err(|error| {
         ShownError::usage(format!("{plugin:?} is not on your PATH"))
             .caused_by(error)
-            .hinted("add its directory to PATH, where kubectl looks for plugins")
-            .hinted(format!(
+            .with_hint("add its directory to PATH, where kubectl looks for plugins")
+            .with_hint(format!(
                 "completion for `{program}` itself needs no helper: `{program} completion bash` (or \
                  zsh, fish, powershell) prints the completion script"
             ))
@@ -37,12 +37,12 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
             "{:?} already exists and is not this plugin's completion helper",
             helper.display()
         ))
-        .hinted("check that file, move it elsewhere, and try again"));
+        .with_hint("check that file, move it elsewhere, and try again"));
     }
     link_program(Path::new(name), &helper).map_err(|error| {
         ShownError::failed(format!("cannot write {:?}", helper.display()))
             .caused_by(error)
-            .hinted(format!(
+            .with_hint(format!(
                 "run this command as the owner of that directory, or link {:?} under the name {:?} into another \
                  directory on your PATH",
                 plugin.display(),
@@ -95,7 +95,7 @@ mod tests {
             ),
             (
                 "an archive's script",
-                |path| fs::write(path, super::super::helper("kubectl-x_y")).unwrap(),
+                |path| fs::write(path, super::super::kubectl_helper_script("kubectl-x_y")).unwrap(),
                 true,
             ),
             (

@@ -15,5 +15,5 @@ pub use command::CompletionCommand;
 pub use complete::complete;
 pub use install::link_helper;
 pub use request::{flag_value, requested_words};
-pub use script::{Shell, helper, script};
+pub use script::{Shell, kubectl_helper_script, script};
 pub use timeout::{LOOKUP_TIMEOUT, run_with_timeout};

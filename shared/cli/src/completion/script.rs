@@ -38,6 +38,6 @@ pub fn script(shell: Shell, program: &str) -> String {
 
 /// Returns the `kubectl_complete-NAME` script for the plugin `kubectl-NAME`. It is for archives
 /// that krew unpacks, which cannot contain a link.
-pub fn helper(plugin: &str) -> String {
+pub fn kubectl_helper_script(plugin: &str) -> String {
     include_str!("scripts/helper").replace("PLUGIN", plugin)
 }

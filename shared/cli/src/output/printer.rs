@@ -105,7 +105,7 @@ impl Printer {
     }
 
     /// Writes data to stdout without stripping escape sequences.
-    pub fn exact(self, text: &str) {
+    pub fn raw_data(self, text: &str) {
         let mut out = io::stdout().lock();
         let _ = out.write_all(text.as_bytes());
         if !text.ends_with('\n') {

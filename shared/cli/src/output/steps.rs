@@ -24,7 +24,7 @@ impl Steps {
     }
 
     /// Starts a step.
-    pub fn next(&self, text: &str) {
+    pub fn start_step(&self, text: &str) {
         let mut spinner = self.spinner();
         clear(spinner.take());
         self.printer.note(text);
@@ -40,7 +40,7 @@ impl Steps {
     }
 
     /// Removes the spinner.
-    pub fn done(&self) {
+    pub fn finish(&self) {
         clear(self.spinner().take());
     }
 

@@ -13,7 +13,7 @@ pub struct Lock {
 
 impl Lock {
     /// Locks `file`, which is open at `path`. Returns `None` if another process holds the lock.
-    pub fn take(path: &Path, file: &File) -> io::Result<Option<Self>> {
+    pub fn try_acquire(path: &Path, file: &File) -> io::Result<Option<Self>> {
         let lock_file = open_lock_file(path, file)?;
         match lock_file.try_lock() {
             Ok(()) => Ok(Some(Self {
@@ -48,11 +48,11 @@ mod tests {
         let path = directory.path().join("f");
         std::fs::write(&path, "content").unwrap();
         let open = || File::options().append(true).open(&path).unwrap();
-        let first = Lock::take(&path, &open()).unwrap();
+        let first = Lock::try_acquire(&path, &open()).unwrap();
         assert!(first.is_some());
-        assert!(Lock::take(&path, &open()).unwrap().is_none());
+        assert!(Lock::try_acquire(&path, &open()).unwrap().is_none());
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "content");
         drop(first);
-        assert!(Lock::take(&path, &open()).unwrap().is_some());
+        assert!(Lock::try_acquire(&path, &open()).unwrap().is_some());
     }
 }

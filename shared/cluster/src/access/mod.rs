@@ -18,7 +18,7 @@ pub use open::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache, open
 pub(crate) use settings::named::NamedNode;
 pub use settings::{
     ContextFile, DisposableCluster, Environment, Login, NamedTargets, Origin, Settings,
-    follows_context, kube_options, settings, with_password,
+    kube_options, prompt_for_password, settings, targets_kube_context,
 };
 pub use source::docker::container::process_from_inspect;
 pub use source::docker::targets as engine_targets;

@@ -11,7 +11,7 @@ use diagnosis::model::{
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 use super::EndpointProbes;
-use super::owners::{Listed, client_endpoints, owners, peer_endpoints};
+use super::owners::{MemberToMatch, client_endpoints, peer_endpoints, take_member_processes};
 use super::reference_list::ReferenceList;
 
 /// A peer endpoint and the result of its TLS handshake.
@@ -27,25 +27,25 @@ pub(crate) fn assign(
     kubernetes: Option<&KubernetesObservation>,
     named: &[Endpoint],
 ) -> Vec<MemberObservation> {
-    let endpoints = own_endpoints(&list.members);
+    let endpoints = endpoints_by_member(&list.members);
     let answers = take_member_answers(list, &endpoints, &mut probes);
     let nodes: Vec<Option<NodeObservation>> = list
         .members
         .iter()
         .map(|member| find_node(member, &list.members, kubernetes))
         .collect();
-    let candidates: Vec<Listed<'_>> = list
+    let candidates: Vec<MemberToMatch<'_>> = list
         .members
         .iter()
         .zip(&endpoints)
         .zip(&nodes)
-        .map(|((member, endpoints), node)| Listed {
+        .map(|((member, endpoints), node)| MemberToMatch {
             member,
             endpoints,
             node: node.as_ref(),
         })
         .collect();
-    let member_processes = owners(&candidates, &mut processes);
+    let member_processes = take_member_processes(&candidates, &mut processes);
     let mut members = Vec::new();
     for (((member, answer), process), node) in list
         .members
@@ -264,7 +264,7 @@ fn common_client_port(list: &[ListedMember]) -> u16 {
 
 /// Returns the endpoints of each member, without shared ones if it also has its own. Helm charts let
 /// every member advertise the Service, which leads to any of them.
-pub(crate) fn own_endpoints(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
+pub(crate) fn endpoints_by_member(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     let port = common_client_port(list);
     let mut by_member: Vec<Vec<Endpoint>> =
         list.iter().map(|m| member_endpoints(m, port)).collect();
@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_shared_address_belongs_to_no_member() {
-        let client_urls: Vec<Vec<String>> = own_endpoints(&list().members)
+        let client_urls: Vec<Vec<String>> = endpoints_by_member(&list().members)
             .into_iter()
             .map(|client_urls| client_urls.iter().map(ToString::to_string).collect())
             .collect();
@@ -380,7 +380,7 @@ mod tests {
         for member in &mut only {
             member.client_urls.remove(0);
         }
-        assert_eq!(own_endpoints(&only)[2][0].to_string(), SERVICE);
+        assert_eq!(endpoints_by_member(&only)[2][0].to_string(), SERVICE);
     }
 
     #[test]
@@ -413,7 +413,7 @@ mod tests {
         let members = assign(&list(), probes, Vec::new(), &[], None, &named);
         let labels: Vec<_> = members.iter().map(|m| m.label.as_str()).collect();
         assert_eq!(labels, ["etcd-1", "etcd-2", "etcd-3", "other:2379"]);
-        let notes = super::super::named::silent_listed_urls(&named[1..], &members);
+        let notes = super::super::named::unresponsive_url_notes(&named[1..], &members);
         assert!(matches!(&notes[..], [note] if note.starts_with(SERVICE)));
     }
 
@@ -455,7 +455,7 @@ mod tests {
             member.client_urls = vec![format!("http://{}:2383", member.name)];
         }
         members[1].client_urls.clear();
-        let client_urls = own_endpoints(&members);
+        let client_urls = endpoints_by_member(&members);
         assert_eq!(client_urls[1][0].to_string(), "http://etcd-2.headless:2383");
     }
 

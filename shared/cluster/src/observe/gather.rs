@@ -12,14 +12,14 @@ use diagnosis::model::{
     Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
 };
 use etcd_api::Endpoint;
-use etcd_api::config::endpoints_of;
+use etcd_api::config::endpoints_from_config;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::assign::{PeerTls, assign, own_endpoints};
+use super::assign::{PeerTls, assign, endpoints_by_member};
 use super::http_listener::HttpListeners;
 use super::owners::peer_endpoints;
 use super::recheck::{self, RecheckReason};
@@ -94,7 +94,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     settings.nodes.check_connections()?;
 
     let (processes, probes) = (&mut collector.processes, &mut collector.probes);
-    if !settings.with_neighbours {
+    if !settings.include_other_clusters {
         let exclusion_note =
             neighbours::exclude_other_clusters(&target, &expected.members, processes, probes);
         collector.notes.extend(exclusion_note);
@@ -131,7 +131,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         collector.kubernetes.as_ref(),
         &expected.named.endpoints,
     );
-    let notes = named::silent_listed_urls(&unresponsive, &members);
+    let notes = named::unresponsive_url_notes(&unresponsive, &members);
     collector.notes.extend(notes);
     // Without an answer there is no list to compare a node with, and the notes report its failure.
     if members.iter().any(MemberObservation::answered) {
@@ -149,7 +149,12 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         via: report.via,
         distribution: report.distribution.or_else(from_api),
     };
-    join_all(members.iter_mut().map(|member| listeners.complete(member))).await;
+    join_all(
+        members
+            .iter_mut()
+            .map(|member| listeners.retry_on_other_listeners(member)),
+    )
+    .await;
     peer_traffic::measure(&listeners, &mut members).await;
     for member in &mut members {
         let hash = hashes
@@ -162,7 +167,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             && let Probe::Answered { value, .. } = &mut member.metrics
             && value.before.is_none()
         {
-            value.before = cache.exchange(id, &value.now);
+            value.before = cache.replace_sample(id, &value.now);
         }
     }
     report.notes = collector.notes;
@@ -240,7 +245,7 @@ impl Collector {
                 break;
             }
             if self.tasks.is_empty() && processes_open && !needs_hash_revision {
-                access.silent.notify(self.silent_hosts());
+                access.silent_hosts.mark_silent(self.silent_hosts());
             }
             if needs_hash_revision && self.pending == 0 {
                 self.choose_revisions_and_hash();
@@ -315,7 +320,7 @@ impl Collector {
 
     /// Probes the listed members, except those that are already being probed.
     fn probe_members(&mut self, list: &[ListedMember]) {
-        for (member, endpoints) in list.iter().zip(own_endpoints(list)) {
+        for (member, endpoints) in list.iter().zip(endpoints_by_member(list)) {
             self.probe_member(member, endpoints);
         }
     }
@@ -334,7 +339,7 @@ impl Collector {
             if peer.tls && self.started.insert(format!("peer {}", peer.authority())) {
                 let prober = self.prober.clone();
                 self.tasks.spawn(async move {
-                    let probe = prober.tls(&peer).await;
+                    let probe = prober.probe_tls(&peer).await;
                     TaskResult::Peer((peer, probe))
                 });
             }
@@ -344,7 +349,7 @@ impl Collector {
     /// Records an endpoint's gRPC result, and returns whether it responded.
     fn record_response(&mut self, response: FirstResponse) -> bool {
         self.pending = self.pending.saturating_sub(1);
-        self.probe_members(&response.list);
+        self.probe_members(&response.members);
         let has_answered = response.header.is_some();
         let response = Arc::new(response);
         if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, response.header) {
@@ -409,7 +414,7 @@ impl Collector {
                 // The first engine to respond may have a member that formed its own cluster and lists
                 // no others.
                 if self.probes_process_endpoints {
-                    for endpoint in endpoints_of(&process.config) {
+                    for endpoint in endpoints_from_config(&process.config) {
                         self.probe(endpoint);
                     }
                 }
@@ -435,7 +440,7 @@ impl Collector {
             let members = self
                 .responses
                 .iter()
-                .filter(move |response| (response.list.len() == 1) == is_alone);
+                .filter(move |response| (response.members.len() == 1) == is_alone);
             members.filter_map(|response| response.header)
         };
         // A member that started over alone can have the cluster's id and a long compacted revision.

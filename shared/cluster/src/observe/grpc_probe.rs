@@ -5,7 +5,7 @@
 use diagnosis::model::{
     Alarm, ListedMember, Probe, ProbeErrorKind, ReadProbe, ResponseHeader, Status,
 };
-use etcd_api::{Endpoint, EtcdClient, EtcdError, alarms_of};
+use etcd_api::{Endpoint, EtcdClient, EtcdError, alarms_from_status};
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
 
@@ -15,7 +15,7 @@ use super::{Prober, no_quorum};
 
 impl Prober {
     /// Makes all gRPC calls. If the linearizable read cannot succeed, the sender gets the reason.
-    pub(super) async fn grpc(
+    pub(super) async fn probe_grpc(
         &self,
         endpoint: &Endpoint,
         no_quorum_sender: oneshot::Sender<String>,
@@ -29,7 +29,7 @@ impl Prober {
             use ProbeErrorKind::{NoAnswer, NoLeader};
             client = match login.log_in(&client, self.call_timeout).await {
                 Ok(client) => client,
-                Err(error) if matches!(error.class(), NoAnswer | NoLeader) => {
+                Err(error) if matches!(error.probe_error_kind(), NoAnswer | NoLeader) => {
                     return GrpcAnswers::without_login(client, &error).await;
                 }
                 Err(error) => return GrpcAnswers::all_failed(&error),
@@ -101,7 +101,7 @@ impl Prober {
 /// Takes the alarms from the status if it lists them, and otherwise requests them.
 async fn alarms(client: &EtcdClient, status: &Probe<Status>) -> Probe<Vec<Alarm>> {
     match status {
-        Probe::Answered { value, took_ms } => match alarms_of(value) {
+        Probe::Answered { value, took_ms } => match alarms_from_status(value) {
             Some(alarms) => Probe::Answered {
                 value: alarms,
                 took_ms: *took_ms,

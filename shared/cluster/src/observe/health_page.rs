@@ -8,7 +8,7 @@ use diagnosis::model::HttpHealth;
 use etcd_api::HttpPage;
 
 /// Reads `/health`: `{"health":"true","reason":""}` (3.4 has no reason; a plain "true" before 3.3).
-pub fn health(url: String, page: &HttpPage) -> HttpHealth {
+pub fn parse_health(url: String, page: &HttpPage) -> HttpHealth {
     let json: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
     let reports_healthy = match &json["health"] {
         serde_json::Value::String(text) => text == "true",
@@ -25,7 +25,7 @@ pub fn health(url: String, page: &HttpPage) -> HttpHealth {
 }
 
 /// Reads `/readyz?verbose`: one line a check, `[+]name ok` or `[-]name failed: why`.
-pub fn readyz(url: String, page: &HttpPage) -> HttpHealth {
+pub fn parse_readyz(url: String, page: &HttpPage) -> HttpHealth {
     let failed: Vec<&str> = page
         .body
         .lines()
@@ -46,11 +46,12 @@ const MAX_CLOCK_LATENCY: Duration = Duration::from_millis(500);
 /// Returns the server's clock minus the local clock, in seconds. The header is truncated to seconds, so
 /// half a second is added. The error is at most half a second plus half the response time.
 pub(crate) fn clock_offset(page: &HttpPage) -> Option<f64> {
-    if page.took > MAX_CLOCK_LATENCY {
+    if page.latency > MAX_CLOCK_LATENCY {
         return None;
     }
     let server = page.date?.as_second() as f64 + 0.5;
-    let middle = page.received.as_millisecond() as f64 / 1000.0 - page.took.as_secs_f64() / 2.0;
+    let middle =
+        page.received_at.as_millisecond() as f64 / 1000.0 - page.latency.as_secs_f64() / 2.0;
     Some(server - middle)
 }
 
@@ -64,8 +65,8 @@ mod tests {
             status,
             body: body.to_owned(),
             date: None,
-            received: jiff::Timestamp::UNIX_EPOCH,
-            took: Duration::ZERO,
+            received_at: jiff::Timestamp::UNIX_EPOCH,
+            latency: Duration::ZERO,
         };
         let cases = [
             (200, r#"{"health":"true"}"#, true, ""),
@@ -79,7 +80,7 @@ mod tests {
             (404, "404 page not found\n", false, ""),
         ];
         for (status, body, healthy, reason) in cases {
-            let got = health(String::new(), &page(status, body));
+            let got = parse_health(String::new(), &page(status, body));
             assert_eq!(
                 (got.healthy, got.reason.as_str()),
                 (healthy, reason),
@@ -87,7 +88,7 @@ mod tests {
             );
         }
         let body = "[+]data_corruption ok\n[-]linearizable_read failed: timed out\n";
-        let got = readyz(String::new(), &page(503, body));
+        let got = parse_readyz(String::new(), &page(503, body));
         assert_eq!(got.reason, "[-]linearizable_read failed: timed out");
     }
 }

@@ -49,7 +49,7 @@ where
             }
         };
         let is_transient = matches!(
-            error.class(),
+            error.probe_error_kind(),
             ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
         );
         if !is_transient || Instant::now() + RETRY_DELAY >= deadline {

@@ -33,7 +33,7 @@ pub(super) struct HttpListeners<'a> {
 
 impl HttpListeners<'_> {
     /// Replaces the member's failed HTTP probes with the answers of another of its listeners.
-    pub async fn complete(&self, member: &mut MemberObservation) {
+    pub async fn retry_on_other_listeners(&self, member: &mut MemberObservation) {
         // The probe in a pod has already used the metrics listener.
         if self.prober.etcdctl.is_some() {
             return;
@@ -55,13 +55,13 @@ impl HttpListeners<'_> {
             member.http_readyz = Probe::Skipped { reason: reason() };
         }
         for (prober, endpoint) in routes {
-            let http = prober.http(&endpoint).await;
+            let http = prober.probe_http(&endpoint).await;
             // Another etcd can have that port, for example if the member has its own network.
             if http
                 .metrics
                 .value()
                 .zip(member.id())
-                .is_some_and(|(metrics, id)| is_from(&metrics.now, id))
+                .is_some_and(|(metrics, id)| is_sample_of_member(&metrics.now, id))
             {
                 member.metrics = http.metrics;
                 member.http_health = http.health;
@@ -73,17 +73,17 @@ impl HttpListeners<'_> {
     }
 
     /// Reads a member's metrics again, in the way that worked before.
-    pub async fn metrics_again(&self, member: &MemberObservation) -> Option<MetricSample> {
+    pub async fn resample_metrics(&self, member: &MemberObservation) -> Option<MetricSample> {
         let client_endpoint = Endpoint::parse(member.endpoint.as_deref()?, true).ok()?;
         let url = member.metrics.value()?.url.strip_suffix("/metrics")?;
         let listener = Endpoint::parse(url, true).ok()?;
         if listener == client_endpoint || self.prober.etcdctl.is_some() {
-            return self.prober.sample(&client_endpoint).await.ok();
+            return self.prober.sample_metrics(&client_endpoint).await.ok();
         }
         match self.route(member, &listener) {
-            Some((prober, endpoint)) => prober.sample(&endpoint).await.ok(),
+            Some((prober, endpoint)) => prober.sample_metrics(&endpoint).await.ok(),
             None if listener.host == client_endpoint.host => {
-                self.prober.sample(&listener).await.ok()
+                self.prober.sample_metrics(&listener).await.ok()
             }
             None => None,
         }
@@ -98,7 +98,11 @@ impl HttpListeners<'_> {
             .flatten()
             .collect();
         // The Kubernetes API does not show the configuration file of RKE2 or k3s.
-        if urls.is_empty() && self.distribution.is_some_and(Distribution::joins_itself) {
+        if urls.is_empty()
+            && self
+                .distribution
+                .is_some_and(Distribution::joins_automatically)
+        {
             urls.push(RANCHER_METRICS_URL.to_owned());
         }
         urls.iter()
@@ -125,13 +129,13 @@ impl HttpListeners<'_> {
             ));
         }
         let machine = self.nodes.machine(&member.process.as_ref()?.seen_on)?;
-        prober.dialer = prober.dialer.over(Arc::new(NodeStreams(machine)));
+        prober.dialer = prober.dialer.with_tunnel(Arc::new(NodeStreams(machine)));
         Some((prober, listener.clone()))
     }
 }
 
 /// Whether these are the metrics of this member.
-pub(super) fn is_from(sample: &MetricSample, id: MemberId) -> bool {
+pub(super) fn is_sample_of_member(sample: &MetricSample, id: MemberId) -> bool {
     sample
         .values
         .contains_key(&format!("etcd_server_id{{server_id=\"{id}\"}}"))

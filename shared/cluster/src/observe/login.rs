@@ -41,7 +41,7 @@ impl SharedLogin {
                 self.voter.send_replace(Some(client.clone()));
                 Ok(client)
             }
-            Err(error) if error.class() == ProbeErrorKind::Unsupported => {
+            Err(error) if error.probe_error_kind() == ProbeErrorKind::Unsupported => {
                 let mut voter = self.voter.subscribe();
                 drop(tokio::time::timeout(timeout, voter.wait_for(Option::is_some)).await);
                 let voter = voter.borrow();

@@ -25,10 +25,10 @@ pub(super) fn unmatched_nodes(
             .any(|member| runs_on(member, node, distribution))
     });
     let entry = |node: &NamedNode| {
-        let failure = failures.iter().find(|(place, _)| *place == node.place);
+        let failure = failures.iter().find(|(place, _)| *place == node.address);
         let reason = failure.map_or("no etcd process of this cluster was found", |(_, why)| why);
         MemberObservation {
-            label: node.place.clone(),
+            label: node.address.clone(),
             status: Probe::Skipped {
                 reason: reason.to_owned(),
             },
@@ -44,7 +44,7 @@ fn runs_on(
     distribution: Option<Distribution>,
 ) -> bool {
     let process = member.process.as_ref();
-    if process.is_some_and(|process| process.seen_on == node.place) {
+    if process.is_some_and(|process| process.seen_on == node.address) {
         return true;
     }
     let Some(listed) = &member.listed else {
@@ -76,7 +76,7 @@ fn runs_on(
 
 /// Returns a note for each named endpoint that does not answer, and is not shown because its member was
 /// reached at another of its client URLs.
-pub(super) fn silent_listed_urls(
+pub(super) fn unresponsive_url_notes(
     silent: &[Endpoint],
     members: &[MemberObservation],
 ) -> Vec<String> {
@@ -90,16 +90,16 @@ pub(super) fn silent_listed_urls(
 
 #[cfg(test)]
 mod tests {
-    use diagnosis::testing::{at, cluster, process};
+    use diagnosis::testing::{cluster, member_mut, process};
 
     use super::*;
 
     #[test]
     fn only_a_node_that_matches_no_member_gets_an_entry() {
         let mut observation = cluster(3);
-        at(&mut observation, 2).process = None;
+        member_mut(&mut observation, 2).process = None;
         let node = |place: &str, name: &str| NamedNode {
-            place: place.to_owned(),
+            address: place.to_owned(),
             names: vec![name.to_owned()],
         };
         let named = [

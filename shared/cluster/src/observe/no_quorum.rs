@@ -11,7 +11,7 @@ use etcd_api::{Endpoint, EtcdError};
 use futures_util::future::join_all;
 
 use super::Prober;
-use super::assign::own_endpoints;
+use super::assign::endpoints_by_member;
 
 /// Returns why the member at `endpoint` cannot get a leader, or `None` if it may get one.
 pub(super) async fn reason(
@@ -20,7 +20,7 @@ pub(super) async fn reason(
     member_id: MemberId,
     list: &[ListedMember],
 ) -> Option<String> {
-    let members = list.iter().zip(own_endpoints(list));
+    let members = list.iter().zip(endpoints_by_member(list));
     let mut dials = Vec::new();
     for (member, endpoints) in
         members.filter(|(member, _)| !member.is_learner && member.id != member_id)
@@ -33,7 +33,7 @@ pub(super) async fn reason(
     }
     let unreachable: Vec<_> = join_all(dials).await.into_iter().flatten().collect();
     let voter_count = list.iter().filter(|member| !member.is_learner).count();
-    let sample = prober.sample(endpoint).await.ok()?;
+    let sample = prober.sample_metrics(endpoint).await.ok()?;
     let missing = missing_voters(&sample, member_id, &unreachable, voter_count)?;
     Some(format!(
         "{endpoint} has no leader and cannot elect one, because it has no connection to {missing} of the {voter_count} voters"
@@ -43,13 +43,13 @@ pub(super) async fn reason(
 /// Whether no connection can be opened. A starting member accepts one long before it answers.
 async fn is_unreachable(prober: &Prober, endpoint: &Endpoint) -> bool {
     use ProbeErrorKind::{DialTimeout, NoRoute, Other, Refused};
-    let mut error = prober.dialer.stream(endpoint, false).await.err();
+    let mut error = prober.dialer.open_stream(endpoint, false).await.err();
     // A member in a crash loop resets the connections that it accepted before it failed.
-    if error.as_ref().map(EtcdError::class) == Some(Other) {
-        error = prober.dialer.stream(endpoint, false).await.err();
+    if error.as_ref().map(EtcdError::probe_error_kind) == Some(Other) {
+        error = prober.dialer.open_stream(endpoint, false).await.err();
     }
     matches!(
-        error.as_ref().map(EtcdError::class),
+        error.as_ref().map(EtcdError::probe_error_kind),
         Some(Refused | NoRoute | DialTimeout)
     )
 }

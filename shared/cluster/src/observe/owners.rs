@@ -9,7 +9,7 @@ use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservati
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 /// A listed member with its endpoints and its Kubernetes node.
-pub struct Listed<'a> {
+pub struct MemberToMatch<'a> {
     pub member: &'a ListedMember,
     pub endpoints: &'a [Endpoint],
     pub node: Option<&'a NodeObservation>,
@@ -24,7 +24,7 @@ struct UnmatchedProcess {
 
 /// The tests that match a process to a member, most reliable first. etcd keeps only peer URLs unique,
 /// so two members can have the same name.
-const MATCHERS: &[fn(&UnmatchedProcess, &Listed<'_>) -> bool] = &[
+const MATCHERS: &[fn(&UnmatchedProcess, &MemberToMatch<'_>) -> bool] = &[
     |candidate, listed| candidate.advertises_peer_url(listed),
     |candidate, listed| {
         candidate
@@ -55,8 +55,8 @@ const MATCHERS: &[fn(&UnmatchedProcess, &Listed<'_>) -> bool] = &[
 
 /// Returns each member's process, and leaves unmatched or ambiguous ones in `processes`. A wrong match
 /// would cause the wrong member to be restarted or replaced.
-pub fn owners(
-    list: &[Listed<'_>],
+pub fn take_member_processes(
+    list: &[MemberToMatch<'_>],
     processes: &mut Vec<ProcessObservation>,
 ) -> Vec<Option<ProcessObservation>> {
     let mut matched: Vec<Option<ProcessObservation>> = list.iter().map(|_| None).collect();
@@ -104,7 +104,7 @@ pub fn owners(
 }
 
 impl UnmatchedProcess {
-    fn advertises_peer_url(&self, listed: &Listed<'_>) -> bool {
+    fn advertises_peer_url(&self, listed: &MemberToMatch<'_>) -> bool {
         let configured = endpoints(&self.process, &["initial-advertise-peer-urls"]);
         let peers = peer_endpoints(listed.member);
         configured.iter().any(|configured| {
@@ -197,16 +197,16 @@ mod tests {
                     .collect()
             })
             .collect();
-        let listed: Vec<Listed<'_>> = list
+        let listed: Vec<MemberToMatch<'_>> = list
             .iter()
             .zip(&endpoints)
-            .map(|(member, endpoints)| Listed {
+            .map(|(member, endpoints)| MemberToMatch {
                 member,
                 endpoints,
                 node: None,
             })
             .collect();
-        let matched = owners(&listed, &mut processes);
+        let matched = take_member_processes(&listed, &mut processes);
         let matched = matched
             .into_iter()
             .map(|candidate| candidate.map_or("-".to_owned(), |candidate| candidate.seen_on));

@@ -11,7 +11,7 @@ use diagnosis::model::{MemberId, MemberObservation, MetricSample};
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::http_listener::{HttpListeners, is_from};
+use super::http_listener::{HttpListeners, is_sample_of_member};
 
 /// A member that has no contact with the leader starts an election within 2 s by default.
 const TRAFFIC_WINDOW: Duration = Duration::from_secs(3);
@@ -60,7 +60,7 @@ async fn is_heard(
     let deadline = Instant::now() + TRAFFIC_WINDOW.saturating_sub(age);
     loop {
         let is_last = Instant::now() >= deadline;
-        let current = peers.iter().map(|peer| listeners.metrics_again(peer));
+        let current = peers.iter().map(|peer| listeners.resample_metrics(peer));
         let current: Option<Vec<_>> = join_all(current)
             .await
             .into_iter()
@@ -86,7 +86,7 @@ fn earliest_sample(
     Some(
         early
             .iter()
-            .find(|sample| is_from(sample, id))
+            .find(|sample| is_sample_of_member(sample, id))
             .unwrap_or(probe_sample)
             .clone(),
     )

@@ -5,8 +5,8 @@
 use diagnosis::model::{Metrics, Probe};
 use etcd_api::{Endpoint, HttpConnection};
 
-use super::http_listener::is_from;
-use super::probe::{listed, metrics_probe};
+use super::http_listener::is_sample_of_member;
+use super::probe::{members_or_empty, metrics_probe};
 use super::{EndpointProbes, FirstResponse, Prober};
 use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 
@@ -22,16 +22,18 @@ impl Prober {
             notify(FirstResponse {
                 endpoint: endpoint.clone(),
                 header: probes.header(),
-                list: listed(&probes.member_list),
+                members: members_or_empty(&probes.member_list),
                 client: None,
             });
             probes
         };
         let (probes, metrics) = tokio::join!(execs, self.forwarded_metrics(etcdctl, &endpoint));
         let metrics = match probes.header().zip(metrics.value()) {
-            Some((header, read)) if !is_from(&read.now, header.member_id) => Probe::Skipped {
-                reason: "another process answers on the metrics port of the pod".to_owned(),
-            },
+            Some((header, read)) if !is_sample_of_member(&read.now, header.member_id) => {
+                Probe::Skipped {
+                    reason: "another process answers on the metrics port of the pod".to_owned(),
+                }
+            }
             _ => metrics,
         };
         EndpointProbes { metrics, ..probes }
@@ -42,7 +44,7 @@ impl Prober {
             Ok(opened) => opened,
             Err(reason) => return Probe::Skipped { reason },
         };
-        let sample = match HttpConnection::over(stream, &listener).await {
+        let sample = match HttpConnection::from_stream(stream, &listener).await {
             Ok(mut connection) => self.scrape(&mut connection, &listener).await,
             Err(error) => Err(error),
         };

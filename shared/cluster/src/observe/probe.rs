@@ -96,7 +96,7 @@ pub struct FirstResponse {
     /// `None` if the endpoint did not respond.
     pub header: Option<ResponseHeader>,
     /// The endpoint's member list.
-    pub list: Vec<ListedMember>,
+    pub members: Vec<ListedMember>,
     pub client: Option<EtcdClient>,
 }
 
@@ -157,7 +157,7 @@ impl Prober {
     }
 
     /// Reads only the metrics of the member at `endpoint`, on a new connection.
-    pub async fn sample(&self, endpoint: &Endpoint) -> Result<MetricSample, EtcdError> {
+    pub async fn sample_metrics(&self, endpoint: &Endpoint) -> Result<MetricSample, EtcdError> {
         let stream = match &self.etcdctl {
             Some(etcdctl) => {
                 let no_route = |why| EtcdError::NoRoute {
@@ -166,10 +166,13 @@ impl Prober {
                 };
                 etcdctl.metrics_stream(endpoint).await.map_err(no_route)?.0
             }
-            None => self.dialer.stream(endpoint, false).await?,
+            None => self.dialer.open_stream(endpoint, false).await?,
         };
-        self.scrape(&mut HttpConnection::over(stream, endpoint).await?, endpoint)
-            .await
+        self.scrape(
+            &mut HttpConnection::from_stream(stream, endpoint).await?,
+            endpoint,
+        )
+        .await
     }
 
     /// Runs all probes of one endpoint concurrently.
@@ -188,7 +191,7 @@ impl Prober {
         }
         let (no_quorum_sender, no_quorum) = oneshot::channel();
         let grpc = async {
-            let answers = self.grpc(&endpoint, no_quorum_sender).await;
+            let answers = self.probe_grpc(&endpoint, no_quorum_sender).await;
             notify(FirstResponse {
                 endpoint: endpoint.clone(),
                 header: header(
@@ -197,7 +200,7 @@ impl Prober {
                     &answers.serializable_read,
                     &answers.member_list,
                 ),
-                list: listed(&answers.member_list),
+                members: members_or_empty(&answers.member_list),
                 client: answers.client.clone(),
             });
             answers
@@ -222,7 +225,7 @@ impl Prober {
     }
 
     /// Reads `/metrics`, `/health` and `/readyz`.
-    pub(super) async fn http(&self, endpoint: &Endpoint) -> HttpAnswers {
+    pub(super) async fn probe_http(&self, endpoint: &Endpoint) -> HttpAnswers {
         self.http_until(endpoint, oneshot::channel().1).await
     }
 
@@ -246,7 +249,7 @@ impl Prober {
                     reason: "this version has no /readyz".to_owned(),
                 },
                 Ok((page, took)) => {
-                    let facts = health_page::readyz(format!("{endpoint}/readyz"), &page);
+                    let facts = health_page::parse_readyz(format!("{endpoint}/readyz"), &page);
                     Probe::answered(facts, took)
                 }
                 Err(error) => failed(&error),
@@ -259,7 +262,7 @@ impl Prober {
         let (health, clock_offset_seconds) = match pages.health {
             Ok((page, took)) => {
                 let offset = health_page::clock_offset(&page);
-                let facts = health_page::health(format!("{endpoint}/health"), &page);
+                let facts = health_page::parse_health(format!("{endpoint}/health"), &page);
                 (Probe::answered(facts, took), offset)
             }
             Err(error) => (failed(&error), None),
@@ -306,7 +309,7 @@ impl Prober {
     }
 
     /// Reads the certificate chain that a port presents.
-    pub async fn tls(&self, endpoint: &Endpoint) -> Probe<TlsObservation> {
+    pub async fn probe_tls(&self, endpoint: &Endpoint) -> Probe<TlsObservation> {
         if !endpoint.tls {
             return skipped_tls_probe();
         }
@@ -337,11 +340,11 @@ impl Prober {
         } else {
             (
                 skipped_tls_probe(),
-                self.dialer.stream(endpoint, false).await,
+                self.dialer.open_stream(endpoint, false).await,
             )
         };
         let mut connection = match stream {
-            Ok(stream) => HttpConnection::over(stream, endpoint).await,
+            Ok(stream) => HttpConnection::from_stream(stream, endpoint).await,
             Err(error) => Err(error),
         };
         let metrics_sample = match &mut connection {
@@ -461,7 +464,7 @@ impl Prober {
                         tls: true,
                         ..endpoint.clone()
                     };
-                    let speaks_tls = self.tls(&tls).await.value().is_some();
+                    let speaks_tls = self.probe_tls(&tls).await.value().is_some();
                     speaks_tls.then_some(EtcdError::Scheme {
                         endpoint: name,
                         server_is_plain: false,
@@ -471,12 +474,14 @@ impl Prober {
             }
         };
         if let Some(error) = server_error {
-            probes.fail_all_grpc_calls(&error.probe());
+            probes.fail_all_grpc_calls(&error.to_probe_error());
         }
     }
 }
 
-pub(super) fn listed(list: &Probe<(ResponseHeader, Vec<ListedMember>)>) -> Vec<ListedMember> {
+pub(super) fn members_or_empty(
+    list: &Probe<(ResponseHeader, Vec<ListedMember>)>,
+) -> Vec<ListedMember> {
     list.value().map_or_else(Vec::new, |(_, list)| list.clone())
 }
 
@@ -549,7 +554,7 @@ fn tls_facts(facts: Result<TlsObservation, EtcdError>, began: Instant) -> Probe<
 
 pub(super) fn failed<T>(error: &EtcdError) -> Probe<T> {
     Probe::Failed {
-        error: error.probe(),
+        error: error.to_probe_error(),
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use diagnosis::model::ProbeErrorKind;
-use diagnosis::view::list_text;
+use diagnosis::view::format_member_list;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::probe::timed;
@@ -76,7 +76,7 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
     let lists = voter_probes
         .iter()
         .filter_map(|result| result.member_list.value());
-    let lists: BTreeSet<String> = lists.map(|(_, list)| list_text(list)).collect();
+    let lists: BTreeSet<String> = lists.map(|(_, list)| format_member_list(list)).collect();
     let leaders = leaders.iter().filter(|leader| leader.0 != 0).count();
     leaders > 1 || terms.len() > 1 || lists.len() > 1
 }

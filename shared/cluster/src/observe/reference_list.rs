@@ -193,7 +193,7 @@ pub(crate) fn replaced_cluster_note(
         "{}, with {} members ({}). That cluster has the data, and this one may have been created \
          by mistake. If the change was intended, delete the file listed by `grep -l {} \
          ${{XDG_CACHE_HOME:-~/.cache}}/kubectl-etcd/topology/*`",
-        AccessReport::SEEN_BEFORE,
+        AccessReport::REPLACED_CLUSTER_PREFIX,
         cached.len(),
         names.join(", "),
         cached

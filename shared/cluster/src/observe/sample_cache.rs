@@ -23,17 +23,23 @@ impl SampleCache {
     /// Uses `$XDG_CACHE_HOME/kubectl-etcd/metrics`.
     pub fn in_home() -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
-        Some(Self::at(&base.cache_dir().join("kubectl-etcd/metrics")))
+        Some(Self::in_directory(
+            &base.cache_dir().join("kubectl-etcd/metrics"),
+        ))
     }
 
-    pub fn at(directory: &Path) -> Self {
+    pub fn in_directory(directory: &Path) -> Self {
         Self {
             directory: directory.to_owned(),
         }
     }
 
     /// Stores `now`, and returns the previous sample if it is comparable. I/O errors are ignored.
-    pub(crate) fn exchange(&self, member: MemberId, now: &MetricSample) -> Option<MetricSample> {
+    pub(crate) fn replace_sample(
+        &self,
+        member: MemberId,
+        now: &MetricSample,
+    ) -> Option<MetricSample> {
         let file = self.directory.join(format!("{member}.json"));
         let before: Option<MetricSample> = fs::read_to_string(&file)
             .ok()
@@ -68,7 +74,7 @@ mod tests {
     #[test]
     fn only_a_sample_of_the_same_process_and_a_useful_age_is_used() {
         let directory = tempfile::tempdir().unwrap();
-        let cache = SampleCache::at(directory.path());
+        let cache = SampleCache::in_directory(directory.path());
         let sample_at = |second: i64, start: f64| MetricSample {
             taken_at: jiff::Timestamp::from_second(second).ok(),
             process_start_seconds: start,
@@ -76,16 +82,28 @@ mod tests {
         };
         let id = MemberId(1);
         assert_eq!(
-            cache.exchange(id, &sample_at(1000, 5.0)),
+            cache.replace_sample(id, &sample_at(1000, 5.0)),
             None,
             "nothing before"
         );
         assert_eq!(
-            cache.exchange(id, &sample_at(1060, 5.0)),
+            cache.replace_sample(id, &sample_at(1060, 5.0)),
             Some(sample_at(1000, 5.0))
         );
-        assert_eq!(cache.exchange(id, &sample_at(1061, 5.0)), None, "too young");
-        assert_eq!(cache.exchange(id, &sample_at(1090, 6.0)), None, "restarted");
-        assert_eq!(cache.exchange(id, &sample_at(9999, 6.0)), None, "too old");
+        assert_eq!(
+            cache.replace_sample(id, &sample_at(1061, 5.0)),
+            None,
+            "too young"
+        );
+        assert_eq!(
+            cache.replace_sample(id, &sample_at(1090, 6.0)),
+            None,
+            "restarted"
+        );
+        assert_eq!(
+            cache.replace_sample(id, &sample_at(9999, 6.0)),
+            None,
+            "too old"
+        );
     }
 }

@@ -36,7 +36,8 @@ pub(super) async fn add(
 ) {
     let view = ClusterView::new(observation);
     let may_investigate = options.investigate.is_some();
-    let automatic = || (may_investigate && signs::needs_window(&view)).then_some(DEFAULT_WINDOW);
+    let automatic =
+        || (may_investigate && signs::needs_measurement(&view)).then_some(DEFAULT_WINDOW);
     let Some(window) = options.sample.or_else(automatic) else {
         return;
     };
@@ -59,7 +60,7 @@ pub(super) async fn add(
         let (sample, reads, node, links) = tokio::join!(
             async {
                 sleep(window).await;
-                listeners.metrics_again(member).await
+                listeners.resample_metrics(member).await
             },
             async { Some(time_reads(client?, window).await) },
             async {
@@ -106,7 +107,7 @@ pub(super) async fn add(
         let members = members.filter(|member| member.id().is_some_and(|id| stalled.contains(&id)));
         let answers = join_all(members.map(async |member| {
             sleep(Duration::from_secs(1)).await;
-            let sample = listeners.metrics_again(member).await?;
+            let sample = listeners.resample_metrics(member).await?;
             if let Probe::Answered { value, .. } = &mut member.metrics {
                 value.now = sample;
             }
@@ -129,7 +130,7 @@ fn machine_of(nodes: &DiscoveredNodes, member: &MemberObservation) -> Option<Arc
         nodes
             .all()
             .into_iter()
-            .find(|node| node.is_called(name))?
+            .find(|node| node.has_name(name))?
             .machine
             .ok()
     })
@@ -145,7 +146,7 @@ async fn time_reads(client: &EtcdClient, window: Duration) -> Vec<ReadTimes> {
                 .read(is_serializable)
                 .await
                 .err()
-                .map(|error| error.class());
+                .map(|error| error.probe_error_kind());
             let has_waited = matches!(
                 error,
                 None | Some(ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader)

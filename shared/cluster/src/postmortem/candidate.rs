@@ -11,8 +11,8 @@ use etcd_logs::{Severity, catalogue};
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     /// The index of the finding in the assessment.
-    pub(super) finding: usize,
-    pub(super) member: Option<MemberId>,
+    pub(super) finding_index: usize,
+    pub(super) member_id: Option<MemberId>,
     pub(super) process: ProcessObservation,
 }
 
@@ -41,8 +41,8 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
         .iter()
         .position(|finding| finding.subject == subject && reports_damaged_files(finding))?;
     has_crashed.then(|| Candidate {
-        finding,
-        member: member.id(),
+        finding_index: finding,
+        member_id: member.id(),
         process: process.clone(),
     })
 }

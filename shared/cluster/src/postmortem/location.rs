@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use db_report::{wal_identity, wal_identity_of};
+use db_report::{parse_wal_identity, wal_identity};
 use diagnosis::model::{ProcessKind, ProcessObservation};
 use docker_client::{Engine, EngineOptions, Environment, resolve};
 use machine::Machine;
@@ -67,7 +67,7 @@ pub(super) async fn find(
             .clone()
             .unwrap_or_else(|| format!("{data_dir}/member/wal"));
         if let (Some(wal_member_id), Some(expected_id)) =
-            (wal_owner(machine.as_ref(), &wal).await, candidate.member)
+            (wal_owner(machine.as_ref(), &wal).await, candidate.member_id)
             && wal_member_id != expected_id.0
         {
             return None;
@@ -113,7 +113,7 @@ fn absolute_path(process: &ProcessObservation, flag: &str) -> Option<String> {
 async fn read_container_definition(machine: &Arc<dyn Machine>, id: &str) -> Option<Value> {
     if let Some(engine) = machine.docker_engine().await
         && let Ok(container) = engine
-            .with_deadline(Duration::from_secs(3))
+            .with_call_timeout(Duration::from_secs(3))
             .inspect_container(id)
             .await
     {
@@ -132,7 +132,7 @@ async fn wal_owner(machine: &dyn Machine, directory: &str) -> Option<u64> {
     let head = machine
         .read_range(&format!("{directory}/{segment}"), 0, WAL_HEAD_BYTES)
         .await;
-    Some(wal_identity_of(&head.ok()?).ok()?.member_id)
+    Some(parse_wal_identity(&head.ok()?).ok()?.member_id)
 }
 
 fn location_on_host(
@@ -155,7 +155,7 @@ impl DataLocation {
         let Self::Local { .. } = self else {
             return true;
         };
-        let expected_id = candidate.member.map(|member| member.0);
+        let expected_id = candidate.member_id.map(|member| member.0);
         expected_id.is_some() && self.wal_member() == expected_id
     }
 
@@ -195,5 +195,5 @@ fn engine(
         .filter_map(|options| resolve(&options, &environment).ok())
         .filter_map(|resolved| Engine::new(&resolved.endpoint).ok())
         .find(|engine| engine.host() == process.seen_on)
-        .map(|engine| engine.with_deadline(deadline))
+        .map(|engine| engine.with_call_timeout(deadline))
 }

@@ -53,7 +53,7 @@ pub async fn add_evidence(assessment: &mut Assessment, options: &PostmortemOptio
     )
     .await;
     for (candidate, evidence) in candidates.iter().zip(results) {
-        if let Some(finding) = assessment.findings.get_mut(candidate.finding) {
+        if let Some(finding) = assessment.findings.get_mut(candidate.finding_index) {
             finding.evidence.extend(evidence);
         }
     }
@@ -158,7 +158,7 @@ pub(super) async fn read_remote(
             limit = limit.saturating_sub(bytes.len() as u64);
             segments.insert(name, bytes);
         }
-        let log = WalReport::of_segments(&segments);
+        let log = WalReport::from_segments(&segments);
         let open = |name: &str| Ok(segments.get(name).map(Vec::as_slice).unwrap_or_default());
         compare_with_log(&database.as_slice(), &mut report, &log, open, &|_| ());
         let faults = describe_file_faults(log.faults.iter());

@@ -18,14 +18,14 @@ use crate::access::api::etcdctl::PodEtcdctl;
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 const COMPACTED_WATCH_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(super) enum Member {
+pub(super) enum MemberReader {
     Grpc(Box<EtcdClient>),
     Etcdctl(PodEtcdctl, Endpoint),
 }
 
-impl Member {
+impl MemberReader {
     /// Returns how much one range request may read.
-    pub fn limits(&self) -> PageLimits {
+    pub fn page_limits(&self) -> PageLimits {
         match self {
             Self::Grpc(_) => PageLimits {
                 keys: 500,
@@ -179,7 +179,7 @@ fn key_argument(key: &[u8]) -> Result<String, ShownError> {
         .filter(|key| !key.contains('\0'))
         .ok_or_else(|| {
             ShownError::unknown("etcd has a binary key, which cannot be passed to etcdctl")
-                .hinted("use `--ssh` or `--via api-helper`")
+                .with_hint("use `--ssh` or `--via api-helper`")
         })
 }
 

@@ -9,25 +9,25 @@ use base::error::ShownError;
 use etcd_api::wire::KeyValue;
 use futures_util::StreamExt as _;
 use tokio::time::{Instant, timeout_at};
-use usage::{Change, Page, Pager, Report, Stored, Tally};
+use usage::{Change, KeyUsage, Page, Pager, Report, Tally};
 
-use super::member::{Member, is_compacted};
+use super::member::{MemberReader, is_compacted};
 
 /// Adds every key, and sets the revisions in `report`. Each page shows the latest revision, so that a
 /// compaction cannot interrupt the scan.
-pub(super) async fn keys(
-    member: &Member,
+pub(super) async fn count_keys(
+    member: &MemberReader,
     tally: &RefCell<Tally>,
     report: &mut Report,
     progress: &dyn Fn(u64),
 ) -> Result<(), ShownError> {
     let mut compact_revision = member.compact_revision().await?;
     let used_bytes = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
-    let mut pager = Pager::new(member.limits(), used_bytes);
+    let mut pager = Pager::new(member.page_limits(), used_bytes);
     let (mut keys, mut has_failed) = (0, false);
-    while let Some(page) = pager.page().cloned() {
+    while let Some(page) = pager.next_page().cloned() {
         let response = match member.range(&page, None).await {
-            Err(_) if !has_failed && pager.reduce() => {
+            Err(_) if !has_failed && pager.reduce_limit() => {
                 has_failed = true;
                 continue;
             }
@@ -59,7 +59,7 @@ pub(super) async fn keys(
             tally.add(
                 &pair.key,
                 &pair.value,
-                Stored {
+                KeyUsage {
                     current_bytes,
                     history_bytes,
                     old_revisions,
@@ -83,7 +83,7 @@ pub(super) async fn keys(
 
 /// Reads the versions that the keys which changed since the compaction had at that time.
 async fn read_versions_at_compaction(
-    member: &Member,
+    member: &MemberReader,
     pairs: &[KeyValue],
     compact_revision: i64,
 ) -> Result<Vec<KeyValue>, ShownError> {
@@ -115,8 +115,8 @@ fn old_revisions(pair: &KeyValue, pairs_at_compaction: &[KeyValue], compact_revi
 }
 
 /// Adds the writes of the next `duration`, and returns the seconds that they cover.
-pub(super) async fn writes(
-    member: &Member,
+pub(super) async fn count_writes(
+    member: &MemberReader,
     tally: &RefCell<Tally>,
     duration: Duration,
 ) -> Result<Option<f64>, ShownError> {

@@ -13,7 +13,7 @@ use futures_util::future::{LocalBoxFuture, try_join};
 use kubernetes::{KubeLogin, metrics_page};
 use usage::{Report, Source, Tally};
 
-use super::member::Member;
+use super::member::MemberReader;
 use super::scan;
 use crate::access::{Origin, Settings, kube_options, open};
 use crate::observe::{ObserveOptions, observe};
@@ -78,21 +78,25 @@ async fn from_member(
     // etcd can be reached, so a later failure is an error, which the metrics would hide.
     *may_use_metrics = false;
     let member = match etcdctl {
-        Some(etcdctl) => Member::Etcdctl(etcdctl, endpoint),
+        Some(etcdctl) => MemberReader::Etcdctl(etcdctl, endpoint),
         None => {
             let mut client =
                 EtcdClient::connect(&dialer, &endpoint, settings.command_timeout).await?;
             if let Some(login) = &settings.login {
                 client.authenticate(&login.name, &login.password).await?;
             }
-            Member::Grpc(Box::new(client))
+            MemberReader::Grpc(Box::new(client))
         }
     };
     let tally = RefCell::new(Tally::default());
-    let writes = async { Ok(scan::writes(&member, &tally, sample).await) };
-    let result = try_join(scan::keys(&member, &tally, &mut report, progress), writes).await;
+    let writes = async { Ok(scan::count_writes(&member, &tally, sample).await) };
+    let result = try_join(
+        scan::count_keys(&member, &tally, &mut report, progress),
+        writes,
+    )
+    .await;
     let hint = "this command must be allowed to read every key. For a slow member, raise `--command-timeout`";
-    match result.map_err(|error| error.hinted(hint))?.1 {
+    match result.map_err(|error| error.with_hint(hint))?.1 {
         Ok(seconds) => report.sample_seconds = seconds,
         Err(error) => report
             .notes
@@ -104,12 +108,14 @@ async fn from_member(
 /// Chooses a voter to read, preferably an up-to-date follower. A learner serves no watch.
 fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
     let view = ClusterView::new(observation);
-    let voters = view.own().filter(|member| !member.seen.is_learner());
+    let voters = view
+        .responding_members()
+        .filter(|member| !member.observed.is_learner());
     let best = voters
-        .filter_map(|member| Some((member, member.seen.status.value()?)))
+        .filter_map(|member| Some((member, member.observed.status.value()?)))
         .min_by_key(|(member, status)| {
             (
-                member.seen.linearizable_read.value().is_none(),
+                member.observed.linearizable_read.value().is_none(),
                 status.leader == status.header.member_id,
             )
         });
@@ -122,7 +128,7 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
             ShownError::unknown("no etcd member could be read"),
             |error, cause| error.caused_by(&cause.message),
         );
-        return Err(error.hinted(format!(
+        return Err(error.with_hint(format!(
             "run `{}`, or name a snapshot file",
             view.commands().health_command()
         )));
@@ -139,7 +145,7 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
             "This is the leader, because no follower was available.",
         ),
         (
-            member.seen.linearizable_read.value().is_none(),
+            member.observed.linearizable_read.value().is_none(),
             "No quorum confirmed that this member's data is current.",
         ),
         (

@@ -2,23 +2,23 @@
 //! Builds the `docker run` command for a create request.
 
 use super::options;
-use super::{EngineFacts, Request, RunSpec, ShellStyle, Verb, shell};
+use super::{CreateRequest, EngineFacts, RunSpec, ShellStyle, Verb, shell};
 
 /// Converts a request to command-line options, and records in `losses` what they cannot express.
-pub fn run_spec(request: &Request, facts: &EngineFacts) -> RunSpec {
+pub fn run_spec(request: &CreateRequest, facts: &EngineFacts) -> RunSpec {
     let mut spec = RunSpec {
         name: request.name.clone(),
         losses: request.losses.clone(),
         uses_podman: facts.is_saved_podman(),
         ..RunSpec::default()
     };
-    spec.image = spec.word(request.image.clone(), "Config.Image");
+    spec.image = spec.strip_nul(request.image.clone(), "Config.Image");
     options::emit(request, facts, &mut spec);
     spec
 }
 
 /// Returns a one-line command that starts the container in the background.
-pub fn one_line_command(request: &Request, facts: &EngineFacts) -> String {
+pub fn one_line_command(request: &CreateRequest, facts: &EngineFacts) -> String {
     let mut spec = run_spec(request, facts);
     spec.adapt_to_verb(!spec.needs_script());
     let style = ShellStyle {
@@ -34,10 +34,10 @@ mod tests {
 
     use super::*;
 
-    fn request(host: &Value) -> Request {
-        Request {
+    fn request(host: &Value) -> CreateRequest {
+        CreateRequest {
             host_config: host.as_object().cloned().unwrap(),
-            ..Request::default()
+            ..CreateRequest::default()
         }
     }
 

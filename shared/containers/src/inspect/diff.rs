@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::terminal::{visible, visible_json};
 use serde_json::Value;
 
-use super::Source;
+use super::InspectSource;
 use super::endpoints;
-use super::json::{at, list, text};
+use super::json::{list, lookup, text};
 use super::redact::{mask_command, mask_field};
 
 /// Appended to the field of a variable that is set more than once.
@@ -25,7 +25,7 @@ pub struct Difference {
 
 /// Compares what was requested for two containers, field by field in a stable order. IDs and
 /// running state are left out.
-pub fn diff(left: &Source, right: &Source) -> Vec<Difference> {
+pub fn diff(left: &InspectSource, right: &InspectSource) -> Vec<Difference> {
     let (before, after) = (comparable_fields(left), comparable_fields(right));
     let fields: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     fields
@@ -42,7 +42,7 @@ pub fn diff(left: &Source, right: &Source) -> Vec<Difference> {
 }
 
 /// Formats one difference. Lists show only the differing range, because etcd's command is long.
-fn describe(field: &str, sides: [(&Source, Option<&Value>); 2]) -> String {
+fn describe(field: &str, sides: [(&InspectSource, Option<&Value>); 2]) -> String {
     let common_lengths = match sides {
         [
             (_, Some(Value::Array(left))),
@@ -85,14 +85,14 @@ fn common_prefix_and_suffix(left: &[Value], right: &[Value]) -> Option<(usize, u
 }
 
 /// Maps field paths to values, omitting generated values such as the default host name.
-fn comparable_fields(source: &Source) -> BTreeMap<String, Value> {
+fn comparable_fields(source: &InspectSource) -> BTreeMap<String, Value> {
     let container = &source.container;
     let mut fields = BTreeMap::new();
-    fields.insert("Name".to_owned(), at(container, "Name").clone());
-    fields.insert("Image".to_owned(), at(container, "Image").clone());
-    let short_id = text(at(container, "Id")).get(..12).unwrap_or_default();
+    fields.insert("Name".to_owned(), lookup(container, "Name").clone());
+    fields.insert("Image".to_owned(), lookup(container, "Image").clone());
+    let short_id = text(lookup(container, "Id")).get(..12).unwrap_or_default();
     for section in ["Config", "HostConfig"] {
-        flatten(section, at(container, section), &mut fields);
+        flatten(section, lookup(container, section), &mut fields);
     }
     let hostname = fields.get("Config.Hostname").map(text);
     if hostname == Some(short_id) {
@@ -105,12 +105,12 @@ fn comparable_fields(source: &Source) -> BTreeMap<String, Value> {
             fields.insert(format!("{name}.{key}"), value.clone());
         }
     }
-    for mount in list(at(container, "Mounts")) {
-        let name = format!("Mounts[{}]", text(at(mount, "Destination")));
+    for mount in list(lookup(container, "Mounts")) {
+        let name = format!("Mounts[{}]", text(lookup(mount, "Destination")));
         for key in ["Type", "Name", "Source", "Mode", "RW", "Propagation"] {
-            let value = at(mount, key);
+            let value = lookup(mount, key);
             // The path of a volume follows from its name.
-            let is_volume_path = key == "Source" && text(at(mount, "Type")) == "volume";
+            let is_volume_path = key == "Source" && text(lookup(mount, "Type")) == "volume";
             if !value.is_null() && !is_volume_path {
                 fields.insert(format!("{name}.{key}"), value.clone());
             }
@@ -155,11 +155,11 @@ mod tests {
 
     use super::*;
 
-    fn source(config: Value) -> Source {
+    fn source(config: Value) -> InspectSource {
         let container = json!({"Id": "0123456789abcdef", "Name": "/a", "Config": config});
-        Source {
+        InspectSource {
             container,
-            ..Source::default()
+            ..InspectSource::default()
         }
     }
 

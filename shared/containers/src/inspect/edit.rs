@@ -4,32 +4,32 @@
 use base::terminal::visible;
 
 use super::build::run_spec;
-use super::change::{Changed, Changes, change_request, change_source};
+use super::change::{AppliedChange, Changes, change_request, change_source};
 use super::diff::diff;
-use super::{InspectError, Request, Source, mask_text};
+use super::{CreateRequest, InspectError, InspectSource, mask_text};
 
 /// A container with the requested changes applied.
 pub struct EditedContainer {
-    pub request: Request,
-    pub source: Source,
-    pub changed: Vec<Changed>,
+    pub request: CreateRequest,
+    pub source: InspectSource,
+    pub changed: Vec<AppliedChange>,
 }
 
 /// Applies `changes` to the inspect data and derives the create request.
-pub fn prepare(
-    mut source: Source,
+pub fn edit_container(
+    mut source: InspectSource,
     changes: &Changes,
     fresh_volumes: bool,
 ) -> Result<EditedContainer, InspectError> {
     let mut changed = change_source(&mut source, changes)?;
-    let mut request = Request::from_source(&source);
+    let mut request = CreateRequest::from_source(&source);
     if fresh_volumes {
-        request.fresh_volumes(&source);
+        request.use_fresh_volumes(&source);
     } else {
-        request.keep_volumes();
+        request.reuse_volumes();
     }
     if changes.image.is_some() {
-        request.keep_published(&source);
+        request.keep_published_ports(&source);
     }
     changed.extend(change_request(&mut request, changes));
     if request.image.is_empty() && source.container["Config"]["Image"] == "" {
@@ -44,7 +44,7 @@ pub fn prepare(
 
 impl EditedContainer {
     /// Describes how the container that the printed command creates would differ from `original`.
-    pub fn differences_from(&self, original: &Source, fresh_volumes: bool) -> Vec<String> {
+    pub fn differences_from(&self, original: &InspectSource, fresh_volumes: bool) -> Vec<String> {
         let differences = diff(original, &self.source);
         let mut lines: Vec<String> = differences
             .iter()

@@ -3,8 +3,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::Source;
-use super::json::{at, int, is_empty, pairs, text, texts};
+use super::InspectSource;
+use super::json::{int, is_empty, lookup, pairs, text, texts};
 
 /// A container's requested attachment to a network.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -30,16 +30,16 @@ pub(super) fn is_user_defined(mode: &str) -> bool {
 
 /// Returns the requested endpoints, starting with that of the network mode. Omits runtime state
 /// such as assigned addresses and endpoint IDs.
-pub(super) fn requested(source: &Source) -> Vec<Endpoint> {
+pub(super) fn requested(source: &InspectSource) -> Vec<Endpoint> {
     let container = &source.container;
-    let mode = text(at(at(container, "HostConfig"), "NetworkMode"));
+    let mode = text(lookup(lookup(container, "HostConfig"), "NetworkMode"));
     if mode.starts_with("container:") {
         return Vec::new();
     }
-    let networks = pairs(at(at(container, "NetworkSettings"), "Networks"));
-    let mode_name = source.names.get(mode).and_then(Value::as_str);
+    let networks = pairs(lookup(lookup(container, "NetworkSettings"), "Networks"));
+    let mode_name = source.names_by_id.get(mode).and_then(Value::as_str);
     let is_primary = |name: &str, endpoint: &Value| {
-        let id = text(at(endpoint, "NetworkID"));
+        let id = text(lookup(endpoint, "NetworkID"));
         name == mode
             || mode_name == Some(name)
             || (mode == "default" && matches!(name, "bridge" | "nat" | "podman"))
@@ -50,7 +50,7 @@ pub(super) fn requested(source: &Source) -> Vec<Endpoint> {
     for (name, endpoint) in networks {
         let primary = is_primary(name, endpoint);
         let settings = settings(source, endpoint, primary);
-        let id = text(at(endpoint, "NetworkID")).to_owned();
+        let id = text(lookup(endpoint, "NetworkID")).to_owned();
         if primary {
             let network = if mode.is_empty() { name } else { mode };
             let endpoint = Endpoint {
@@ -71,7 +71,7 @@ pub(super) fn requested(source: &Source) -> Vec<Endpoint> {
 }
 
 /// Returns [`Endpoint::settings`]. The primary endpoint is the one that the network mode selects.
-fn settings(source: &Source, endpoint: &Value, primary: bool) -> Map<String, Value> {
+fn settings(source: &InspectSource, endpoint: &Value, primary: bool) -> Map<String, Value> {
     let container = &source.container;
     let mut settings = Map::new();
     let aliases = aliases(container, endpoint);
@@ -79,13 +79,16 @@ fn settings(source: &Source, endpoint: &Value, primary: bool) -> Map<String, Val
         settings.insert("Aliases".to_owned(), json!(aliases));
     }
     for key in ["IPAMConfig", "Links", "DriverOpts"] {
-        let value = at(endpoint, key);
+        let value = lookup(endpoint, key);
         if !is_empty(value) {
             settings.insert(key.to_owned(), value.clone());
         }
     }
-    if int(at(endpoint, "GwPriority")) != 0 {
-        settings.insert("GwPriority".to_owned(), at(endpoint, "GwPriority").clone());
+    if int(lookup(endpoint, "GwPriority")) != 0 {
+        settings.insert(
+            "GwPriority".to_owned(),
+            lookup(endpoint, "GwPriority").clone(),
+        );
     }
     let mac = mac_address(source, endpoint, primary);
     if !mac.is_empty() {
@@ -97,12 +100,12 @@ fn settings(source: &Source, endpoint: &Value, primary: bool) -> Map<String, Val
 /// Returns the aliases that the user set. Engines before API 1.44 append the short ID and then the
 /// host name, if it differs. Later engines add both in any position, but only in APIs before 1.45.
 fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
-    let short_id = text(at(container, "Id")).get(..12).unwrap_or_default();
-    let mut aliases = texts(at(endpoint, "Aliases"));
+    let short_id = text(lookup(container, "Id")).get(..12).unwrap_or_default();
+    let mut aliases = texts(lookup(endpoint, "Aliases"));
     let Some(index) = aliases.iter().position(|alias| *alias == short_id) else {
         return aliases;
     };
-    let hostname = text(at(at(container, "Config"), "Hostname"));
+    let hostname = text(lookup(lookup(container, "Config"), "Hostname"));
     if endpoint.get("DNSNames").is_some() {
         aliases.retain(|alias| *alias != hostname);
     } else if aliases.get(index + 1) == Some(&hostname) {
@@ -117,13 +120,13 @@ fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
 /// The engine reports generated addresses in the same field, but only for a container that has run.
 /// A requested address of the first network also appears in `Config.MacAddress`. Podman has no
 /// endpoint IDs and keeps a stopped container's address, so its status is used instead.
-fn mac_address(source: &Source, endpoint: &Value, primary: bool) -> String {
+fn mac_address(source: &InspectSource, endpoint: &Value, primary: bool) -> String {
     let container = &source.container;
-    let requested_mac = text(at(at(container, "Config"), "MacAddress"));
-    let reported_mac = text(at(endpoint, "MacAddress"));
-    let has_run = text(at(at(container, "State"), "Status")) != "created";
+    let requested_mac = text(lookup(lookup(container, "Config"), "MacAddress"));
+    let reported_mac = text(lookup(endpoint, "MacAddress"));
+    let has_run = text(lookup(lookup(container, "State"), "Status")) != "created";
     let attached =
-        !text(at(endpoint, "EndpointID")).is_empty() || (source.engine.podman && has_run);
+        !text(lookup(endpoint, "EndpointID")).is_empty() || (source.engine.podman && has_run);
     match (primary, attached) {
         (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
         (_, true) => String::new(),

@@ -7,12 +7,12 @@ use serde_json::{Map, Value};
 static NULL: Value = Value::Null;
 
 /// The value at `key`, or null.
-pub(super) fn at<'a>(value: &'a Value, key: &str) -> &'a Value {
+pub(super) fn lookup<'a>(value: &'a Value, key: &str) -> &'a Value {
     value.get(key).unwrap_or(&NULL)
 }
 
 /// The value at `key` of an object's map, or null.
-pub(super) fn of<'a>(map: &'a Map<String, Value>, key: &str) -> &'a Value {
+pub(super) fn map_get<'a>(map: &'a Map<String, Value>, key: &str) -> &'a Value {
     map.get(key).unwrap_or(&NULL)
 }
 
@@ -24,7 +24,7 @@ pub(super) fn int(value: &Value) -> i64 {
     value.as_i64().unwrap_or_default()
 }
 
-pub(super) fn flag(value: &Value) -> bool {
+pub(super) fn is_true(value: &Value) -> bool {
     value.as_bool().unwrap_or_default()
 }
 

@@ -32,20 +32,20 @@ pub(crate) use build::one_line_command;
 pub use build::run_spec;
 pub(crate) use change::change_source;
 pub use change::{
-    Changed, Changes, ProcessConfig, parse_name, parse_pair, process_config, set_process_config,
-    with_image,
+    AppliedChange, Changes, ProcessConfig, parse_name, parse_pair, predict_with_image,
+    process_config, set_process_config,
 };
 pub use diff::{Difference, diff};
-pub use edit::{EditedContainer, prepare};
+pub use edit::{EditedContainer, edit_container};
 pub use endpoints::Endpoint;
 pub use error::InspectError;
 use redact::mask_field;
 pub use redact::{mask_entry, mask_text, redact};
 pub(crate) use references::referred_ids;
 pub use render::{ShellStyle, Verb, argv, compose, shell};
-pub use request::Request;
-pub(crate) use request::names_image;
+pub use request::CreateRequest;
+pub(crate) use request::refers_to_image;
 pub use saved::{MAX_SAVED_BYTES, parse_containers, parse_images};
-pub use source::{EngineFacts, Source};
+pub use source::{EngineFacts, InspectSource};
 pub use spec::{Loss, RunSpec};
 pub(crate) use verify::differing_fields;

@@ -4,9 +4,9 @@
 
 use serde_json::{Map, Value, json};
 
-use super::json::{at, flag, int, list, of, text, texts};
+use super::json::{int, is_true, list, lookup, map_get, text, texts};
 use super::merge::strings;
-use super::{Endpoint, Source};
+use super::{Endpoint, InspectSource};
 
 /// Podman's defaults, from containers.conf(5).
 const DEFAULT_SHM_BYTES: i64 = 65_536_000;
@@ -15,11 +15,11 @@ const DEFAULT_ULIMITS: [(&str, i64); 2] = [("nofile", 1_048_576), ("nproc", 32_7
 const DOCKER_ONLY_CAPABILITIES: [&str; 3] = ["AUDIT_WRITE", "MKNOD", "NET_RAW"];
 
 /// Removes Podman's defaults from a request, and converts its values to Docker's.
-pub(super) fn subtract(
+pub(super) fn subtract_defaults(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,
     endpoints: &[Endpoint],
-    source: &Source,
+    source: &InspectSource,
 ) {
     config.insert("Env".to_owned(), user_environment(source));
     remove_defaults(config, host, source);
@@ -30,27 +30,27 @@ pub(super) fn subtract(
         ("Runtime", "oci"),
         ("UsernsMode", "private"),
     ] {
-        if text(of(host, key)) == default {
+        if text(map_get(host, key)) == default {
             host.insert(key.to_owned(), json!(""));
         }
     }
-    if int(of(host, "ShmSize")) == DEFAULT_SHM_BYTES {
+    if int(map_get(host, "ShmSize")) == DEFAULT_SHM_BYTES {
         host.insert("ShmSize".to_owned(), json!(0));
     }
-    if int(of(host, "NanoCpus")) != 0 {
+    if int(map_get(host, "NanoCpus")) != 0 {
         // Podman also reports the values derived from --cpus, but rejects both together.
         for key in ["CpuPeriod", "CpuQuota"] {
             host.insert(key.to_owned(), json!(0));
         }
     }
     convert_capabilities(host, source);
-    let ulimits: Vec<Value> = list(of(host, "Ulimits"))
+    let ulimits: Vec<Value> = list(map_get(host, "Ulimits"))
         .iter()
         .filter_map(|ulimit| {
-            let name = text(at(ulimit, "Name"))
+            let name = text(lookup(ulimit, "Name"))
                 .trim_start_matches("RLIMIT_")
                 .to_lowercase();
-            let (soft, hard) = (int(at(ulimit, "Soft")), int(at(ulimit, "Hard")));
+            let (soft, hard) = (int(lookup(ulimit, "Soft")), int(lookup(ulimit, "Hard")));
             let is_default = DEFAULT_ULIMITS.iter().any(|(default_name, value)| {
                 *default_name == name && *value == soft && soft == hard
             });
@@ -60,7 +60,7 @@ pub(super) fn subtract(
     host.insert("Ulimits".to_owned(), json!(ulimits));
     resolve_network_mode(host, endpoints);
     if let Some(health) = config.get_mut("Healthcheck").and_then(Value::as_object_mut)
-        && texts(of(health, "Test")) == ["NONE"]
+        && texts(map_get(health, "Test")) == ["NONE"]
     {
         health.retain(|key, _| key == "Test");
     }
@@ -70,29 +70,31 @@ pub(super) fn subtract(
 fn remove_defaults(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,
-    source: &Source,
+    source: &InspectSource,
 ) {
-    let image = source.image.as_ref().map(|image| at(image, "Config"));
-    let image_value = |key: &str| image.map_or("", |image| text(at(image, key)));
+    let image = source.image.as_ref().map(|image| lookup(image, "Config"));
+    let image_value = |key: &str| image.map_or("", |image| text(lookup(image, key)));
     for (key, default) in [
         ("WorkingDir", "/"),
         ("StopSignal", "15"),
         ("StopSignal", "SIGTERM"),
     ] {
-        if image_value(key).is_empty() && text(of(config, key)) == default {
+        if image_value(key).is_empty() && text(map_get(config, key)) == default {
             config.shift_remove(key);
         }
     }
     // Podman reports unset swappiness as -1 with a memory limit, and as 0 without one.
     let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
-    if limits.iter().all(|key| int(of(host, key)) == 0) && int(of(host, "MemorySwappiness")) == 0 {
+    if limits.iter().all(|key| int(map_get(host, key)) == 0)
+        && int(map_get(host, "MemorySwappiness")) == 0
+    {
         host.insert("MemorySwappiness".to_owned(), Value::Null);
     }
 }
 
 /// Sets the mode to the first network's name. Podman reports "bridge" for any user-defined network.
 fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
-    let mode = text(of(host, "NetworkMode"));
+    let mode = text(map_get(host, "NetworkMode"));
     let is_on_bridge = endpoints.iter().any(|endpoint| endpoint.network == mode);
     if mode == "bridge"
         && !is_on_bridge
@@ -107,13 +109,13 @@ fn resolve_network_mode(host: &mut Map<String, Value>, endpoints: &[Endpoint]) {
 /// to Docker's defaults, so those in [`DOCKER_ONLY_CAPABILITIES`] appear as dropped by default, and not
 /// at all if the user added them. Newer versions omit them by default, so their absence alone does not
 /// show that they were added.
-fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
+fn convert_capabilities(host: &mut Map<String, Value>, source: &InspectSource) {
     let unprefixed = |name: &str| name.trim_start_matches("CAP_").to_owned();
-    let reported_drops: Vec<String> = texts(of(host, "CapDrop"))
+    let reported_drops: Vec<String> = texts(map_get(host, "CapDrop"))
         .into_iter()
         .map(unprefixed)
         .collect();
-    let mut added: Vec<String> = texts(of(host, "CapAdd"))
+    let mut added: Vec<String> = texts(map_get(host, "CapAdd"))
         .into_iter()
         .map(str::to_owned)
         .collect();
@@ -125,7 +127,7 @@ fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
             .iter()
             .any(|other| DOCKER_ONLY_CAPABILITIES.contains(&other.as_str())),
     };
-    if !flag(of(host, "Privileged")) {
+    if !is_true(map_get(host, "Privileged")) {
         for name in DOCKER_ONLY_CAPABILITIES {
             if may_be_granted(name)
                 && !reported_drops
@@ -137,7 +139,7 @@ fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
             }
         }
     }
-    let dropped: Vec<&str> = texts(of(host, "CapDrop"))
+    let dropped: Vec<&str> = texts(map_get(host, "CapDrop"))
         .into_iter()
         .filter(|name| !DOCKER_ONLY_CAPABILITIES.contains(&unprefixed(name).as_str()))
         .collect();
@@ -147,14 +149,14 @@ fn convert_capabilities(host: &mut Map<String, Value>, source: &Source) {
 }
 
 /// Returns the user's variables. Podman mixes its own among them, in no fixed order.
-fn user_environment(source: &Source) -> Value {
-    let config = at(&source.container, "Config");
+fn user_environment(source: &InspectSource) -> Value {
+    let config = lookup(&source.container, "Config");
     let image = source
         .image
         .as_ref()
-        .map(|image| at(at(image, "Config"), "Env"));
+        .map(|image| lookup(lookup(image, "Config"), "Env"));
     let image = image.and_then(strings).unwrap_or_default();
-    let hostname = format!("HOSTNAME={}", text(at(config, "Hostname")));
+    let hostname = format!("HOSTNAME={}", text(lookup(config, "Hostname")));
     // HOSTNAME has this value with --uts host.
     let host_variable = source.engine.host_name.as_deref().unwrap_or_default();
     let host_variable = format!("HOSTNAME={host_variable}");
@@ -166,7 +168,7 @@ fn user_environment(source: &Source) -> Value {
         hostname.as_str(),
         host_variable.as_str(),
     ];
-    let user_env: Vec<&str> = texts(at(config, "Env"))
+    let user_env: Vec<&str> = texts(lookup(config, "Env"))
         .into_iter()
         .filter(|entry| {
             !podman_defaults.contains(entry) && !image.iter().any(|inherited| inherited == entry)
@@ -176,18 +178,18 @@ fn user_environment(source: &Source) -> Value {
 }
 
 /// Requests new anonymous volumes. Podman lists the old ones in `Binds` under generated names.
-pub(super) fn fresh_volumes(
+pub(super) fn request_fresh_volumes(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,
-    source: &Source,
+    source: &InspectSource,
 ) {
     let is_generated = |name: &str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     let image = source
         .image
         .as_ref()
-        .map(|image| at(at(image, "Config"), "Volumes").clone());
+        .map(|image| lookup(lookup(image, "Config"), "Volumes").clone());
     let mut remaining_binds = Vec::new();
-    for bind in texts(of(host, "Binds")) {
+    for bind in texts(map_get(host, "Binds")) {
         let mut parts = bind.split(':');
         let (name, destination) = (
             parts.next().unwrap_or_default(),
@@ -232,9 +234,9 @@ mod tests {
                 json!(["MKNOD"]),
             ),
         ] {
-            let source = Source {
+            let source = InspectSource {
                 container,
-                ..Source::default()
+                ..InspectSource::default()
             };
             let mut host = Map::from_iter([("CapDrop".to_owned(), dropped)]);
             convert_capabilities(&mut host, &source);

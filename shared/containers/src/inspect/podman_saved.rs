@@ -4,8 +4,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::Request;
-use super::json::{at, of, pairs, text};
+use super::CreateRequest;
+use super::json::{lookup, map_get, pairs, text};
 
 /// The prefixes of the annotations that Podman adds itself.
 const INTERNAL_ANNOTATIONS: [&str; 5] = [
@@ -18,15 +18,15 @@ const INTERNAL_ANNOTATIONS: [&str; 5] = [
 
 /// Recognises Podman's output by a field that Docker lacks, or by a mode that Docker rejects.
 pub(super) fn is_podman(container: &Value) -> bool {
-    let host = at(container, "HostConfig");
+    let host = lookup(container, "HostConfig");
     container.get("OCIRuntime").is_some()
-        || at(host, "PidMode") == "private"
-        || at(host, "UTSMode") == "private"
+        || lookup(host, "PidMode") == "private"
+        || lookup(host, "UTSMode") == "private"
 }
 
 /// Removes the defaults of Podman's own fields, and converts those that have a Docker equivalent.
 /// The others stay in the request, so that they are reported as losses.
-pub(super) fn convert(request: &mut Request, container: &Value) {
+pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
     let (config, host) = (&mut request.config, &mut request.host_config);
     let defaults = json!({
         "Cgroups": "default", "HealthLogDestination": "local", "HealthcheckMaxLogCount": 5,
@@ -46,7 +46,7 @@ pub(super) fn convert(request: &mut Request, container: &Value) {
         convert_log_options(log);
     }
     let annotations = config.shift_remove("Annotations");
-    let annotations = annotations.unwrap_or_else(|| of(host, "Annotations").clone());
+    let annotations = annotations.unwrap_or_else(|| map_get(host, "Annotations").clone());
     let mut requested = pairs(&annotations);
     requested.retain(|(key, _)| {
         !INTERNAL_ANNOTATIONS
@@ -61,19 +61,22 @@ pub(super) fn convert(request: &mut Request, container: &Value) {
     if let Some(mode) = annotations.get("io.podman.annotations.userns") {
         host.insert("UsernsMode".to_owned(), mode.clone());
     }
-    if of(host, "UsernsMode") == "private" {
+    if map_get(host, "UsernsMode") == "private" {
         let why = "the user namespace is omitted, because its mode is not reported; add --userns or --uidmap";
-        request.loss("HostConfig.UsernsMode", why);
+        request.add_loss("HostConfig.UsernsMode", why);
     }
-    if !text(at(container, "Pod")).is_empty() {
-        request.loss("Pod", "the command does not add the container to its pod");
+    if !text(lookup(container, "Pod")).is_empty() {
+        request.add_loss("Pod", "the command does not add the container to its pod");
     }
 }
 
 fn convert_log_options(log: &mut Map<String, Value>) {
-    let mut options = of(log, "Config").as_object().cloned().unwrap_or_default();
+    let mut options = map_get(log, "Config")
+        .as_object()
+        .cloned()
+        .unwrap_or_default();
     for (field, option) in [("Size", "max-size"), ("Tag", "tag"), ("Path", "path")] {
-        let value = text(of(log, field));
+        let value = text(map_get(log, field));
         if !matches!(value, "" | "0B" | "-1B") && !value.ends_with("/userdata/ctr.log") {
             options.insert(option.to_owned(), value.into());
         }
@@ -94,7 +97,7 @@ mod tests {
             {"Id": "1", "RootFS": {}},
         ]);
         let source = &parse_containers(saved.to_string().as_bytes(), "x", &[]).unwrap()[0];
-        let request = Request::from_source(source);
+        let request = CreateRequest::from_source(source);
         let mut spec = run_spec(&request, &source.engine);
         assert_eq!(argv(&mut spec, false)[0], "podman");
         let lost = spec.losses.into_iter().map(|loss| loss.field).collect();

@@ -5,18 +5,18 @@
 use serde_json::{Map, Value, json};
 
 use super::endpoints::{self, Endpoint};
-use super::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
+use super::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
 use super::merge::{CommandLine, requested_command, requested_env, strings};
 use super::paths::same_path;
 use super::references::resolve_references;
 use super::spec::Loss;
 use super::system_paths::subtract_system_paths;
-use super::{Source, podman, podman_saved};
+use super::{InspectSource, podman, podman_saved};
 
 /// A container's create request for the Engine API, without the defaults of its image, engine and
 /// network mode. Values have the form in which the engine stores them.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Request {
+pub struct CreateRequest {
     pub id: String,
     /// The container's name without the leading slash.
     pub name: String,
@@ -48,20 +48,20 @@ pub struct AnonymousVolume {
     pub read_only: bool,
 }
 
-impl Request {
+impl CreateRequest {
     /// Reconstructs the request from a container's inspect data.
-    pub fn from_source(source: &Source) -> Self {
+    pub fn from_source(source: &InspectSource) -> Self {
         let container = &source.container;
         let mut request = Self {
-            id: text(at(container, "Id")).to_owned(),
-            name: text(at(container, "Name"))
+            id: text(lookup(container, "Id")).to_owned(),
+            name: text(lookup(container, "Name"))
                 .trim_start_matches('/')
                 .to_owned(),
-            config: at(container, "Config")
+            config: lookup(container, "Config")
                 .as_object()
                 .cloned()
                 .unwrap_or_default(),
-            host_config: at(container, "HostConfig")
+            host_config: lookup(container, "HostConfig")
                 .as_object()
                 .cloned()
                 .unwrap_or_default(),
@@ -81,21 +81,21 @@ impl Request {
         request.anonymous_volumes = anonymous_volumes(container);
         request.endpoints = endpoints::requested(source);
         if source.engine.podman {
-            podman::subtract(
+            podman::subtract_defaults(
                 &mut request.config,
                 &mut request.host_config,
                 &request.endpoints,
                 source,
             );
         }
-        resolve_references(&mut request.host_config, &source.names);
+        resolve_references(&mut request.host_config, &source.names_by_id);
         subtract_system_paths(&mut request.host_config);
         request.platform = foreign_platform(source);
         request
     }
 
     /// Mounts each anonymous volume by its generated name, so that its data is kept.
-    pub fn keep_volumes(&mut self) {
+    pub fn reuse_volumes(&mut self) {
         let binds = self.host_config.entry("Binds").or_insert(Value::Null);
         let mut new_binds = list(binds).to_vec();
         for volume in self
@@ -127,16 +127,16 @@ impl Request {
     }
 
     /// Requests new anonymous volumes. Only Podman's requests name the old ones.
-    pub fn fresh_volumes(&mut self, source: &Source) {
+    pub fn use_fresh_volumes(&mut self, source: &InspectSource) {
         if source.engine.podman {
-            podman::fresh_volumes(&mut self.config, &mut self.host_config, source);
+            podman::request_fresh_volumes(&mut self.config, &mut self.host_config, source);
         }
     }
 
     /// Keeps the ports of `--publish-all` published even if a new image exposes fewer.
-    pub fn keep_published(&mut self, source: &Source) {
-        if flag(of(&self.host_config, "PublishAllPorts")) {
-            let exposed = at(at(&source.container, "Config"), "ExposedPorts");
+    pub fn keep_published_ports(&mut self, source: &InspectSource) {
+        if is_true(map_get(&self.host_config, "PublishAllPorts")) {
+            let exposed = lookup(lookup(&source.container, "Config"), "ExposedPorts");
             self.config
                 .insert("ExposedPorts".to_owned(), exposed.clone());
         }
@@ -177,40 +177,40 @@ impl Request {
     }
 
     /// Selects the image by name if the name still refers to it, or else by ID.
-    fn select_image(&mut self, source: &Source) {
-        let reference = text(at(at(&source.container, "Config"), "Image"));
-        let id = text(at(&source.container, "Image"));
+    fn select_image(&mut self, source: &InspectSource) {
+        let reference = text(lookup(lookup(&source.container, "Config"), "Image"));
+        let id = text(lookup(&source.container, "Image"));
         self.image = reference.to_owned();
         let Some(image) = &source.image else {
             if source.engine.api.is_some() {
-                self.loss(
+                self.add_loss(
                     "Image",
                     "the image no longer exists, so its defaults are printed as options",
                 );
             } else {
-                self.loss(
+                self.add_loss(
                     "Image",
                     "without `--image-file`, the image's defaults are printed as options",
                 );
             }
             return;
         };
-        let image_id = text(at(image, "Id"));
-        let is_same_image =
-            names_image(reference, image) || source.image_now.as_deref() == Some(image_id);
+        let image_id = text(lookup(image, "Id"));
+        let is_same_image = refers_to_image(reference, image)
+            || source.current_image_id.as_deref() == Some(image_id);
         if !is_same_image && source.engine.api.is_some() {
             id.clone_into(&mut self.image);
             let why = format!(
                 "\"{reference}\" no longer refers to this container's image, so the image ID is printed"
             );
-            self.loss("Config.Image", &why);
+            self.add_loss("Config.Image", &why);
         }
     }
 
     /// Adds an explicit binding for each exposed port with an empty list of bindings. Docker
     /// assigns such a port a host port, but has deprecated that. Podman does not assign one.
     fn publish_bare_ports(&mut self) {
-        let exposed = of(&self.config, "ExposedPorts");
+        let exposed = map_get(&self.config, "ExposedPorts");
         let bindings = self.host_config.get_mut("PortBindings");
         for (port, list) in bindings
             .and_then(Value::as_object_mut)
@@ -224,28 +224,28 @@ impl Request {
     }
 
     /// Removes the settings that are inherited from the image.
-    fn subtract_image(&mut self, source: &Source) {
+    fn subtract_image(&mut self, source: &InspectSource) {
         let none = Value::Null;
         let image = source
             .image
             .as_ref()
-            .map_or(&none, |image| at(image, "Config"));
+            .map_or(&none, |image| lookup(image, "Config"));
         let config = &mut self.config;
         for key in ["User", "WorkingDir", "StopSignal", "Shell"] {
-            if !is_empty(at(image, key)) && of(config, key) == at(image, key) {
+            if !is_empty(lookup(image, key)) && map_get(config, key) == lookup(image, key) {
                 config.shift_remove(key);
             }
         }
-        let published = of(&self.host_config, "PortBindings");
+        let published = map_get(&self.host_config, "PortBindings");
         for key in ["Labels", "Volumes", "ExposedPorts"] {
             if let (Some(Value::Object(actual)), Value::Object(default)) =
-                (config.get_mut(key), at(image, key))
+                (config.get_mut(key), lookup(image, key))
             {
                 // For volumes and ports, only the keys matter.
                 let is_inherited = |name: &str, value: &Value| match default.get(name) {
                     // The engine publishes only ports that are exposed as well (moby
                     // `daemon/network.go`), and another image may not expose this one.
-                    Some(_) if key == "ExposedPorts" && !is_empty(at(published, name)) => false,
+                    Some(_) if key == "ExposedPorts" && !is_empty(lookup(published, name)) => false,
                     Some(default) => key != "Labels" || default == value,
                     None => false,
                 };
@@ -253,12 +253,12 @@ impl Request {
             }
         }
         // The engine treats null and false as equal.
-        if flag(of(config, "ArgsEscaped")) == flag(at(image, "ArgsEscaped")) {
+        if is_true(map_get(config, "ArgsEscaped")) == is_true(lookup(image, "ArgsEscaped")) {
             config.shift_remove("ArgsEscaped");
         }
-        let health = of(config, "Healthcheck").clone();
+        let health = map_get(config, "Healthcheck").clone();
         if let (Value::Object(mut actual), Value::Object(default)) =
-            (health, at(image, "Healthcheck"))
+            (health, lookup(image, "Healthcheck"))
         {
             actual.retain(|name, value| default.get(name) != Some(value));
             match actual.is_empty() {
@@ -267,18 +267,18 @@ impl Request {
             }
         }
 
-        let actual = strings(of(config, "Env")).unwrap_or_default();
+        let actual = strings(map_get(config, "Env")).unwrap_or_default();
         let (user_env, missing_env) =
-            requested_env(&actual, &strings(at(image, "Env")).unwrap_or_default());
+            requested_env(&actual, &strings(lookup(image, "Env")).unwrap_or_default());
         // Reads the command line of the image `value`, or of `config` if `value` is null.
         let words = |value: &Value, config: &Map<String, Value>| match value {
             Value::Null => CommandLine {
-                entrypoint: strings(of(config, "Entrypoint")),
-                cmd: strings(of(config, "Cmd")),
+                entrypoint: strings(map_get(config, "Entrypoint")),
+                cmd: strings(map_get(config, "Cmd")),
             },
             image => CommandLine {
-                entrypoint: strings(at(image, "Entrypoint")),
-                cmd: strings(at(image, "Cmd")),
+                entrypoint: strings(lookup(image, "Entrypoint")),
+                cmd: strings(lookup(image, "Cmd")),
             },
         };
         let mut result = words(&Value::Null, config);
@@ -305,23 +305,23 @@ impl Request {
                 .split_once('=')
                 .map_or(entry.as_str(), |(name, _)| name)
                 .to_owned();
-            self.loss(
+            self.add_loss(
                 "Config.Env",
                 &format!("the image sets {name} and the container does not"),
             );
         }
         if !exact {
-            self.loss(
+            self.add_loss(
                 "Config.Cmd",
                 "no combination of entrypoint and command reproduces it with this image",
             );
         }
         for key in ["User", "WorkingDir"] {
-            if is_empty(of(&self.config, key))
-                && of(&self.config, key) != &Value::Null
-                && !is_empty(at(image, key))
+            if is_empty(map_get(&self.config, key))
+                && map_get(&self.config, key) != &Value::Null
+                && !is_empty(lookup(image, key))
             {
-                self.loss(
+                self.add_loss(
                     &format!("Config.{key}"),
                     "the image sets it and the container does not",
                 );
@@ -330,14 +330,14 @@ impl Request {
     }
 
     /// Removes the settings that the engine adds, and those that the network mode forbids.
-    fn subtract_engine(&mut self, source: &Source) {
+    fn subtract_engine(&mut self, source: &InspectSource) {
         let host = &mut self.host_config;
-        let mode = text(of(host, "NetworkMode")).to_owned();
+        let mode = text(map_get(host, "NetworkMode")).to_owned();
         let shares_network = |mode: &str| mode.starts_with("container:");
-        let hostname = text(of(&self.config, "Hostname"));
+        let hostname = text(map_get(&self.config, "Hostname"));
         let short_id = self.id.get(..12).unwrap_or(&self.id);
         let is_host_name = mode == "host" && source.engine.host_name.as_deref() == Some(hostname);
-        let shares_uts = text(of(host, "UTSMode")) == "host";
+        let shares_uts = text(map_get(host, "UTSMode")) == "host";
         if shares_network(&mode) || shares_uts || is_host_name || hostname == short_id {
             self.config.shift_remove("Hostname");
         } else if mode == "host" && source.engine.api.is_none() && !hostname.is_empty() {
@@ -361,16 +361,16 @@ impl Request {
                 "Dns",
                 "ExtraHosts",
             ] {
-                if is_empty(of(host, key)) {
+                if is_empty(map_get(host, key)) {
                     host.shift_remove(key);
                 }
             }
         }
         // The engine adds "label=disable" in these cases (moby daemon/create.go,
         // generateSecurityOpt).
-        let adds_label_option = flag(of(host, "Privileged"))
-            || text(of(host, "PidMode")) == "host"
-            || text(of(host, "IpcMode")) == "host";
+        let adds_label_option = is_true(map_get(host, "Privileged"))
+            || text(map_get(host, "PidMode")) == "host"
+            || text(map_get(host, "IpcMode")) == "host";
         if let Some(Value::Array(options)) = host.get_mut("SecurityOpt")
             && adds_label_option
             && options
@@ -385,14 +385,17 @@ impl Request {
                 host.insert("SecurityOpt".to_owned(), Value::Null);
             }
         }
-        let (memory, swap) = (int(of(host, "Memory")), int(of(host, "MemorySwap")));
+        let (memory, swap) = (
+            int(map_get(host, "Memory")),
+            int(map_get(host, "MemorySwap")),
+        );
         // The engine's default for `MemorySwap` is twice the memory limit.
         if memory > 0 && swap == memory.saturating_mul(2) {
             host.insert("MemorySwap".to_owned(), json!(0));
         }
     }
 
-    pub(super) fn loss(&mut self, field: &str, why: &str) {
+    pub(super) fn add_loss(&mut self, field: &str, why: &str) {
         let loss = Loss {
             field: field.to_owned(),
             why: why.to_owned(),
@@ -404,9 +407,12 @@ impl Request {
 
 /// Returns the container's platform if it is known to differ from the engine's. Engines report it
 /// from API 1.48, if they use the containerd image store.
-fn foreign_platform(source: &Source) -> Option<String> {
-    let descriptor = at(at(&source.container, "ImageManifestDescriptor"), "platform");
-    let part = |key: &str| Some(text(at(descriptor, key))).filter(|part| !part.is_empty());
+fn foreign_platform(source: &InspectSource) -> Option<String> {
+    let descriptor = lookup(
+        lookup(&source.container, "ImageManifestDescriptor"),
+        "platform",
+    );
+    let part = |key: &str| Some(text(lookup(descriptor, key))).filter(|part| !part.is_empty());
     let platform = format!("{}/{}", part("os")?, part("architecture")?);
     if source.engine.platform.as_ref()? == &platform {
         return None;
@@ -418,12 +424,12 @@ fn foreign_platform(source: &Source) -> Option<String> {
 }
 
 /// Returns whether `reference` is a tag, digest or ID in the image's inspect data.
-pub fn names_image(reference: &str, image: &Value) -> bool {
+pub fn refers_to_image(reference: &str, image: &Value) -> bool {
     let bare = |id: &str| id.trim_start_matches("sha256:").to_owned();
-    let names = texts(at(image, "RepoTags"))
+    let names = texts(lookup(image, "RepoTags"))
         .into_iter()
-        .chain(texts(at(image, "RepoDigests")));
-    (reference.len() >= 7 && bare(text(at(image, "Id"))).starts_with(&bare(reference)))
+        .chain(texts(lookup(image, "RepoDigests")));
+    (reference.len() >= 7 && bare(text(lookup(image, "Id"))).starts_with(&bare(reference)))
         || names
             .map(full_reference)
             .any(|name| name == full_reference(reference))
@@ -459,13 +465,13 @@ fn full_reference(name: &str) -> String {
 /// Returns a volume's name. For a bare path in `Binds`, Docker 28.5 omits the name, unlike 20.10,
 /// so it is read from the source path `…/volumes/NAME/_data`.
 fn volume_name(mount: &Value) -> &str {
-    let reported_name = text(at(mount, "Name"));
-    if !reported_name.is_empty() || text(at(mount, "Driver")) != "local" {
+    let reported_name = text(lookup(mount, "Name"));
+    if !reported_name.is_empty() || text(lookup(mount, "Driver")) != "local" {
         return reported_name;
     }
     let is_generated =
         |name: &&str| name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
-    let source = text(at(mount, "Source")).strip_suffix("/_data");
+    let source = text(lookup(mount, "Source")).strip_suffix("/_data");
     source
         .and_then(|path| path.rsplit_once("/volumes/"))
         .map(|(_, name)| name)
@@ -475,37 +481,37 @@ fn volume_name(mount: &Value) -> &str {
 
 /// Finds the volumes created by the image, by `-v /path`, or by `--mount` without a source.
 fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
-    let host = at(container, "HostConfig");
+    let host = lookup(container, "HostConfig");
     // Requested paths are stored as typed, but mount destinations are normalised.
-    let binds: Vec<Vec<&str>> = texts(at(host, "Binds"))
+    let binds: Vec<Vec<&str>> = texts(lookup(host, "Binds"))
         .into_iter()
         .map(|bind| bind.split(':').collect())
         .collect();
     let mut found = Vec::new();
-    for mount in list(at(container, "Mounts")) {
-        let destination = text(at(mount, "Destination"));
+    for mount in list(lookup(container, "Mounts")) {
+        let destination = text(lookup(mount, "Destination"));
         let name = volume_name(mount);
         let has_bind_source = binds.iter().any(|parts| {
             parts
                 .get(1)
                 .is_some_and(|path| same_path(path, destination))
         });
-        if text(at(mount, "Type")) != "volume" || name.is_empty() || has_bind_source {
+        if text(lookup(mount, "Type")) != "volume" || name.is_empty() || has_bind_source {
             continue;
         }
-        let mounts = list(at(host, "Mounts"));
+        let mounts = list(lookup(host, "Mounts"));
         let mount_index = mounts
             .iter()
-            .position(|mount| same_path(text(at(mount, "Target")), destination));
+            .position(|mount| same_path(text(lookup(mount, "Target")), destination));
         let bind = binds
             .iter()
             .position(|parts| matches!(parts.as_slice(), [path] if same_path(path, destination)));
         let anonymous = match mount_index.and_then(|index| mounts.get(index)) {
             Some(mount) => {
-                text(at(mount, "Source")).is_empty() && text(at(mount, "Type")) == "volume"
+                text(lookup(mount, "Source")).is_empty() && text(lookup(mount, "Type")) == "volume"
             }
             None => {
-                let volumes = pairs(at(at(container, "Config"), "Volumes"));
+                let volumes = pairs(lookup(lookup(container, "Config"), "Volumes"));
                 bind.is_some() || volumes.iter().any(|(path, _)| same_path(path, destination))
             }
         };
@@ -515,7 +521,7 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
                 name: name.to_owned(),
                 mount: mount_index,
                 bind,
-                read_only: at(mount, "RW").as_bool() == Some(false),
+                read_only: lookup(mount, "RW").as_bool() == Some(false),
             });
         }
     }
@@ -528,17 +534,17 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
 mod tests {
     use serde_json::json;
 
-    use super::{Request, Source, full_reference};
+    use super::{CreateRequest, InspectSource, full_reference};
 
     #[test]
     fn the_platform_is_requested_only_if_it_differs_from_the_engines() {
         let requested_platform = |platform: serde_json::Value, engine: Option<&str>| {
-            let mut source = Source {
+            let mut source = InspectSource {
                 container: json!({ "ImageManifestDescriptor": { "platform": platform } }),
-                ..Source::default()
+                ..InspectSource::default()
             };
             source.engine.platform = engine.map(str::to_owned);
-            Request::from_source(&source).platform
+            CreateRequest::from_source(&source).platform
         };
         let arm = || json!({ "os": "linux", "architecture": "arm64", "variant": "v8" });
         assert_eq!(
@@ -554,7 +560,7 @@ mod tests {
     fn published_ports_do_not_depend_on_the_image() {
         let chosen = json!([{ "HostIp": "", "HostPort": "" }]);
         let source = |podman| {
-            let mut source = Source {
+            let mut source = InspectSource {
                 container: json!({
                     "Id": "0123456789abcdef",
                     "Config": { "ExposedPorts": { "80/tcp": {}, "81/tcp": {}, "82/tcp": {} } },
@@ -564,13 +570,13 @@ mod tests {
                 }),
                 image: Some(json!({ "Id": "sha256:1", "Config": {
                     "ExposedPorts": { "80/tcp": {}, "81/tcp": {}, "82/tcp": {} } } })),
-                ..Source::default()
+                ..InspectSource::default()
             };
             source.engine.podman = podman;
             source.engine.api = Some((1, 47));
             source
         };
-        let request = Request::from_source(&source(false));
+        let request = CreateRequest::from_source(&source(false));
         // A port that is exposed but not published stays inherited from the image.
         assert_eq!(
             request.config["ExposedPorts"],
@@ -586,13 +592,13 @@ mod tests {
         let mut all = source(false);
         for publish_all in [false, true] {
             all.container["HostConfig"]["PublishAllPorts"] = json!(publish_all);
-            let mut request = Request::from_source(&all);
-            request.keep_published(&all);
+            let mut request = CreateRequest::from_source(&all);
+            request.keep_published_ports(&all);
             let kept = request.config["ExposedPorts"].get("82/tcp").is_some();
             assert_eq!(kept, publish_all);
         }
         // Podman lists every exposed port in `PortBindings`.
-        let request = Request::from_source(&source(true));
+        let request = CreateRequest::from_source(&source(true));
         assert_eq!(request.host_config["PortBindings"]["81/tcp"], json!([]));
     }
 

@@ -6,10 +6,10 @@ use std::collections::HashMap;
 
 use serde_json::{Deserializer, Value};
 
-use super::json::{at, text};
+use super::json::{lookup, text};
 use super::podman_saved::is_podman;
 use super::saved_types::normalize;
-use super::{EngineFacts, InspectError, Source, referred_ids};
+use super::{EngineFacts, InspectError, InspectSource, referred_ids};
 
 /// The size limit of saved output. One container takes about 10 KiB.
 pub const MAX_SAVED_BYTES: usize = 64 << 20;
@@ -20,7 +20,7 @@ pub fn parse_containers(
     bytes: &[u8],
     origin: &str,
     images: &[Value],
-) -> Result<Vec<Source>, InspectError> {
+) -> Result<Vec<InspectSource>, InspectError> {
     let (included_images, containers): (Vec<_>, Vec<_>) =
         parse(bytes, origin)?.into_iter().partition(is_image);
     let origin = origin.to_owned();
@@ -40,20 +40,24 @@ pub fn parse_containers(
             }
         });
     }
-    let id = |object: &Value| text(at(object, "Id")).to_owned();
+    let id = |object: &Value| text(lookup(object, "Id")).to_owned();
     let images: HashMap<_, _> = images
         .iter()
         .chain(&included_images)
         .map(|image| (id(image), image))
         .collect();
-    let name = |container: &Value| Value::from(text(at(container, "Name")).trim_start_matches('/'));
+    let name =
+        |container: &Value| Value::from(text(lookup(container, "Name")).trim_start_matches('/'));
     let names: HashMap<_, _> = containers
         .iter()
         .map(|entry| (id(entry), name(entry)))
         .collect();
-    let sources = containers.into_iter().map(|container| Source {
-        image: images.get(text(at(&container, "Image"))).copied().cloned(),
-        names: referred_ids(&container)
+    let sources = containers.into_iter().map(|container| InspectSource {
+        image: images
+            .get(text(lookup(&container, "Image")))
+            .copied()
+            .cloned(),
+        names_by_id: referred_ids(&container)
             .into_iter()
             .filter_map(|id| names.get(&id).map(|name| (id, name.clone())))
             .collect(),
@@ -62,7 +66,7 @@ pub fn parse_containers(
             ..EngineFacts::default()
         },
         container,
-        ..Source::default()
+        ..InspectSource::default()
     });
     Ok(sources.collect())
 }
@@ -180,7 +184,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inspect::{Changes, one_line_command, prepare};
+    use crate::inspect::{Changes, edit_container, one_line_command};
 
     fn container() -> Value {
         json!({"Id": "0123456789abcdef", "Name": "/cam", "Image": "sha256:1",
@@ -192,7 +196,7 @@ mod tests {
         let sources = parse_containers(bytes.as_ref(), "x", &[])?.into_iter();
         sources
             .map(|source| {
-                let edited = prepare(source, &Changes::default(), false)?;
+                let edited = edit_container(source, &Changes::default(), false)?;
                 Ok(one_line_command(&edited.request, &edited.source.engine))
             })
             .collect()

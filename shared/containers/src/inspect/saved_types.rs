@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use super::json::{at, text, texts};
+use super::json::{lookup, text, texts};
 
 // Names are separated by spaces, which takes less room in the binary than a slice.
 const INTEGERS: &str = "BlkioWeight Count CpuCount CpuPercent CpuPeriod CpuQuota CpuRealtimePeriod \
@@ -43,16 +43,16 @@ pub(super) fn normalize(object: &mut Value) -> Result<(), Mismatch> {
 /// Splits an entrypoint that `podman inspect` before version 5 joined with spaces. `Path` and `Args`
 /// show where its elements end.
 fn split_entrypoint(object: &Value) -> Option<Value> {
-    let joined = at(at(object, "Config"), "Entrypoint").as_str()?;
+    let joined = lookup(lookup(object, "Config"), "Entrypoint").as_str()?;
     if joined.is_empty() {
         return Some(Value::Null);
     }
     if !joined.contains(' ') {
         return Some(vec![joined].into());
     }
-    let mut words = vec![text(at(object, "Path"))];
+    let mut words = vec![text(lookup(object, "Path"))];
     let mut rest = joined.strip_prefix(words.first()?)?;
-    let mut arguments = texts(at(object, "Args")).into_iter();
+    let mut arguments = texts(lookup(object, "Args")).into_iter();
     while !rest.is_empty() {
         let word = arguments.next()?;
         rest = rest.strip_prefix(' ')?.strip_prefix(word)?;

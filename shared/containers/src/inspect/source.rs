@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-use super::json::{at, text};
+use super::json::{lookup, text};
 
 /// An engine's version and defaults, from `docker info`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,20 +26,20 @@ pub struct EngineFacts {
 impl EngineFacts {
     pub fn from_info(info: &Value, api: Option<(u16, u16)>) -> Self {
         let non_empty =
-            |key: &str| Some(text(at(info, key)).to_owned()).filter(|text| !text.is_empty());
+            |key: &str| Some(text(lookup(info, key)).to_owned()).filter(|text| !text.is_empty());
         Self {
             api,
             default_runtime: non_empty("DefaultRuntime"),
             logging_driver: non_empty("LoggingDriver"),
             cgroup_version: non_empty("CgroupVersion"),
-            private_cgroups: at(info, "SecurityOptions")
+            private_cgroups: lookup(info, "SecurityOptions")
                 .as_array()
                 .map(|options| options.iter().any(|option| text(option) == "name=cgroupns")),
             platform: non_empty("OSType")
                 .zip(non_empty("Architecture"))
                 .map(|(os, architecture)| format!("{os}/{}", image_architecture(&architecture))),
             host_name: non_empty("Name"),
-            podman: !at(info, "BuildahVersion").is_null(),
+            podman: !lookup(info, "BuildahVersion").is_null(),
         }
     }
 
@@ -80,23 +80,24 @@ fn image_architecture(kernel_name: &str) -> &str {
 
 /// The unmodified inspect data of a container, its image and its engine.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Source {
+pub struct InspectSource {
     /// `docker inspect` of the container.
     pub container: Value,
     /// `docker image inspect` of the image that the container was created from.
     pub image: Option<Value>,
     /// The ID that the image's name currently refers to, if it was looked up.
-    pub image_now: Option<String>,
+    pub current_image_id: Option<String>,
     pub engine: EngineFacts,
     /// Names of the containers and of the network that this one refers to, by ID.
-    pub names: Map<String, Value>,
+    pub names_by_id: Map<String, Value>,
 }
 
-impl Source {
+impl InspectSource {
     /// Whether the container has this name, or an ID that starts with it.
     pub fn is_named(&self, name: &str) -> bool {
-        text(at(&self.container, "Name")).trim_start_matches('/') == name.trim_start_matches('/')
-            || (name.len() >= 4 && text(at(&self.container, "Id")).starts_with(name))
+        text(lookup(&self.container, "Name")).trim_start_matches('/')
+            == name.trim_start_matches('/')
+            || (name.len() >= 4 && text(lookup(&self.container, "Id")).starts_with(name))
     }
 }
 

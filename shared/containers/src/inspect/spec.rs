@@ -3,7 +3,7 @@
 
 /// One option of the command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Opt {
+pub struct RunOption {
     /// The long name with its dashes.
     pub flag: &'static str,
     /// The option's value, or `None` for a switch.
@@ -35,7 +35,7 @@ pub struct Loss {
 
 /// A network that `docker network connect` adds after the container was created.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Connect {
+pub struct NetworkConnect {
     /// Network name or ID.
     pub network: String,
     /// Options of `docker network connect` in order.
@@ -50,12 +50,12 @@ pub struct RunSpec {
     pub name: String,
     pub detach: bool,
     /// Options in their documented order, `--name` first.
-    pub options: Vec<Opt>,
+    pub options: Vec<RunOption>,
     pub image: String,
     /// The words after the image.
     pub command: Vec<String>,
     /// Networks to connect before the start.
-    pub connects: Vec<Connect>,
+    pub connects: Vec<NetworkConnect>,
     /// The variables that the command names without a value, and so must not inherit.
     pub unset_variables: Vec<String>,
     pub losses: Vec<Loss>,
@@ -84,7 +84,7 @@ impl RunSpec {
             self.detach = true;
             // Docker rejects --attach together with --detach.
             self.options.retain(|option| option.flag != "--attach");
-            self.note(
+            self.add_harmless_loss(
                 "Config.AttachStdout",
                 "it ran in the foreground; `--detach` is added so that the command returns",
             );
@@ -97,28 +97,28 @@ impl RunSpec {
             .iter()
             .any(|option| option.flag == "--interactive")
         {
-            self.loss(
+            self.add_loss(
                 "Config.StdinOnce",
                 "`docker create` has no --detach: stdin closes after the first client",
             );
         }
-        self.note(
+        self.add_harmless_loss(
             "Config.AttachStdout",
             "`docker create` has no --detach: this only affects how a client attaches",
         );
     }
 
-    pub(super) fn switch(&mut self, flag: &'static str, field: &str) {
-        self.options.push(Opt {
+    pub(super) fn add_switch(&mut self, flag: &'static str, field: &str) {
+        self.options.push(RunOption {
             flag,
             value: None,
             field: field.to_owned(),
         });
     }
 
-    pub(super) fn option(&mut self, flag: &'static str, value: impl Into<String>, field: &str) {
-        let word = self.word(value.into(), field);
-        self.options.push(Opt {
+    pub(super) fn add_option(&mut self, flag: &'static str, value: impl Into<String>, field: &str) {
+        let word = self.strip_nul(value.into(), field);
+        self.options.push(RunOption {
             flag,
             value: Some(Value::Word(word)),
             field: field.to_owned(),
@@ -126,13 +126,19 @@ impl RunSpec {
     }
 
     /// Adds an option whose value names a file.
-    pub(super) fn file(&mut self, flag: &'static str, prefix: &str, content: &str, field: &str) {
-        let content = self.word(content.to_owned(), field);
+    pub(super) fn add_file_option(
+        &mut self,
+        flag: &'static str,
+        prefix: &str,
+        content: &str,
+        field: &str,
+    ) {
+        let content = self.strip_nul(content.to_owned(), field);
         let value = Value::File {
             prefix: prefix.to_owned(),
             content,
         };
-        self.options.push(Opt {
+        self.options.push(RunOption {
             flag,
             value: Some(value),
             field: field.to_owned(),
@@ -140,11 +146,11 @@ impl RunSpec {
     }
 
     /// Removes NUL characters, which the engine stores but a command line cannot contain.
-    pub(super) fn word(&mut self, word: String, field: &str) -> String {
+    pub(super) fn strip_nul(&mut self, word: String, field: &str) -> String {
         if !word.contains('\0') {
             return word;
         }
-        self.loss(
+        self.add_loss(
             field,
             "it is omitted, because a command line cannot contain a NUL character",
         );
@@ -152,7 +158,7 @@ impl RunSpec {
     }
 
     /// Records a setting that the command cannot reproduce.
-    pub(super) fn loss(&mut self, field: &str, why: impl Into<String>) {
+    pub(super) fn add_loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),
             why: why.into(),
@@ -161,7 +167,7 @@ impl RunSpec {
     }
 
     /// Records an omission that does not affect how the container runs.
-    pub(super) fn note(&mut self, field: &str, why: impl Into<String>) {
+    pub(super) fn add_harmless_loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),
             why: why.into(),
@@ -178,8 +184,8 @@ mod tests {
     fn docker_run_always_detaches() {
         let foreground = || {
             let mut spec = RunSpec::default();
-            spec.option("--attach", "stdout", "Config.AttachStdin");
-            spec.option("--user", "1", "Config.User");
+            spec.add_option("--attach", "stdout", "Config.AttachStdin");
+            spec.add_option("--user", "1", "Config.User");
             spec
         };
         let mut run = foreground();

@@ -4,7 +4,7 @@
 
 use serde_json::{Map, Value};
 
-use super::json::{of, texts};
+use super::json::{map_get, texts};
 
 pub(super) const EXTRA_PATHS_NOTE: &str =
     "it contains paths that are not known engine defaults, and no option sets individual paths";
@@ -67,7 +67,7 @@ pub(super) fn subtract_system_paths(host_config: &mut Map<String, Value>) {
 }
 
 pub(super) fn system_paths_of(host_config: &Map<String, Value>) -> SystemPaths {
-    let host = |key: &str| of(host_config, key);
+    let host = |key: &str| map_get(host_config, key);
     let (masked, readonly) = (host("MaskedPaths"), host("ReadonlyPaths"));
     let is_empty_list = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
     let mut result = SystemPaths {

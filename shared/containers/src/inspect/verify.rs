@@ -5,23 +5,23 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use super::json::{at, int, is_empty, of, text, texts};
-use super::{Request, Source, mask_field};
+use super::json::{int, is_empty, lookup, map_get, text, texts};
+use super::{CreateRequest, InspectSource, mask_field};
 
 /// Lists the fields in which a container differs from the request that created it. Ignores defaults
 /// of the image and engine, runtime state, and the difference between null and empty.
-pub fn differing_fields(sent: &Request, created: &Source) -> Vec<String> {
-    let actual = Request::from_source(created);
+pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<String> {
+    let actual = CreateRequest::from_source(created);
     let mut fields = Vec::new();
     for (section, sent, actual) in [
         ("Config", &sent.config, &actual.config),
         ("HostConfig", &sent.host_config, &actual.host_config),
     ] {
-        let stored = at(&created.container, section);
+        let stored = lookup(&created.container, section);
         let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
         for key in keys {
-            let (requested, derived) = (of(sent, key), of(actual, key));
-            if !is_equivalent(key, requested, derived, at(stored, key)) {
+            let (requested, derived) = (map_get(sent, key), map_get(actual, key));
+            if !is_equivalent(key, requested, derived, lookup(stored, key)) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
                 let (requested, derived) =
@@ -55,12 +55,16 @@ fn differing_settings(sent: &Map<String, Value>, actual: &Map<String, Value>) ->
         // A running container reports a generated address in this field.
         "MacAddress" => false,
         "Aliases" => {
-            let names = |map| texts(of(map, key)).into_iter().collect::<BTreeSet<_>>();
+            let names = |map| {
+                texts(map_get(map, key))
+                    .into_iter()
+                    .collect::<BTreeSet<_>>()
+            };
             names(sent) != names(actual)
         }
         _ => {
-            !(is_empty(of(sent, key)) && is_empty(of(actual, key)))
-                && of(sent, key) != of(actual, key)
+            !(is_empty(map_get(sent, key)) && is_empty(map_get(actual, key)))
+                && map_get(sent, key) != map_get(actual, key)
         }
     };
     let keys: BTreeSet<&String> = sent.keys().chain(actual.keys()).collect();
@@ -103,20 +107,21 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
                     .all(|(key, value)| stored.get(key) == Some(value))
         }
         ("LogConfig", _, _) => {
-            text(at(requested, "Type")) == text(at(derived, "Type"))
-                && (at(requested, "Config") == at(derived, "Config")
-                    || (is_empty(at(requested, "Config")) && is_empty(at(derived, "Config"))))
+            text(lookup(requested, "Type")) == text(lookup(derived, "Type"))
+                && (lookup(requested, "Config") == lookup(derived, "Config")
+                    || (is_empty(lookup(requested, "Config"))
+                        && is_empty(lookup(derived, "Config"))))
         }
         _ => false,
     }
 }
 
 fn policy(value: &Value) -> (&str, i64) {
-    let name = match text(at(value, "Name")) {
+    let name = match text(lookup(value, "Name")) {
         "" => "no",
         name => name,
     };
-    (name, int(at(value, "MaximumRetryCount")))
+    (name, int(lookup(value, "MaximumRetryCount")))
 }
 
 /// Returns each link as the linked container's name and its alias.
@@ -139,17 +144,17 @@ mod tests {
 
     #[test]
     fn only_real_differences_are_named() {
-        let source = |config, host| Source {
+        let source = |config, host| InspectSource {
             container: json!({"Id": "0123456789abcdef", "Config": config, "HostConfig": host}),
             image: Some(json!({"Id": "sha256:1", "Config": {"Env": ["PATH=/bin"]}})),
-            ..Source::default()
+            ..InspectSource::default()
         };
         let old = source(
             json!({"Env": ["A=1", "PATH=/bin"], "Labels": {}, "Hostname": "0123456789ab"}),
             json!({"Memory": 5, "MemorySwap": 10, "Dns": [], "Links": ["/a:/old/b"],
                 "RestartPolicy": {"Name": "", "MaximumRetryCount": 0}}),
         );
-        let sent = Request::from_source(&old);
+        let sent = CreateRequest::from_source(&old);
         let same = source(
             json!({"Env": ["A=1", "PATH=/bin"], "Labels": null, "Hostname": "0123456789ab"}),
             json!({"Memory": 5, "MemorySwap": 10, "Dns": null, "Links": ["/a:/new/b"],
@@ -163,13 +168,14 @@ mod tests {
         let fields = differing_fields(&sent, &other);
         assert_eq!(fields.len(), 4, "{fields:?}");
         // A new image may already provide the requested value.
-        let health = |actual, image_default| Source {
+        let health = |actual, image_default| InspectSource {
             container: json!({"Id": "0123456789abcdef", "Config": {"Healthcheck": actual}, "HostConfig": {}}),
             image: Some(json!({"Id": "sha256:1", "Config": {"Healthcheck": image_default}})),
-            ..Source::default()
+            ..InspectSource::default()
         };
         let actual = json!({"Test": ["CMD", "true"], "Retries": 5});
-        let sent = Request::from_source(&health(actual.clone(), json!({"Test": ["CMD", "true"]})));
+        let sent =
+            CreateRequest::from_source(&health(actual.clone(), json!({"Test": ["CMD", "true"]})));
         assert_eq!(
             differing_fields(&sent, &health(actual.clone(), actual)),
             Vec::<String>::new()

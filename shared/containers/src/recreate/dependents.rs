@@ -4,11 +4,14 @@
 use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
-use crate::inspect::Source;
+use crate::inspect::InspectSource;
 
 /// Lists the containers that use this one's network, PID or IPC namespace or volumes, or that link
 /// to it. Each entry names the kind of reference, as in `web (network)`.
-pub async fn dependents(engine: &Engine, source: &Source) -> Result<Vec<String>, EngineError> {
+pub async fn dependents(
+    engine: &Engine,
+    source: &InspectSource,
+) -> Result<Vec<String>, EngineError> {
     let list = engine.all_containers().await?;
     let target_id = text(&source.container, "/Id");
     let target_name = text(&source.container, "/Name").trim_start_matches('/');

@@ -4,20 +4,24 @@
 use base::error::ShownError;
 use docker_client::{Engine, EngineError};
 
-use super::names::{next_name, parse_in_flight};
+use super::names::{parse_temporary_old_name, temporary_new_name};
 use super::recover::{Leftover, leftovers};
 use super::state::id_of;
-use crate::inspect::{Changes, InspectError, Source, change_source};
+use crate::inspect::{Changes, InspectError, InspectSource, change_source};
 
 /// Returns whether an interrupted run already applied `changes`: a setting that they remove is
 /// gone, or the old name is gone after a rename.
-pub async fn is_done(engine: &Engine, name: &str, changes: &Changes) -> Result<bool, ShownError> {
+pub async fn is_already_applied(
+    engine: &Engine,
+    name: &str,
+    changes: &Changes,
+) -> Result<bool, ShownError> {
     let inspected = match engine.inspect_named(name).await {
         Ok(inspected) => inspected,
         Err(EngineError::NotFound { .. }) => return Ok(changes.name.is_some()),
         Err(error) => return Err(error.into()),
     };
-    let mut source = Source::fetch(engine, id_of(&inspected)).await?;
+    let mut source = InspectSource::fetch(engine, id_of(&inspected)).await?;
     let changed = change_source(&mut source, changes);
     Ok(matches!(changed, Err(InspectError::NoMatch { .. })))
 }
@@ -34,7 +38,7 @@ pub async fn original_name(engine: &Engine, container: &str) -> Result<String, S
         .as_str()
         .unwrap_or_default()
         .trim_start_matches('/');
-    Ok(parse_in_flight(name).map_or_else(|| name.to_owned(), |old| old.name))
+    Ok(parse_temporary_old_name(name).map_or_else(|| name.to_owned(), |old| old.name))
 }
 
 /// Refuses to continue if only an unstarted replacement still holds the container's volumes. This
@@ -44,16 +48,16 @@ pub async fn refuse_last_copy(
     name: &str,
     leftover_containers: &[Leftover],
 ) -> Result<(), ShownError> {
-    let Some(Leftover::Unused(next)) = leftover_containers.first() else {
+    let Some(Leftover::UnstartedNew(next)) = leftover_containers.first() else {
         return Ok(());
     };
-    let next = next_name(next);
+    let next = temporary_new_name(next);
     match engine.inspect_named(name).await {
         Ok(_) => Ok(()),
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
             "\"{name}\" no longer exists, and the replacement from an earlier run was never started: \"{next}\""
         ))
-        .hinted(format!(
+        .with_hint(format!(
             "inspect it with `docker-inspect-run {next}`; to use it, run `docker rename {next} \
              {name}` and `docker start {name}`"
         ))),

@@ -41,11 +41,13 @@ pub use cancellation::Cancellation;
 pub use dependents::dependents;
 pub use error::RecreateError;
 pub use files_outside_volumes::files_outside_volumes;
-pub use interrupted::{is_done, original_name, refuse_last_copy};
-pub use names::{InFlight, Next, kept_name, parse_kept};
-pub use old_versions::removable;
-pub use operations::{connect_missing, create, ensure_restart_policy, restart_policy, restarts};
+pub use interrupted::{is_already_applied, original_name, refuse_last_copy};
+pub use names::{NewContainerName, OldContainerName, final_old_name, parse_final_old_name};
+pub use old_versions::removable_old_versions;
+pub use operations::{
+    connect_missing_networks, create, ensure_restart_policy, is_auto_restart, restart_policy,
+};
 pub use owner::check_owner;
 pub use plan::Plan;
-pub use recover::{Leftover, Resolution, leftovers, recover, resolution};
+pub use recover::{Leftover, Resolution, choose_resolution, leftovers, recover};
 pub use run::{Recreated, recreate};

@@ -6,7 +6,7 @@ use base::stamp::is_stamp;
 
 /// The state that the old container's name records during a re-creation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InFlight {
+pub struct OldContainerName {
     /// The container's original name.
     pub name: String,
     /// The start of the run, such as `20261122T100000Z`.
@@ -16,12 +16,12 @@ pub struct InFlight {
     /// `MaximumRetryCount`.
     pub retries: i64,
     /// Whether the container was running.
-    pub up: bool,
+    pub was_running: bool,
     /// A prefix of the new container's ID.
     pub new_id: String,
     /// Eight hexadecimal digits that identify the machine that started the run. Only that machine
     /// can tell whether the run has ended.
-    pub by: String,
+    pub machine_id: String,
 }
 
 /// Replaces the restart policy in the name of the copy of a container with `--rm`.
@@ -29,47 +29,51 @@ pub const AUTO_REMOVE: &str = "rm";
 
 /// The parts of the new container's temporary name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Next {
+pub struct NewContainerName {
     /// The name of the container to replace.
     pub name: String,
     /// The start of the run.
     pub time: String,
     /// See [`OldContainerName::machine_id`]. It also distinguishes this name from a user's own `web-next-…`.
-    pub by: String,
+    pub machine_id: String,
 }
 
 /// Returns the new container's temporary name.
-pub fn next_name(next: &Next) -> String {
-    let Next { name, time, by } = next;
+pub fn temporary_new_name(next: &NewContainerName) -> String {
+    let NewContainerName {
+        name,
+        time,
+        machine_id: by,
+    } = next;
     format!("{name}-next-{time}.{by}")
 }
 
 /// Returns the old container's name after the re-creation.
-pub fn kept_name(name: &str, time: &str) -> String {
+pub fn final_old_name(name: &str, time: &str) -> String {
     format!("{name}-before-{time}")
 }
 
 /// Returns the old container's name during the re-creation.
-pub fn in_flight_name(old: &InFlight) -> String {
-    let InFlight {
+pub fn temporary_old_name(old: &OldContainerName) -> String {
+    let OldContainerName {
         name,
         time,
         policy,
         retries,
-        up,
+        was_running: up,
         new_id,
-        by,
+        machine_id: by,
     } = old;
     let state = if *up { "up" } else { "down" };
     let short_id: String = new_id.chars().take(12).collect();
     format!(
         "{}.{policy}.{retries}.{state}.{short_id}.{by}",
-        kept_name(name, time)
+        final_old_name(name, time)
     )
 }
 
 /// Parses a [`temporary_old_name`].
-pub fn parse_in_flight(text: &str) -> Option<InFlight> {
+pub fn parse_temporary_old_name(text: &str) -> Option<OldContainerName> {
     // Parse from the end, because the original name may contain dots.
     let mut parts = text.rsplitn(6, '.');
     let by = parts.next().filter(|by| is_hex(by, 8))?;
@@ -86,31 +90,31 @@ pub fn parse_in_flight(text: &str) -> Option<InFlight> {
             "no" | "always" | "unless-stopped" | "on-failure" | AUTO_REMOVE
         )
     })?;
-    let (name, time) = parse_kept(parts.next()?)?;
-    Some(InFlight {
+    let (name, time) = parse_final_old_name(parts.next()?)?;
+    Some(OldContainerName {
         name,
         time,
         policy: policy.to_owned(),
         retries,
-        up,
+        was_running: up,
         new_id: new_id.to_owned(),
-        by: by.to_owned(),
+        machine_id: by.to_owned(),
     })
 }
 
 /// Parses a [`final_old_name`] into the original name and the timestamp.
-pub fn parse_kept(text: &str) -> Option<(String, String)> {
+pub fn parse_final_old_name(text: &str) -> Option<(String, String)> {
     split_name_and_stamp(text, "-before-")
 }
 
 /// Parses a [`temporary_new_name`].
-pub fn parse_next(text: &str) -> Option<Next> {
+pub fn parse_temporary_new_name(text: &str) -> Option<NewContainerName> {
     let (rest, by) = text.rsplit_once('.').filter(|(_, by)| is_hex(by, 8))?;
     let (name, time) = split_name_and_stamp(rest, "-next-")?;
-    Some(Next {
+    Some(NewContainerName {
         name,
         time,
-        by: by.to_owned(),
+        machine_id: by.to_owned(),
     })
 }
 
@@ -132,24 +136,24 @@ mod tests {
 
     #[test]
     fn names_round_trip_and_unrelated_names_are_rejected() {
-        let old = InFlight {
+        let old = OldContainerName {
             name: "my.etcd-before-x".to_owned(),
             time: "20261122T100000Z".to_owned(),
             policy: "on-failure".to_owned(),
             retries: 3,
-            up: true,
+            was_running: true,
             new_id: "0123456789ab".to_owned(),
-            by: "89abcdef".to_owned(),
+            machine_id: "89abcdef".to_owned(),
         };
-        let name = in_flight_name(&old);
+        let name = temporary_old_name(&old);
         assert_eq!(
             name,
             "my.etcd-before-x-before-20261122T100000Z.on-failure.3.up.0123456789ab.89abcdef"
         );
-        assert_eq!(parse_in_flight(&name), Some(old));
-        assert_eq!(parse_kept(&name), None);
+        assert_eq!(parse_temporary_old_name(&name), Some(old));
+        assert_eq!(parse_final_old_name(&name), None);
         assert_eq!(
-            parse_kept("a-before-20261122T100000Z"),
+            parse_final_old_name("a-before-20261122T100000Z"),
             Some(("a".to_owned(), "20261122T100000Z".to_owned()))
         );
         for other in [
@@ -158,18 +162,21 @@ mod tests {
             "-before-20261122T100000Z",
             "é.ü",
         ] {
-            assert_eq!(parse_in_flight(other), None);
-            assert_eq!(parse_kept(other), None);
+            assert_eq!(parse_temporary_old_name(other), None);
+            assert_eq!(parse_final_old_name(other), None);
         }
         assert_eq!(stamp(Timestamp::UNIX_EPOCH), "19700101T000000Z");
         assert_eq!(parse_stamp("19700101T000000Z"), Some(Timestamp::UNIX_EPOCH));
-        let next = Next {
+        let next = NewContainerName {
             name: "my.etcd".to_owned(),
             time: "20261122T100000Z".to_owned(),
-            by: "89abcdef".to_owned(),
+            machine_id: "89abcdef".to_owned(),
         };
-        assert_eq!(parse_next(&next_name(&next)), Some(next));
+        assert_eq!(
+            parse_temporary_new_name(&temporary_new_name(&next)),
+            Some(next)
+        );
         // Without the machine's id, the name is a user's own.
-        assert_eq!(parse_next("web-next-20261122T100000Z"), None);
+        assert_eq!(parse_temporary_new_name("web-next-20261122T100000Z"), None);
     }
 }

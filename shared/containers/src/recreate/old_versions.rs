@@ -6,11 +6,11 @@ use base::error::ShownError;
 use docker_client::{Engine, EngineError};
 use serde_json::Value;
 
-use super::names::parse_kept;
+use super::names::parse_final_old_name;
 use super::recover::ran_since;
 
 /// Returns the names of the old versions of `containers` that are safe to remove.
-pub async fn removable(
+pub async fn removable_old_versions(
     engine: &Engine,
     containers: &[String],
     warn: &dyn Fn(&str),
@@ -46,7 +46,7 @@ fn parse_old_version(container: &Value) -> Option<(String, String, String)> {
     let names = container.get("Names")?.as_array()?;
     names.iter().filter_map(Value::as_str).find_map(|name| {
         let name = name.trim_start_matches('/');
-        let (original, time) = parse_kept(name).filter(|_| !name.contains('/'))?;
+        let (original, time) = parse_final_old_name(name).filter(|_| !name.contains('/'))?;
         Some((name.to_owned(), original, time))
     })
 }
@@ -62,7 +62,7 @@ async fn refuse_last_version(
         Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
             "there is no container \"{original}\", and \"{old_name}\" is its last copy"
         ))
-        .hinted(format!(
+        .with_hint(format!(
             "restore it with `docker rename {old_name} {original}`, or remove it with `docker rm {old_name}`"
         ))),
         Err(error) => Err(error.into()),

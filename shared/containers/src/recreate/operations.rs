@@ -2,15 +2,15 @@
 
 //! The operations of a re-creation, shared by `docker-inspect-run` and `kubectl etcd-replace`.
 
-use docker_client::{Created, Engine, EngineError};
+use docker_client::{CreatedContainer, Engine, EngineError};
 use serde_json::Value;
 
-use crate::inspect::{Endpoint, Request};
+use crate::inspect::{CreateRequest, Endpoint};
 
 /// A container's restart policy and its maximum retry count. An empty policy means `no`.
 pub fn restart_policy(container: &Value) -> (&str, i64) {
     let policy = &container["HostConfig"]["RestartPolicy"];
-    let name = policy["Name"].as_str().filter(|name| restarts(name));
+    let name = policy["Name"].as_str().filter(|name| is_auto_restart(name));
     (
         name.unwrap_or("no"),
         policy["MaximumRetryCount"].as_i64().unwrap_or(0),
@@ -18,7 +18,7 @@ pub fn restart_policy(container: &Value) -> (&str, i64) {
 }
 
 /// Whether the engine may start a container with this policy by itself.
-pub fn restarts(policy: &str) -> bool {
+pub fn is_auto_restart(policy: &str) -> bool {
     !matches!(policy, "" | "no")
 }
 
@@ -29,10 +29,14 @@ pub async fn ensure_restart_policy(
     (policy, retries): (&str, i64),
 ) -> Result<(), EngineError> {
     let current = restart_policy(container);
-    if current == (policy, retries) || !(restarts(policy) || restarts(current.0)) {
+    if current == (policy, retries) || !(is_auto_restart(policy) || is_auto_restart(current.0)) {
         return Ok(());
     }
-    let policy = if restarts(policy) { policy } else { "no" };
+    let policy = if is_auto_restart(policy) {
+        policy
+    } else {
+        "no"
+    };
     let id = container["Id"].as_str().unwrap_or_default();
     engine.set_restart_policy(id, policy, retries).await
 }
@@ -42,28 +46,28 @@ pub async fn ensure_restart_policy(
 pub async fn create(
     engine: &Engine,
     name: &str,
-    request: &Request,
+    request: &CreateRequest,
     all_networks: bool,
-) -> Result<Created, EngineError> {
+) -> Result<CreatedContainer, EngineError> {
     let created = engine
-        .create_container_for(
+        .create_container_for_platform(
             request.platform.as_deref(),
             Some(name),
             &request.body(all_networks),
         )
         .await?;
     if !all_networks {
-        connect_missing(engine, &created.id, request).await?;
+        connect_missing_networks(engine, &created.id, request).await?;
     }
     Ok(created)
 }
 
 /// Connects a container to the requested networks that it has not joined. Before API 1.44, creation
 /// accepts only one network, and a run can be interrupted before it adds the others.
-pub async fn connect_missing(
+pub async fn connect_missing_networks(
     engine: &Engine,
     container: &str,
-    request: &Request,
+    request: &CreateRequest,
 ) -> Result<(), EngineError> {
     if request.endpoints.len() < 2 {
         return Ok(());
@@ -79,7 +83,7 @@ pub async fn connect_missing(
 }
 
 /// The networks beyond the first that `current` is not connected to.
-fn missing_endpoints<'a>(request: &'a Request, current: &Value) -> Vec<&'a Endpoint> {
+fn missing_endpoints<'a>(request: &'a CreateRequest, current: &Value) -> Vec<&'a Endpoint> {
     let connected = |endpoint: &Endpoint| {
         let networks = current["NetworkSettings"]["Networks"].as_object();
         networks.into_iter().flatten().any(|(name, settings)| {
@@ -97,11 +101,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inspect::Source;
+    use crate::inspect::InspectSource;
 
     #[test]
     fn only_unconnected_additional_networks_are_missing() {
-        let old = Source {
+        let old = InspectSource {
             container: json!({
                 "Id": "0123456789abcdef", "Config": {}, "HostConfig": { "NetworkMode": "a" },
                 "NetworkSettings": { "Networks": {
@@ -110,9 +114,9 @@ mod tests {
                     "c": { "NetworkID": "3" },
                 } }
             }),
-            ..Source::default()
+            ..InspectSource::default()
         };
-        let old = Request::from_source(&old);
+        let old = CreateRequest::from_source(&old);
         let connected_to = |networks: Value| json!({ "NetworkSettings": { "Networks": networks } });
         let names = |current: &Value| -> Vec<String> {
             let list = missing_endpoints(&old, current);

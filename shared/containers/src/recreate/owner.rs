@@ -20,7 +20,7 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
         return Err(ShownError::refused(format!(
             "it is a task of the Swarm service \"{service}\", which would replace it"
         ))
-        .hinted(format!(
+        .with_hint(format!(
             "change the service: `docker service update {service}`"
         )));
     }
@@ -30,7 +30,7 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
         return Err(ShownError::refused(format!(
             "it belongs to the pod \"{namespace}/{pod}\", which the kubelet would re-create"
         ))
-        .hinted(
+        .with_hint(
             "change the pod with `kubectl edit`, or edit its manifest in \
              /etc/kubernetes/manifests if it is a static pod",
         ));
@@ -46,7 +46,7 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
             return Err(ShownError::refused(format!(
                 "it belongs to the compose project \"{project}\"; the old container would remain in the project, and `docker compose start` or `up` could start both on the same data"
             ))
-            .hinted(
+            .with_hint(
                 "add `--remove-old` to remove the old container once the new one is running, or \
                  edit the Compose file and run `docker compose up`",
             ));

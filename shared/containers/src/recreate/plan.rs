@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use super::RecreateError;
 use super::operations::restart_policy;
-use crate::inspect::{Request, Source, one_line_command};
+use crate::inspect::{CreateRequest, InspectSource, one_line_command};
 
 /// The data needed to restore a container with `--rm` after it has stopped.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AutoRemoved {
     /// Refers to the container's volumes by name.
-    pub request: Request,
+    pub request: CreateRequest,
     /// The equivalent command, which the user can run if the rollback fails.
     pub command: String,
 }
@@ -25,16 +25,16 @@ pub struct Plan {
     /// The old container's name.
     pub name: String,
     /// The new container's settings, which refer to its volumes by name.
-    pub request: Request,
+    pub request: CreateRequest,
     /// Set if the old container is running with `--rm`, so that stopping it removes it and its
     /// anonymous volumes.
     pub auto_removed: Option<AutoRemoved>,
     /// Whether the old container is running.
-    pub up: bool,
+    pub was_running: bool,
     /// Whether to start the new container.
     pub start: bool,
     /// The old container's restart policy and `MaximumRetryCount`.
-    pub policy: (String, i64),
+    pub old_policy: (String, i64),
     /// Whether the engine accepts several networks in one request (API 1.44).
     pub all_networks: bool,
     /// Whether the engine is Podman, which may be unable to change a restart policy.
@@ -42,17 +42,17 @@ pub struct Plan {
     /// Whether the new container gets new anonymous volumes.
     pub fresh_volumes: bool,
     /// How long the new container may take to become healthy. Its health check sets the default.
-    pub healthy_within: Option<Duration>,
+    pub health_timeout: Option<Duration>,
     /// How long a container without a health check must stay up.
-    pub stay_up: Duration,
+    pub min_uptime: Duration,
     pub remove_old: bool,
     /// Eight hexadecimal digits that identify this machine.
-    pub by: String,
+    pub machine_id: String,
 }
 
 impl Plan {
     /// Plans to replace `old` with a container created from `request`. Refuses a paused container.
-    pub fn new(old: &Source, request: Request) -> Result<Self, RecreateError> {
+    pub fn new(old: &InspectSource, request: CreateRequest) -> Result<Self, RecreateError> {
         let text = |pointer: &str| {
             old.container
                 .pointer(pointer)
@@ -77,8 +77,8 @@ impl Plan {
         let (policy, retries) = restart_policy(&old.container);
         let up = flag("/State/Running") || flag("/State/Restarting");
         let auto_removed = (flag("/HostConfig/AutoRemove") && up).then(|| {
-            let mut request = Request::from_source(old);
-            request.keep_volumes();
+            let mut request = CreateRequest::from_source(old);
+            request.reuse_volumes();
             let command = one_line_command(&request, &old.engine);
             AutoRemoved { request, command }
         });
@@ -87,16 +87,16 @@ impl Plan {
             name,
             request,
             auto_removed,
-            up,
+            was_running: up,
             start: up,
-            policy: (policy.to_owned(), retries),
+            old_policy: (policy.to_owned(), retries),
             all_networks: old.engine.supports_api(1, 44),
             podman: old.engine.podman,
             fresh_volumes: false,
-            healthy_within: None,
-            stay_up: Duration::from_secs(3),
+            health_timeout: None,
+            min_uptime: Duration::from_secs(3),
             remove_old: false,
-            by: "00000000".to_owned(),
+            machine_id: "00000000".to_owned(),
         })
     }
 
@@ -115,7 +115,7 @@ impl Plan {
 }
 
 /// Disables the restart policy, so that an engine restart cannot start the container too early.
-pub(super) fn without_restart(request: &Request) -> Request {
+pub(super) fn without_restart(request: &CreateRequest) -> CreateRequest {
     let mut request = request.clone();
     let policy = json!({ "Name": "no", "MaximumRetryCount": 0 });
     request
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn a_running_container_with_rm_gets_a_restore_command() -> Result<(), RecreateError> {
         let volume = "a".repeat(64);
-        let source_with = |auto_remove, running| Source {
+        let source_with = |auto_remove, running| InspectSource {
             container: json!({
                 "Id": "0123456789abcdef", "Name": "/web",
                 "Config": { "Image": "i", "AttachStdout": true, "AttachStderr": true,
@@ -140,9 +140,9 @@ mod tests {
                 "Mounts": [{ "Type": "volume", "Name": volume, "Destination": "/data", "RW": true }],
                 "State": { "Running": running },
             }),
-            ..Source::default()
+            ..InspectSource::default()
         };
-        let plan = |source: &Source| Plan::new(source, Request::from_source(source));
+        let plan = |source: &InspectSource| Plan::new(source, CreateRequest::from_source(source));
         let command = plan(&source_with(true, true))?
             .auto_removed
             .map(|saved| saved.command);

@@ -11,9 +11,10 @@ use serde_json::Value;
 
 use super::RecreateError;
 use super::names::{
-    AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name, parse_in_flight, parse_next,
+    AUTO_REMOVE, NewContainerName, OldContainerName, final_old_name, parse_temporary_new_name,
+    parse_temporary_old_name, temporary_new_name, temporary_old_name,
 };
-use super::operations::{ensure_restart_policy, restarts};
+use super::operations::{ensure_restart_policy, is_auto_restart};
 use super::retry::retry_transient;
 use super::rollback::rollback;
 use super::state::{RunState, has_policy, id_of, if_exists, run_state};
@@ -22,17 +23,17 @@ use super::state::{RunState, has_policy, id_of, if_exists, run_state};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Leftover {
     /// The old container, under its temporary name.
-    InFlight(InFlight),
+    OldContainer(OldContainerName),
     /// A new container that never ran.
-    Unused(Next),
+    UnstartedNew(NewContainerName),
 }
 
 impl Leftover {
     /// Returns the run's timestamp and the id of the machine that started it.
-    pub fn origin(&self) -> (&str, &str) {
+    pub fn stamp_and_machine(&self) -> (&str, &str) {
         match self {
-            Self::InFlight(old) => (&old.time, &old.by),
-            Self::Unused(next) => (&next.time, &next.by),
+            Self::OldContainer(old) => (&old.time, &old.machine_id),
+            Self::UnstartedNew(next) => (&next.time, &next.machine_id),
         }
     }
 }
@@ -54,16 +55,16 @@ pub async fn leftovers(engine: &Engine, name: &str) -> Result<Vec<Leftover>, Eng
 fn leftovers_in(list: &[Value], name: &str) -> Vec<Leftover> {
     let mut found = Vec::new();
     for (current, state) in list.iter().flat_map(names_and_states) {
-        if let Some(old) = parse_in_flight(current).filter(|old| old.name == name) {
-            found.push(Leftover::InFlight(old));
+        if let Some(old) = parse_temporary_old_name(current).filter(|old| old.name == name) {
+            found.push(Leftover::OldContainer(old));
         } else if state == "created"
-            && let Some(next) = parse_next(current).filter(|next| next.name == name)
+            && let Some(next) = parse_temporary_new_name(current).filter(|next| next.name == name)
         {
-            found.push(Leftover::Unused(next));
+            found.push(Leftover::UnstartedNew(next));
         }
     }
     // Handle the old container first, because its rollback also removes the new one.
-    found.sort_by_key(|leftover| matches!(leftover, Leftover::Unused(_)));
+    found.sort_by_key(|leftover| matches!(leftover, Leftover::UnstartedNew(_)));
     found
 }
 
@@ -77,7 +78,7 @@ fn names_and_states(container: &Value) -> impl Iterator<Item = (&str, &str)> {
 
 /// Removes the unstarted containers that the engine finished creating after a run on this machine
 /// was killed. Other machines' containers are left alone.
-pub(super) async fn remove_orphans(engine: &Engine, finished_run: &InFlight) {
+pub(super) async fn remove_orphans(engine: &Engine, finished_run: &OldContainerName) {
     let Ok(list) = engine.all_containers().await else {
         return;
     };
@@ -87,12 +88,15 @@ pub(super) async fn remove_orphans(engine: &Engine, finished_run: &InFlight) {
     }
 }
 
-fn orphans(list: &[Value], finished_run: &InFlight) -> Vec<String> {
-    let is_same_origin = |name: &str, by: &str| name == finished_run.name && by == finished_run.by;
+fn orphans(list: &[Value], finished_run: &OldContainerName) -> Vec<String> {
+    let is_same_origin =
+        |name: &str, by: &str| name == finished_run.name && by == finished_run.machine_id;
     let is_temporary = |current: &str| {
-        parse_next(current).is_some_and(|next| is_same_origin(&next.name, &next.by))
-            || parse_in_flight(current)
-                .is_some_and(|old| old.policy == AUTO_REMOVE && is_same_origin(&old.name, &old.by))
+        parse_temporary_new_name(current)
+            .is_some_and(|next| is_same_origin(&next.name, &next.machine_id))
+            || parse_temporary_old_name(current).is_some_and(|old| {
+                old.policy == AUTO_REMOVE && is_same_origin(&old.name, &old.machine_id)
+            })
     };
     let names = list.iter().flat_map(names_and_states);
     names
@@ -124,8 +128,11 @@ enum Ambiguity {
 }
 
 /// Decides how to finish an interrupted run, and refuses if the user must choose.
-pub async fn resolution(engine: &Engine, old: &InFlight) -> Result<Resolution, RecreateError> {
-    let in_flight = in_flight_name(old);
+pub async fn choose_resolution(
+    engine: &Engine,
+    old: &OldContainerName,
+) -> Result<Resolution, RecreateError> {
+    let in_flight = temporary_old_name(old);
     let observed = Observed {
         old: if_exists(engine.inspect_container(&in_flight).await)?,
         new: if_exists(engine.inspect_container(&old.new_id).await)?,
@@ -135,7 +142,7 @@ pub async fn resolution(engine: &Engine, old: &InFlight) -> Result<Resolution, R
 }
 
 /// Decides from the containers' states, because their names do not show what has run since.
-fn decide(old: &InFlight, observed: &Observed) -> Result<Resolution, Ambiguity> {
+fn decide(old: &OldContainerName, observed: &Observed) -> Result<Resolution, Ambiguity> {
     let auto_remove = old.policy == AUTO_REMOVE;
     let is_running = |container: Option<&Value>| {
         container.is_some_and(|container| run_state(container) == RunState::Running)
@@ -173,9 +180,12 @@ fn created_at(container: &Value) -> Option<Timestamp> {
     container.get("Created")?.as_str()?.parse().ok()
 }
 
-fn refusal(old: &InFlight, ambiguity: Ambiguity) -> RecreateError {
+fn refusal(old: &OldContainerName, ambiguity: Ambiguity) -> RecreateError {
     let name = old.name.clone();
-    let (temporary_name, final_name) = (in_flight_name(old), kept_name(&old.name, &old.time));
+    let (temporary_name, final_name) = (
+        temporary_old_name(old),
+        final_old_name(&old.name, &old.time),
+    );
     let (why, hint) = match ambiguity {
         Ambiguity::BothRunning => (
             format!(
@@ -209,15 +219,15 @@ fn refusal(old: &InFlight, ambiguity: Ambiguity) -> RecreateError {
 pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), RecreateError> {
     for leftover in leftovers {
         match leftover {
-            Leftover::InFlight(old) => match resolution(engine, old).await? {
+            Leftover::OldContainer(old) => match choose_resolution(engine, old).await? {
                 Resolution::RollBack => rollback(engine, old, None).await?,
                 Resolution::Complete => {
                     retry_transient(async || complete(engine, old).await).await?
                 }
             },
-            Leftover::Unused(next) => {
+            Leftover::UnstartedNew(next) => {
                 let removed = engine
-                    .remove_container(&next_name(next), false, false)
+                    .remove_container(&temporary_new_name(next), false, false)
                     .await;
                 if_exists(removed)?;
             }
@@ -227,22 +237,22 @@ pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), Recr
 }
 
 /// Performs the remaining steps: sets both restart policies and renames the old container.
-async fn complete(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
+async fn complete(engine: &Engine, old: &OldContainerName) -> Result<(), EngineError> {
     let new = if_exists(engine.inspect_container(&old.new_id).await)?;
     if old.policy != AUTO_REMOVE
-        && restarts(&old.policy)
+        && is_auto_restart(&old.policy)
         && new.is_some_and(|new| run_state(&new) == RunState::Running && has_policy(&new, "no", 0))
     {
         engine
             .set_restart_policy(&old.new_id, &old.policy, old.retries)
             .await?;
     }
-    let in_flight = in_flight_name(old);
+    let in_flight = temporary_old_name(old);
     let Some(old_container) = if_exists(engine.inspect_container(&in_flight).await)? else {
         return Ok(());
     };
     ensure_restart_policy(engine, &old_container, ("no", 0)).await?;
-    let final_name = kept_name(&old.name, &old.time);
+    let final_name = final_old_name(&old.name, &old.time);
     engine.rename_container(&in_flight, &final_name).await
 }
 
@@ -268,15 +278,15 @@ mod tests {
 
     const NEW: &str = "0123456789ab";
 
-    fn in_flight(policy: &str) -> InFlight {
-        InFlight {
+    fn in_flight(policy: &str) -> OldContainerName {
+        OldContainerName {
             name: "web".to_owned(),
             time: "20261122T100000Z".to_owned(),
             policy: policy.to_owned(),
             retries: 0,
-            up: true,
+            was_running: true,
             new_id: NEW.to_owned(),
-            by: "89abcdef".to_owned(),
+            machine_id: "89abcdef".to_owned(),
         }
     }
 
@@ -455,7 +465,7 @@ mod tests {
         let left = leftovers_in(&list, "web");
         let unused = left
             .iter()
-            .filter(|leftover| matches!(leftover, Leftover::Unused(_)));
+            .filter(|leftover| matches!(leftover, Leftover::UnstartedNew(_)));
         assert_eq!((left.len(), unused.count()), (4, 2), "{left:?}");
         assert!(leftovers_in(&list, "we").is_empty());
     }

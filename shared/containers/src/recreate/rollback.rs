@@ -6,12 +6,12 @@ use std::time::Duration;
 use docker_client::{ApiVersion, Engine, EngineError};
 use serde_json::json;
 
-use super::names::{AUTO_REMOVE, InFlight, in_flight_name};
-use super::operations::{connect_missing, create, ensure_restart_policy};
+use super::names::{AUTO_REMOVE, OldContainerName, temporary_old_name};
+use super::operations::{connect_missing_networks, create, ensure_restart_policy};
 use super::retry::{is_transient, retry_transient};
 use super::state::{RunState, id_of, if_exists, run_state};
 use super::{Plan, RecreateError};
-use crate::inspect::{Request, Source};
+use crate::inspect::{CreateRequest, InspectSource};
 
 /// Restores the old container. Every step checks the current state and can be repeated, so this
 /// works wherever the re-creation stopped.
@@ -21,7 +21,7 @@ use crate::inspect::{Request, Source};
 /// remove before it has been copied.
 pub(super) async fn rollback(
     engine: &Engine,
-    old: &InFlight,
+    old: &OldContainerName,
     plan: Option<&Plan>,
 ) -> Result<(), RecreateError> {
     let saved = plan.and_then(|plan| plan.auto_removed.as_ref());
@@ -34,7 +34,7 @@ pub(super) async fn rollback(
             return restore_auto_removed(engine, old, saved.map(|saved| &saved.request)).await;
         }
         let id = restore_name_and_policy(engine, old).await?;
-        if old.up {
+        if old.was_running {
             start_until_running(engine, &id).await
         } else {
             Ok(())
@@ -44,15 +44,18 @@ pub(super) async fn rollback(
         .await
         .map_err(|error| RecreateError::RollbackFailed {
             name: old.name.clone(),
-            old: in_flight_name(old),
+            old: temporary_old_name(old),
             create_command: saved.map(|saved| saved.command.clone()),
             source: Box::new(error),
         })
 }
 
 /// Restores the old container's restart policy and name, and returns its ID.
-async fn restore_name_and_policy(engine: &Engine, old: &InFlight) -> Result<String, EngineError> {
-    let in_flight = in_flight_name(old);
+async fn restore_name_and_policy(
+    engine: &Engine,
+    old: &OldContainerName,
+) -> Result<String, EngineError> {
+    let in_flight = temporary_old_name(old);
     let Some(existing) = if_exists(engine.inspect_container(&in_flight).await)? else {
         // The container was never renamed, or has already been renamed back.
         let existing = engine.inspect_named(&old.name).await?;
@@ -68,7 +71,7 @@ async fn restore_name_and_policy(engine: &Engine, old: &InFlight) -> Result<Stri
 pub(super) async fn restore_after_engine_restart(
     engine: &Engine,
     name: &str,
-    saved: &Request,
+    saved: &CreateRequest,
 ) -> Result<(), EngineError> {
     retry_with_backoff(async || {
         let id = match if_exists(engine.inspect_named(name).await)? {
@@ -120,7 +123,7 @@ async fn start_until_running(engine: &Engine, id: &str) -> Result<(), EngineErro
 }
 
 /// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
-async fn remove_new_if_unused(engine: &Engine, old: &InFlight) -> Result<(), EngineError> {
+async fn remove_new_if_unused(engine: &Engine, old: &OldContainerName) -> Result<(), EngineError> {
     match if_exists(engine.inspect_container(&old.new_id).await)? {
         Some(new) if run_state(&new) == RunState::Unused => {
             // Without force, the engine refuses if someone has just started the container.
@@ -133,7 +136,7 @@ async fn remove_new_if_unused(engine: &Engine, old: &InFlight) -> Result<(), Eng
 /// Removes the new container that this run created, whatever its state.
 async fn remove_new(
     engine: &Engine,
-    old: &InFlight,
+    old: &OldContainerName,
     fresh_volumes: bool,
 ) -> Result<(), EngineError> {
     let new = if_exists(engine.inspect_container(&old.new_id).await)?;
@@ -166,10 +169,10 @@ async fn remove_new(
 /// Restores a container with `--rm` from the saved request, or else from its stopped copy.
 async fn restore_auto_removed(
     engine: &Engine,
-    old: &InFlight,
-    saved: Option<&Request>,
+    old: &OldContainerName,
+    saved: Option<&CreateRequest>,
 ) -> Result<(), EngineError> {
-    let copy = in_flight_name(old);
+    let copy = temporary_old_name(old);
     let existing = if_exists(engine.inspect_named(&old.name).await)?;
     // A container that never ran comes from an earlier rollback, and may be incomplete.
     let request = match saved {
@@ -188,7 +191,7 @@ async fn restore_auto_removed(
         (Some(existing), request) => {
             let id = id_of(&existing).to_owned();
             if let Some(request) = request {
-                connect_missing(engine, &id, &request).await?;
+                connect_missing_networks(engine, &id, &request).await?;
             }
             id
         }
@@ -199,7 +202,7 @@ async fn restore_auto_removed(
         // Neither the container nor its copy exists, so an earlier rollback finished.
         (None, None) => return Ok(()),
     };
-    if old.up {
+    if old.was_running {
         engine.start_container(&id).await?;
         tokio::time::sleep(MIN_UPTIME).await;
         match engine.inspect_container(&id).await {
@@ -214,11 +217,14 @@ async fn restore_auto_removed(
 }
 
 /// Derives the original request of a container with `--rm` from its copy, if the copy exists.
-async fn request_from_copy(engine: &Engine, copy: &str) -> Result<Option<Request>, EngineError> {
-    let Some(source) = if_exists(Source::fetch(engine, copy).await)? else {
+async fn request_from_copy(
+    engine: &Engine,
+    copy: &str,
+) -> Result<Option<CreateRequest>, EngineError> {
+    let Some(source) = if_exists(InspectSource::fetch(engine, copy).await)? else {
         return Ok(None);
     };
-    let mut request = Request::from_source(&source);
+    let mut request = CreateRequest::from_source(&source);
     request
         .host_config
         .insert("AutoRemove".to_owned(), json!(true));

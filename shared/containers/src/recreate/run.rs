@@ -4,19 +4,22 @@
 use std::time::Duration;
 
 use base::stamp::stamp;
-use docker_client::{Created, Engine, EngineError};
+use docker_client::{CreatedContainer, Engine, EngineError};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::names::{AUTO_REMOVE, InFlight, Next, in_flight_name, kept_name, next_name};
-use super::operations::{create, restarts};
+use super::names::{
+    AUTO_REMOVE, NewContainerName, OldContainerName, final_old_name, temporary_new_name,
+    temporary_old_name,
+};
+use super::operations::{create, is_auto_restart};
 use super::plan::without_restart;
 use super::readiness::wait_until_ready;
 use super::recover::remove_orphans;
 use super::retry::{is_transient, retry_transient};
 use super::rollback::{restore_after_engine_restart, rollback};
 use super::{Cancellation, Plan, RecreateError};
-use crate::inspect::{Source, differing_fields};
+use crate::inspect::{InspectSource, differing_fields};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recreated {
@@ -70,16 +73,16 @@ pub async fn recreate(
     let policy = if plan.auto_removed.is_some() {
         AUTO_REMOVE
     } else {
-        plan.policy.0.as_str()
+        plan.old_policy.0.as_str()
     };
-    let old = InFlight {
+    let old = OldContainerName {
         name: plan.name.clone(),
         time: time.clone(),
         policy: policy.to_owned(),
-        retries: plan.policy.1,
-        up: plan.up,
+        retries: plan.old_policy.1,
+        was_running: plan.was_running,
         new_id: new.id.chars().take(12).collect(),
-        by: plan.by.clone(),
+        machine_id: plan.machine_id.clone(),
     };
     let failure = match swap_containers(engine, plan, &old, progress, stop).await {
         Ok(()) => return finish(engine, plan, &old, new.id, new.warnings, progress).await,
@@ -116,8 +119,8 @@ async fn check_name_is_free(engine: &Engine, plan: &Plan) -> Result<(), Recreate
 /// Refuses if the restart policy cannot be changed, as in Podman 4, because the old container could
 /// then restart alongside the new one. Tests this by setting the current policy.
 async fn check_policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), RecreateError> {
-    let (policy, retries) = &plan.policy;
-    if !plan.podman || !restarts(policy) {
+    let (policy, retries) = &plan.old_policy;
+    if !plan.podman || !is_auto_restart(policy) {
         return Ok(());
     }
     engine.inspect_container(&plan.old_id).await?;
@@ -154,20 +157,20 @@ const NEXT_STAMP_DELAY: Duration = Duration::from_millis(1100);
 async fn create_new_container(
     engine: &Engine,
     plan: &Plan,
-) -> Result<(String, Created), EngineError> {
+) -> Result<(String, CreatedContainer), EngineError> {
     let request = without_restart(&plan.request);
     let mut attempt = 0;
     loop {
         let time = stamp(Timestamp::now());
-        let next = next_name(&Next {
+        let next = temporary_new_name(&NewContainerName {
             name: plan.name.clone(),
             time: time.clone(),
-            by: plan.by.clone(),
+            machine_id: plan.machine_id.clone(),
         });
         attempt += 1;
         // The old container's final name must also be free.
         let name_holder = engine
-            .inspect_container(&kept_name(&plan.name, &time))
+            .inspect_container(&final_old_name(&plan.name, &time))
             .await;
         if name_holder.is_ok() && attempt < CREATE_ATTEMPTS {
             tokio::time::sleep(NEXT_STAMP_DELAY).await;
@@ -216,7 +219,7 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
 async fn swap_containers(
     engine: &Engine,
     plan: &Plan,
-    old: &InFlight,
+    old: &OldContainerName,
     progress: &dyn Fn(&str),
     stop: &Cancellation,
 ) -> Result<(), StepError> {
@@ -228,8 +231,8 @@ async fn swap_containers(
         }
     };
     let failed_at = |step_name: &'static str| move |error| StepError::Engine(step_name, error);
-    let temporary_name = in_flight_name(old);
-    let mut is_restart_disabled = !restarts(&plan.policy.0);
+    let temporary_name = temporary_old_name(old);
+    let mut is_restart_disabled = !is_auto_restart(&plan.old_policy.0);
     if let Some(old) = &plan.auto_removed {
         progress("keeping a copy of the old container, which Docker removes when it stops");
         let mut copy = without_restart(&old.request);
@@ -248,7 +251,7 @@ async fn swap_containers(
         }
     }
     check_cancelled()?;
-    if plan.up {
+    if plan.was_running {
         progress(&format!("stopping the old container \"{}\"", plan.name));
     }
     // Stop it even if `plan.up` is false, because someone may have started it since.
@@ -274,13 +277,13 @@ async fn swap_containers(
         start_new_container(engine, plan, old, progress, stop).await?;
     }
     let (policy, retries) = plan.new_policy();
-    if restarts(&policy) {
+    if is_auto_restart(&policy) {
         let set = engine
             .set_restart_policy(&old.new_id, &policy, retries)
             .await;
         set.map_err(failed_at("setting the new container's restart policy"))?;
     }
-    let source = Source::fetch(engine, &old.new_id)
+    let source = InspectSource::fetch(engine, &old.new_id)
         .await
         .map_err(failed_at("reading the new container"))?;
     check_cancelled()?;
@@ -296,7 +299,7 @@ async fn swap_containers(
 async fn start_new_container(
     engine: &Engine,
     plan: &Plan,
-    old: &InFlight,
+    old: &OldContainerName,
     progress: &dyn Fn(&str),
     stop: &Cancellation,
 ) -> Result<(), StepError> {
@@ -311,7 +314,7 @@ async fn start_new_container(
     let readiness = tokio::select! {
         biased;
         () = stop.cancelled() => return Err(StepError::Stopped),
-        readiness = wait_until_ready(engine, &old.new_id, plan.stay_up, plan.healthy_within) => readiness,
+        readiness = wait_until_ready(engine, &old.new_id, plan.min_uptime, plan.health_timeout) => readiness,
     };
     match readiness.map_err(failed_at("watching the new container"))? {
         Some(why) => Err(StepError::NotReady(why)),
@@ -323,13 +326,13 @@ async fn start_new_container(
 async fn finish(
     engine: &Engine,
     plan: &Plan,
-    old: &InFlight,
+    old: &OldContainerName,
     id: String,
     warnings: Vec<String>,
     progress: &dyn Fn(&str),
 ) -> Result<Recreated, RecreateError> {
-    let temporary_name = in_flight_name(old);
-    let final_name = kept_name(&old.name, &old.time);
+    let temporary_name = temporary_old_name(old);
+    let final_name = final_old_name(&old.name, &old.time);
     let rename = retry_transient(async || {
         match engine.rename_container(&temporary_name, &final_name).await {
             // An earlier attempt succeeded, but its response was lost.

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use db_report::{InspectOptions, Part, Progress, inspect, next_steps};
+use db_report::{CheckPhase, InspectOptions, Progress, inspect, next_steps};
 use sha2::{Digest as _, Sha256};
 
 use crate::member::{Member, database_at};
@@ -55,8 +55,8 @@ fn changing_files_suppress_all_other_advice() {
     let report = inspect(member.path(), &InspectOptions::default(), &|progress| {
         if matches!(
             progress,
-            Progress::Begins {
-                part: Part::Log,
+            Progress::PhaseStarted {
+                part: CheckPhase::Log,
                 ..
             }
         ) {

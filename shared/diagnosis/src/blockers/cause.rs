@@ -35,7 +35,7 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
     )
     .filter(|_| !has_regained_access(member))
     .or_else(|| {
-        let storage = member.storage().filter(|it| it.is_closed())?;
+        let storage = member.storage().filter(|it| it.is_unwritable())?;
         let sentence = format!(
             "the user that runs etcd on {} cannot write to {:?}",
             member.label(),
@@ -44,7 +44,7 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
         let remedy = "Correct its owner first. The health report prints the command.";
         Some(
             Refusal::new(RefusalId::WouldFail, sentence, remedy)
-                .with([view.commands().health_command()]),
+                .with_commands([view.commands().health_command()]),
         )
     })
 }
@@ -53,7 +53,7 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
 /// update its log, and without a quorum a start is not advised until the files have been checked.
 fn has_regained_access(member: &MemberView<'_>) -> bool {
     let cause = member.log().and_then(|log| log.diagnosis.cause.as_ref());
-    let process = member.seen.process.as_ref();
+    let process = member.observed.process.as_ref();
     let directory = process.and_then(|it| it.config.get("data-dir"));
     let ownership = member.storage().and_then(|it| it.ownership.as_ref());
     member.process_state() == ProcessState::Exited
@@ -74,7 +74,7 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     let mut refusal = would_fail_refusal(view, member, is_running)?;
     refusal.remedy += " If its data is also damaged, replace it after that.";
     // A stopped member keeps its last error in its log until it is started again.
-    let process = member.seen.process.as_ref()?;
+    let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     let start = view.commands().start_command(process);
     refusal.commands.splice(
@@ -89,7 +89,7 @@ fn would_fail_refusal(
     member: &MemberView<'_>,
     is_running: bool,
 ) -> Option<Refusal> {
-    let process = member.seen.process.as_ref()?;
+    let process = member.observed.process.as_ref()?;
     if member.health.is_healthy() {
         return None;
     }
@@ -109,7 +109,7 @@ fn would_fail_refusal(
     let remedy = format!("{remedy} Then make sure that the member is started, and check it again.");
     Some(
         Refusal::new(RefusalId::WouldFail, sentence, remedy)
-            .with([view.commands().health_command()]),
+            .with_commands([view.commands().health_command()]),
     )
 }
 
@@ -129,7 +129,9 @@ fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Caus
 }
 
 fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause> {
-    let moved = view.move_of(member).filter(|it| it.has_old_settings)?;
+    let moved = view
+        .address_change(member)
+        .filter(|it| it.has_old_settings)?;
     Some(Cause {
         description: format!("its node no longer has the address {}", moved.old),
         remedy: "Give the node that address again, or follow the steps that the health check \
@@ -143,7 +145,7 @@ fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Op
     let log = member.log()?;
     let found = log.diagnosis.cause.as_ref()?;
     // A fatal message that the process survived, or an error before it was stopped, is not why it is down.
-    let is_current = log.ended_in(found)
+    let is_current = log.is_crash_cause(found)
         || (is_running
             && log.diagnosis.state != MemberState::Stopped
             && found.severity != Severity::Fatal);
@@ -161,7 +163,7 @@ fn connection_cause(
     member: &MemberView<'_>,
     is_running: bool,
 ) -> Option<Cause> {
-    let seen = member.seen;
+    let seen = member.observed;
     let has_served = seen.answered() || member.log()?.diagnosis.state == MemberState::Serving;
     // An invalid certificate has its own refusal and its own override.
     let mut handshakes = [&seen.peer_tls, &seen.client_tls].into_iter();
@@ -193,12 +195,12 @@ fn address_cause(
         return None;
     }
     let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-    let peer_port = &member.seen.peer_tls;
+    let peer_port = &member.observed.peer_tls;
     let peer_port_responds = peer_port.value().is_some()
         || peer_port
             .error()
             .is_some_and(|error| !unreachable.contains(&error.kind));
-    let description = if member.silent_with(&unreachable).is_some() && !peer_port_responds {
+    let description = if member.no_response_error(&unreachable).is_some() && !peer_port_responds {
         format!("its node was reached, but its address {asked} does not respond")
     } else if is_running && listens_elsewhere(view, member, process) {
         format!("etcd is running, but its address {asked} refuses connections")
@@ -230,7 +232,9 @@ fn listens_elsewhere(
     let distribution = view.observation.distribution();
     has_had_time
         && state.is_some_and(|state| !matches!(state, MemberState::Crashed | MemberState::Stopped))
-        && !distribution.is_some_and(Distribution::joins_itself)
+        && !distribution.is_some_and(Distribution::joins_automatically)
         && matches!(member.health, MemberHealth::Unhealthy { .. })
-        && member.silent_with(&[ProbeErrorKind::Refused]).is_some()
+        && member
+            .no_response_error(&[ProbeErrorKind::Refused])
+            .is_some()
 }

@@ -9,7 +9,9 @@ use crate::model::{
     MemberObservation, Observation, PodFacts, Probe, ProbeErrorKind, ProcessKind,
     ProcessObservation, ProcessState, Refusal, RefusalId, Via,
 };
-use crate::testing::{at, cluster, crash_loop, findings, isolate, now, set_log, silence};
+use crate::testing::{
+    cluster, crash_loop, fail_all_probes, findings, isolate, member_mut, now, set_log,
+};
 use crate::view::{ClusterView, Target};
 
 fn recorded_log(name: &str) -> String {
@@ -21,28 +23,31 @@ fn recorded_log(name: &str) -> String {
 fn crashed(names: &[&str]) -> Observation {
     let log: String = names.iter().map(|name| recorded_log(name)).collect();
     let mut observation = cluster(3);
-    crash_loop(at(&mut observation, 2), &log.lines().collect::<Vec<_>>());
+    crash_loop(
+        member_mut(&mut observation, 2),
+        &log.lines().collect::<Vec<_>>(),
+    );
     observation
 }
 
 /// etcd-n2 is running with this log, and connections to it fail in this way.
 fn running(name: &str, error: ProbeErrorKind) -> Observation {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, error);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, error);
     set_log(member, &recorded_log(name).lines().collect::<Vec<_>>());
     observation
 }
 
 fn process(observation: &mut Observation) -> &mut ProcessObservation {
-    at(observation, 2).process.as_mut().unwrap()
+    member_mut(observation, 2).process.as_mut().unwrap()
 }
 
 fn candidate(observation: &Observation) -> Candidate<'_> {
     let MemberObservation {
         listed, process, ..
     } = &observation.members[1];
-    let target = Target::of(listed.as_ref(), process.as_ref());
+    let target = Target::new(listed.as_ref(), process.as_ref());
     Candidate::new(ClusterView::new(observation), target)
 }
 
@@ -95,7 +100,7 @@ fn a_fault_of_the_node_is_refused_for_the_cause_that_health_reports() {
     ] {
         let mut observation = cluster(3);
         crash_loop(
-            at(&mut observation, 2),
+            member_mut(&mut observation, 2),
             &[&format!("2026-11-22 07:32:27.101112 {line}")],
         );
         assert_refused(&observation, words);
@@ -153,7 +158,7 @@ fn a_rejected_flag_is_not_hidden_by_the_previous_run() {
             let log = recorded_log(previous);
             let lines: Vec<_> = log.lines().chain([error]).collect();
             let mut observation = cluster(3);
-            crash_loop(at(&mut observation, 2), &lines);
+            crash_loop(member_mut(&mut observation, 2), &lines);
             assert_refused(&observation, "the etcd flags are invalid");
         }
     }
@@ -186,13 +191,13 @@ fn an_address_that_does_not_lead_to_the_node_is_refused() {
         assert_refused(&observation, "its address 10.0.0.2 does not respond");
     }
     let mut damaged = crashed(&["3.5.16/multiref"]);
-    silence(at(&mut damaged, 2), ProbeErrorKind::NoRoute);
+    fail_all_probes(member_mut(&mut damaged, 2), ProbeErrorKind::NoRoute);
     assert_refused(&damaged, "its address 10.0.0.2 does not respond");
 
     let changes: [fn(&mut Observation); 4] = [
         |o| o.access.via = Via::ApiPortforward,
         |o| process(o).pod = Some(PodFacts::default()),
-        |o| at(o, 2).peer_tls = Probe::failed(ProbeErrorKind::Refused, "refused"),
+        |o| member_mut(o, 2).peer_tls = Probe::failed(ProbeErrorKind::Refused, "refused"),
         // The member has been moved properly, but it has not published its new client URL yet.
         |o| {
             let url = "https://10.0.0.9:2379".to_owned();
@@ -253,8 +258,8 @@ fn a_process_that_the_runtime_does_not_run_is_refused() {
 #[test]
 fn without_a_quorum_only_the_members_own_faults_count() {
     let ask = |mut observation: Observation| {
-        isolate(at(&mut observation, 1));
-        silence(at(&mut observation, 3), ProbeErrorKind::Refused);
+        isolate(member_mut(&mut observation, 1));
+        fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::Refused);
         let view = ClusterView::new(&observation);
         would_fail(&view, &view.members[1]).map(|refusal| refusal.id)
     };

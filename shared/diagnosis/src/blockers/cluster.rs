@@ -9,7 +9,7 @@ use base::shell::quote;
 use super::{Candidate, Check};
 use crate::model::{AlarmKind, ListedMember, MemberId, ProcessKind, Refusal, RefusalId};
 use crate::releases::{PANICS_AFTER_LEARNER_REMOVAL, PANICS_AFTER_REMOVAL};
-use crate::view::{MemberView, cluster_id, group_by, labels, list_text};
+use crate::view::{MemberView, cluster_id, format_member_list, group_labels_by, labels};
 
 pub(super) const CHECKS: &[Check] = &[
     unstarted_member,
@@ -27,7 +27,7 @@ pub(super) const CHECKS: &[Check] = &[
 ];
 
 fn unstarted_member(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let mut others = candidate.others().filter_map(MemberView::listed);
+    let mut others = candidate.remaining_members().filter_map(MemberView::listed);
     let other = others.find(|entry| !entry.is_started())?;
     let sentence = format!(
         "member {} at {} was added but never started",
@@ -37,28 +37,28 @@ fn unstarted_member(candidate: &Candidate<'_>) -> Option<Refusal> {
     let remedy = "Start that member first, or remove it.";
     Some(
         Refusal::new(RefusalId::UnstartedMember, sentence, remedy)
-            .with(candidate.removal(other.id)),
+            .with_commands(candidate.remove_command(other.id)),
     )
 }
 
 fn other_learner(candidate: &Candidate<'_>) -> Option<Refusal> {
     let is_learner = |entry: &ListedMember| entry.is_learner && entry.is_started();
     let other = candidate
-        .others()
+        .remaining_members()
         .find(|m| m.listed().is_some_and(is_learner))?;
     let (remedy, command) = if other.health.is_healthy() {
         (
             "Promote it first, or remove it.",
-            candidate.view.promotion(other).ok(),
+            candidate.view.try_promote_command(other).ok(),
         )
     } else {
         (
             "Repair and promote it first, or remove it.",
-            candidate.removal(other.id()),
+            candidate.remove_command(other.id()),
         )
     };
     let sentence = format!("member {} is a learner", other.label());
-    Some(Refusal::new(RefusalId::AnotherLearner, sentence, remedy).with(command))
+    Some(Refusal::new(RefusalId::AnotherLearner, sentence, remedy).with_commands(command))
 }
 
 /// The first value that two members share, and their ids.
@@ -70,7 +70,7 @@ fn first_duplicate<'a>(
 }
 
 fn duplicate_names(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let others = candidate.others().filter_map(MemberView::listed);
+    let others = candidate.remaining_members().filter_map(MemberView::listed);
     let own = candidate
         .entry()
         .map(|entry| (&candidate.target.name, entry.id));
@@ -93,25 +93,27 @@ fn duplicate_urls(candidate: &Candidate<'_>) -> Option<Refusal> {
             sentence,
             "Correct one of them.",
         )
-        .with([update]),
+        .with_commands([update]),
     )
 }
 
 pub(super) fn lists_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let lists = group_by(candidate.survivors(), |m| {
-        Some(list_text(m.member_list.value()?))
+    let lists = group_labels_by(candidate.survivors(), |m| {
+        Some(format_member_list(m.member_list.value()?))
     });
     let (id, builder) = (RefusalId::ListsDiffer, candidate.view.commands());
     let remedy = "Try again in a moment. If the difference remains, compare the lists.";
     let commands = candidate
         .survivors()
-        .map(|m| builder.etcdctl_command(m.seen, "member list"));
-    (lists.len() > 1).then(|| Refusal::new(id, id.title(), remedy).with(commands))
+        .map(|m| builder.etcdctl_command(m.observed, "member list"));
+    (lists.len() > 1).then(|| Refusal::new(id, id.title(), remedy).with_commands(commands))
 }
 
 fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let member = candidate.all_others().find(|m| m.has_force_new_cluster())?;
-    let process = member.seen.process.as_ref()?;
+    let member = candidate
+        .members_except_target()
+        .find(|m| m.has_force_new_cluster())?;
+    let process = member.observed.process.as_ref()?;
     let (host, name) = (quote(&process.seen_on), quote(&process.name));
     let is_container =
         process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed();
@@ -122,7 +124,7 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
                   cannot tolerate another failure, it is unavailable during that restart.";
     Some(
         Refusal::new(RefusalId::SurvivorForceNewCluster, sentence, remedy)
-            .with(is_container.then_some(command)),
+            .with_commands(is_container.then_some(command)),
     )
 }
 
@@ -130,7 +132,7 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let all = candidate.view.compare_hashes(|_| true);
     let only_the_target = matches!(all.minority[..], [one] if one.listed() == candidate.entry());
     if !all.differs() || (only_the_target && !candidate.survivor_hashes().differs()) {
-        return candidate.disagreement();
+        return candidate.data_mismatch_refusal();
     }
     let sentence = format!("the members hold different data: {}", all.describe());
     let names = labels(all.minority.iter().copied());
@@ -144,24 +146,27 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
         ),
     };
     let builder = candidate.view.commands();
-    let backups = candidate.survivors().flat_map(|m| builder.backup(m.seen));
+    let backups = candidate
+        .survivors()
+        .flat_map(|m| builder.backup_commands(m.observed));
     Some(
         Refusal::new(RefusalId::HashUnequal, sentence, remedy)
-            .with(backups)
-            .with(candidate.health_command()),
+            .with_commands(backups)
+            .with_commands(candidate.health_command()),
     )
 }
 
 impl Candidate<'_> {
     /// The refusal to write anything, even a lock, while the members that stay are known to differ.
-    pub(crate) fn disagreement(&self) -> Option<Refusal> {
+    pub(crate) fn data_mismatch_refusal(&self) -> Option<Refusal> {
         let differs =
             |one: &&MemberView<'_>| self.survivors().any(|m| self.view.data_differs(one, m));
         let names = labels(self.survivors().filter(differs));
         let sentence = format!("these members do not all hold the same data: {names}");
         let remedy = "Repair that first, as the health report advises.";
         (!names.is_empty()).then(|| {
-            Refusal::new(RefusalId::HashUnequal, sentence, remedy).with(self.health_command())
+            Refusal::new(RefusalId::HashUnequal, sentence, remedy)
+                .with_commands(self.health_command())
         })
     }
 }
@@ -176,7 +181,10 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
         member.label()
     );
     let remedy = "Try again in a moment. For a large database, raise `--command-timeout`.";
-    Some(Refusal::new(RefusalId::HashUnknown, sentence, remedy).with(candidate.health_command()))
+    Some(
+        Refusal::new(RefusalId::HashUnknown, sentence, remedy)
+            .with_commands(candidate.health_command()),
+    )
 }
 
 /// Refuses if a remaining member has this alarm. The last step disarms those of removed members.
@@ -192,15 +200,15 @@ fn alarm_refusal(
             .iter()
             .any(|a| a.kind == kind && a.member_id == m.id())
     };
-    let name = candidate.others().find(raised)?.label();
+    let name = candidate.remaining_members().find(raised)?.label();
     let sentence = format!("member {name} has a {kind} alarm");
-    Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()))
+    Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()))
 }
 
 fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
     let remedy = "Clear the alarm first. The health report says if anything prevents that.";
     let refusal = alarm_refusal(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)?;
-    Some(refusal.with([candidate.view.commands().defrag_command()]))
+    Some(refusal.with_commands([candidate.view.commands().defrag_command()]))
 }
 
 fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -228,7 +236,7 @@ pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
         )),
         None => None,
     };
-    let (id, version, fixed) = candidate.versions().filter_map(defect).min()?;
+    let (id, version, fixed) = candidate.survivor_versions().filter_map(defect).min()?;
     let sentence = format!(
         "the cluster runs etcd {version}, which can panic at its next restart after a member is \
          removed"
@@ -239,7 +247,11 @@ pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 fn version_skew(candidate: &Candidate<'_>) -> Option<Refusal> {
     candidate.survivors().next()?;
-    let Some((low, high)) = candidate.versions().min().zip(candidate.versions().max()) else {
+    let Some((low, high)) = candidate
+        .survivor_versions()
+        .min()
+        .zip(candidate.survivor_versions().max())
+    else {
         let (id, remedy) = (
             RefusalId::VersionUnknown,
             "Check that your etcd user may call Maintenance.Status.",

@@ -5,7 +5,7 @@
 use base::shell::join;
 
 use super::Candidate;
-use crate::distributions::{Repair, Vacancy};
+use crate::distributions::{RemovalContext, RepairContext};
 use crate::model::{
     ClusterApiMachine, Distribution, Observation, ProcessKind, Refusal, RefusalId, Remedy,
 };
@@ -64,13 +64,15 @@ fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
 fn managed_list_refusal(owner: &str, text: &str, commands: Vec<String>) -> Refusal {
     let sentence =
         format!("the member list is managed by {owner}, so this tool does not change it");
-    Refusal::new(RefusalId::NotOursToChange, sentence, text).with(commands)
+    Refusal::new(RefusalId::NotOursToChange, sentence, text).with_commands(commands)
 }
 
 impl Candidate<'_> {
     /// The Kubernetes name of the target's node. Most distributions name a member after its node.
     pub fn node_name(&self) -> String {
-        let node = self.member().and_then(|member| member.seen.node.as_ref());
+        let node = self
+            .member()
+            .and_then(|member| member.observed.node.as_ref());
         let name = self
             .view
             .observation
@@ -84,7 +86,7 @@ impl Candidate<'_> {
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self
             .member()
-            .and_then(|member| member.seen.process.as_ref());
+            .and_then(|member| member.observed.process.as_ref());
         let is_container = process
             .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed());
         let distribution = self.view.observation.distribution();
@@ -94,13 +96,15 @@ impl Candidate<'_> {
 
     /// Returns the replacement procedure of the distribution that manages the member. Check the
     /// blockers first: they apply to it too.
-    pub fn procedure(&self) -> Option<Remedy> {
+    pub fn distribution_procedure(&self) -> Option<Remedy> {
         let owner = self.managed_by()?;
         let started = self
             .member()
             .filter(|it| it.listed().is_some_and(|entry| entry.is_started()));
         Some(
-            match started.and_then(|member| Repair::of(&self.view, member, self.most_advanced()?)) {
+            match started
+                .and_then(|member| RepairContext::new(&self.view, member, self.most_advanced()?))
+            {
                 Some(repair) => owner
                     .procedures()
                     .member_procedures()?
@@ -117,10 +121,14 @@ impl Candidate<'_> {
     }
 
     /// The refusal for a member list that a controller would change back, with its own procedure.
-    pub(super) fn managed_membership(&self, member: &MemberView<'_>) -> Option<Refusal> {
-        let repair = Repair::of(&self.view, member, self.most_advanced()?)?;
+    pub(super) fn managed_membership_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
+        let repair = RepairContext::new(&self.view, member, self.most_advanced()?)?;
         let Some(owner) = self.managed_by() else {
-            let machine = member.seen.node.as_ref().and_then(|it| it.machine.as_ref());
+            let machine = member
+                .observed
+                .node
+                .as_ref()
+                .and_then(|it| it.machine.as_ref());
             return self
                 .view
                 .observation
@@ -138,8 +146,8 @@ impl Candidate<'_> {
         ))
     }
 
-    fn removal_context<'s>(&'s self, node: &'s str) -> Vacancy<'s> {
-        Vacancy::of(
+    fn removal_context<'s>(&'s self, node: &'s str) -> RemovalContext<'s> {
+        RemovalContext::new(
             &self.view,
             &self.target,
             node,
@@ -169,7 +177,7 @@ impl Candidate<'_> {
         let command = self
             .view
             .commands()
-            .ours("kubectl etcd-replace node NEW_NAME");
+            .with_access_flags("kubectl etcd-replace node NEW_NAME");
         match self.view.observation.access.via {
             crate::model::Via::Docker => format!("{command} --docker-host URL"),
             via => format!(

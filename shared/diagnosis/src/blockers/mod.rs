@@ -20,7 +20,7 @@ mod target;
 
 pub use cause::would_fail;
 pub use membership::{CLUSTER_API_DIRECTORY, CLUSTER_API_WARNING, cluster_api_refusal};
-pub use removal::Machine;
+pub use removal::MachineAccess;
 
 use crate::model::{
     ListedMember, MemberHealth, MemberId, ProbeErrorKind, ProcessState, Refusal, Version,
@@ -98,43 +98,43 @@ impl<'a> Candidate<'a> {
         self.member()?.listed()
     }
 
-    fn adds(&self) -> bool {
+    fn will_add_member(&self) -> bool {
         self.removes.is_some() || self.entry().is_none()
     }
 
-    fn all_others(&self) -> impl Iterator<Item = &MemberView<'a>> {
+    fn members_except_target(&self) -> impl Iterator<Item = &MemberView<'a>> {
         let id = self.entry().map(|entry| entry.id);
         let members = self.view.listed().map(|(_, member)| member);
         members.filter(move |member| Some(member.id()) != id)
     }
 
-    fn is_named(&self, member: &MemberView<'_>) -> bool {
-        let names = [member.name_to_replace(), member.id().to_string()];
-        self.adds() && names.iter().any(|name| self.also_remove.contains(name))
+    fn is_named_in_also_remove(&self, member: &MemberView<'_>) -> bool {
+        let names = [member.cli_name(), member.id().to_string()];
+        self.will_add_member() && names.iter().any(|name| self.also_remove.contains(name))
     }
 
     /// Whether `--also-remove` may remove the member: it is known to be down and has no newer data.
     fn is_removable(&self, member: &MemberView<'_>) -> bool {
         matches!(member.health, MemberHealth::Unhealthy { .. })
-            && !member.is_own
+            && !member.answers_as_listed
             && member.process_state() != ProcessState::Paused
             && member.revision() <= self.view.revision()
     }
 
     /// The members that are removed together with the target.
     pub fn also_removed(&self) -> impl Iterator<Item = &MemberView<'a>> {
-        self.all_others()
-            .filter(|m| self.is_named(m) && self.is_removable(m))
+        self.members_except_target()
+            .filter(|m| self.is_named_in_also_remove(m) && self.is_removable(m))
     }
 
     /// The members that stay in the list.
-    pub fn others(&self) -> impl Iterator<Item = &MemberView<'a>> {
-        self.all_others()
-            .filter(|m| !(self.is_named(m) && self.is_removable(m)))
+    pub fn remaining_members(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.members_except_target()
+            .filter(|m| !(self.is_named_in_also_remove(m) && self.is_removable(m)))
     }
 
     pub fn other_voters(&self) -> impl Iterator<Item = &MemberView<'a>> {
-        self.others().filter(|m| m.is_voter())
+        self.remaining_members().filter(|m| m.is_voter())
     }
 
     /// The healthy voters that stay.
@@ -150,7 +150,7 @@ impl<'a> Candidate<'a> {
     /// Whether the survivors' data could not be compared and another attempt is worthwhile. A HashKV call
     /// that timed out is not repeated, because etcd keeps computing it and delays writes meanwhile.
     pub fn should_compare_again(&self) -> bool {
-        let mut errors = self.survivors().filter_map(|m| m.seen.hash_kv.error());
+        let mut errors = self.survivors().filter_map(|m| m.observed.hash_kv.error());
         !self.survivor_hashes().missing.is_empty()
             && !errors.any(|error| error.kind == ProbeErrorKind::NoAnswer)
     }
@@ -158,7 +158,7 @@ impl<'a> Candidate<'a> {
     /// The other voters that are down. If no member responds, the network may be at fault, so only
     /// those count that are known to be down.
     pub fn voters_to_bring_back(&self) -> impl Iterator<Item = &MemberView<'a>> {
-        let is_silent = |member: &MemberView<'_>| member.seen.status.value().is_none();
+        let is_silent = |member: &MemberView<'_>| member.observed.status.value().is_none();
         let is_reachable = !self.view.members.iter().all(is_silent);
         self.other_voters().filter(move |member| {
             member.listed().is_some_and(ListedMember::is_started)
@@ -170,7 +170,7 @@ impl<'a> Candidate<'a> {
     /// The survivor that has applied the most entries.
     pub fn most_advanced(&self) -> Option<&MemberView<'a>> {
         self.survivors().max_by_key(|member| {
-            let status = member.seen.status.value();
+            let status = member.observed.status.value();
             status.map(|status| (status.raft_applied_index, status.raft_index))
         })
     }
@@ -181,20 +181,22 @@ impl<'a> Candidate<'a> {
     }
 
     /// The survivors' versions.
-    pub fn versions(&self) -> impl Iterator<Item = Version> {
-        self.survivors().filter_map(|m| m.seen.version())
+    pub fn survivor_versions(&self) -> impl Iterator<Item = Version> {
+        self.survivors().filter_map(|m| m.observed.version())
     }
 
     /// Whether the new member joins as a learner.
     pub fn adds_learner(&self) -> bool {
-        let is_safe = self.versions().next().is_some()
-            && !self.versions().any(|v| UNSAFE_LEARNERS.contains(v));
+        let is_safe = self.survivor_versions().next().is_some()
+            && !self
+                .survivor_versions()
+                .any(|v| UNSAFE_LEARNERS.contains(v));
         self.view
             .observation
             .distribution()
-            .is_some_and(crate::model::Distribution::joins_itself)
+            .is_some_and(crate::model::Distribution::joins_automatically)
             || (is_safe && !self.no_learner)
-            || (!self.adds() && self.entry().is_some_and(|entry| entry.is_learner))
+            || (!self.will_add_member() && self.entry().is_some_and(|entry| entry.is_learner))
             || (self.unsafe_learner && self.other_voters().count() == 1)
     }
 
@@ -205,7 +207,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// The command that removes a member, unless that would be refused.
-    pub fn removal(&self, id: MemberId) -> Option<String> {
+    pub fn remove_command(&self, id: MemberId) -> Option<String> {
         self.view.remove_command(self.view.member(id)?)
     }
 

@@ -13,15 +13,15 @@ use crate::view::{ClusterView, MemberView, Target};
 
 impl ClusterView<'_> {
     /// The command that promotes a learner, or the first reason why it would be refused.
-    pub(crate) fn promotion(&self, member: &MemberView<'_>) -> Result<String, Box<Refusal>> {
-        let candidate = Candidate::new(self.clone(), Target::of(member.listed(), None));
-        let command = format!(
-            "kubectl etcd-replace node {}",
-            quote(&member.name_to_replace())
-        );
+    pub(crate) fn try_promote_command(
+        &self,
+        member: &MemberView<'_>,
+    ) -> Result<String, Box<Refusal>> {
+        let candidate = Candidate::new(self.clone(), Target::new(member.listed(), None));
+        let command = format!("kubectl etcd-replace node {}", quote(&member.cli_name()));
         match candidate.promotion_blockers().into_iter().next() {
             Some(blocker) => Err(Box::new(blocker)),
-            None => Ok(self.commands().ours(&command)),
+            None => Ok(self.commands().with_access_flags(&command)),
         }
     }
 }
@@ -47,12 +47,12 @@ impl Candidate<'_> {
             )
         });
         let blockers = [
-            quorum::lost(self),
+            quorum::no_quorum_refusal(self),
             quorum::list_not_current(self),
             managed,
             cluster::lists_differ(self),
             cluster::hashes_differ(self),
-            self.view.full_learner(),
+            self.view.full_learner_refusal(),
             self.learner_not_ready(),
         ];
         blockers.into_iter().flatten().collect()
@@ -72,6 +72,9 @@ impl Candidate<'_> {
         };
         let sentence = format!("the learner {} {state}", self.target.name);
         let remedy = "The health report shows its state and the next step.";
-        Some(Refusal::new(RefusalId::LearnerNotReady, sentence, remedy).with(self.health_command()))
+        Some(
+            Refusal::new(RefusalId::LearnerNotReady, sentence, remedy)
+                .with_commands(self.health_command()),
+        )
     }
 }

@@ -12,7 +12,7 @@ use crate::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
 use crate::view::{ClusterView, MemberView, labels, quorum_size};
 
 pub(super) const CHECKS: &[Check] = &[
-    lost,
+    no_quorum_refusal,
     list_not_current,
     single_member,
     quorum_would_be_lost,
@@ -42,37 +42,37 @@ impl ClusterView<'_> {
         self.voters().filter(|m| !m.has_lost_its_data()).count() >= self.quorum.quorum
     }
 
-    pub(crate) fn recover_command(&self) -> String {
+    pub(crate) fn recover_dry_run_command(&self) -> String {
         let is_all_damaged =
             self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
         // The flag takes effect only if no sound database and log are found after all.
-        self.recover_with(match is_all_damaged {
+        self.recover_command_with(match is_all_damaged {
             true => " --dry-run --salvage",
             false => " --dry-run",
         })
     }
 
     /// Builds a `recover` command that reaches the nodes, because the API server needs a quorum.
-    pub fn recover_with(&self, options: &str) -> String {
+    pub fn recover_command_with(&self, options: &str) -> String {
         let command = &format!("kubectl etcd-replace recover{options}");
         let mut flags = self.observation.access.flags.iter();
         match self.observation.access.via {
-            Via::Ssh | Via::Docker => self.commands().ours(command),
-            Via::Local if self.quorum.voters == 1 && !self.is_divided() => {
-                self.commands().ours(command)
+            Via::Ssh | Via::Docker => self.commands().with_access_flags(command),
+            Via::Local if self.quorum.voters == 1 && !self.has_diverged() => {
+                self.commands().with_access_flags(command)
             }
             _ if flags.any(|flag| flag.starts_with("--docker-host")) => {
-                self.commands().ours(command)
+                self.commands().with_access_flags(command)
             }
             _ => self.commands().over_ssh(command),
         }
     }
 
     /// The refusal for any operation if members respond, but do not show their list.
-    pub fn list_refusal(&self) -> Option<Refusal> {
+    pub fn unreadable_list_refusal(&self) -> Option<Refusal> {
         let responds = self.access_refusal().is_some()
-            || self.members.iter().any(|m| m.seen.cannot_serve_login());
-        lost(&Candidate::new(self.clone(), Default::default()))
+            || self.members.iter().any(|m| m.observed.cannot_serve_login());
+        no_quorum_refusal(&Candidate::new(self.clone(), Default::default()))
             .filter(|_| responds && self.quorum.voters == 0)
     }
 
@@ -88,7 +88,7 @@ impl ClusterView<'_> {
             let text = "The member list cannot be read without a login. Check the files of the stopped \
                         members before you start anything. The dry run does that, and prints the \
                         start commands or a recovery plan.";
-            return Remedy::new(text, [self.recover_command()]);
+            return Remedy::new(text, [self.recover_dry_run_command()]);
         }
         if let Some(entry) = self.failed_join() {
             let text = format!(
@@ -100,7 +100,7 @@ impl ClusterView<'_> {
             );
             return Remedy {
                 text,
-                commands: vec![self.recover_command()],
+                commands: vec![self.recover_dry_run_command()],
                 ..Remedy::default()
             };
         }
@@ -114,20 +114,20 @@ impl ClusterView<'_> {
                  members' files and shows whether any write would be lost.",
                 labels(damaged)
             );
-            let is_one_running = intact.iter().any(|m| m.is_own);
+            let is_one_running = intact.iter().any(|m| m.answers_as_listed);
             let mut commands = Vec::from_iter(is_one_running.then(|| builder.snapshot_command()));
             if !commands.is_empty() {
                 text += " The command before it saves an optional backup.";
             }
-            commands.push(self.recover_command());
+            commands.push(self.recover_dry_run_command());
             return Remedy::new(text, commands);
         }
         let down = intact
             .into_iter()
-            .filter(|m| !m.is_own && !self.waits_for_quorum(m))
+            .filter(|m| !m.answers_as_listed && !self.waits_for_quorum(m))
             // A member that rejects this client is running, and must not be restarted.
             .filter(|m| {
-                m.silent_with(&[ProbeErrorKind::ClientCertificate])
+                m.no_response_error(&[ProbeErrorKind::ClientCertificate])
                     .is_none()
             });
         // A paused member still has its data in memory. Any other may have been wiped.
@@ -160,26 +160,26 @@ impl ClusterView<'_> {
             );
         }
         text += " Do not remove, replace or wipe any member.";
-        let present = self
-            .voters()
-            .filter(|m| !m.has_lost_its_data() && (m.is_own || m.seen.process.is_some()));
+        let present = self.voters().filter(|m| {
+            !m.has_lost_its_data() && (m.answers_as_listed || m.observed.process.is_some())
+        });
         let is_incomplete = present.count() < self.quorum.quorum;
         if is_incomplete && !needs_check {
             text += " If the members cannot be brought back, recover the cluster.";
         }
         // The dry run copies files, so a cheaper check comes first if it could show more.
-        let is_unseen = down.clone().any(|m| m.seen.process.is_none());
+        let is_unseen = down.clone().any(|m| m.observed.process.is_none());
         let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
         let commands = paused
-            .filter_map(|member| builder.unpause_command(member.seen.process.as_ref()?))
+            .filter_map(|member| builder.unpause_command(member.observed.process.as_ref()?))
             .chain((!needs_check || is_unseen).then(|| builder.next_health_command()))
-            .chain((needs_check || is_incomplete).then(|| self.recover_command()));
+            .chain((needs_check || is_incomplete).then(|| self.recover_dry_run_command()));
         Remedy::new(text, commands)
     }
 }
 
 /// Refuses unless a quorum was confirmed.
-pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(crate) fn no_quorum_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, id) = (&candidate.view, RefusalId::QuorumLost);
     if let Some(refusal) = view.access_refusal() {
         return Some(refusal);
@@ -191,12 +191,12 @@ pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
         let sentence = "the cluster has a leader but is too slow to confirm a read";
         let remedy = "Check the disk, CPU and load of the members, starting with the leader. Do \
                       not restart them.";
-        return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
+        return Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()));
     }
     if !view.quorum_is_lost() {
         let sentence = "too few members are reachable to confirm a quorum";
         let remedy = "Check that this machine can reach the members.";
-        return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
+        return Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()));
     }
     let Remedy {
         mut text, commands, ..
@@ -209,7 +209,7 @@ pub(crate) fn lost(candidate: &Candidate<'_>) -> Option<Refusal> {
         text += " Starting the new member may also restore the quorum: on its node, move the old \
                  container or manifest aside and run `rescue-after.sh` from the journal.";
     }
-    Some(Refusal::new(id, id.title(), text).with(commands))
+    Some(Refusal::new(id, id.title(), text).with_commands(commands))
 }
 
 pub(super) fn list_not_current(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -222,7 +222,10 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
     let id = RefusalId::SingleMember;
     let remedy = "Repair the member in place, or recover it from its log or a snapshot.";
     let is_alone = candidate.view.quorum.voters == 1 && candidate.other_voters().count() == 0;
-    is_alone.then(|| Refusal::new(id, id.title(), remedy).with([candidate.view.recover_command()]))
+    is_alone.then(|| {
+        Refusal::new(id, id.title(), remedy)
+            .with_commands([candidate.view.recover_dry_run_command()])
+    })
 }
 
 /// Refuses if too few healthy voters would remain. The target is stopped while it is still listed,
@@ -230,7 +233,7 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
 /// removal, which therefore needs no model here.
 fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let others = candidate.other_voters().count();
-    let needed = if candidate.adds() {
+    let needed = if candidate.will_add_member() {
         candidate.view.quorum.quorum
     } else {
         quorum_size(others)
@@ -249,15 +252,15 @@ fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     );
     Some(
         Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy)
-            .with(candidate.health_command()),
+            .with_commands(candidate.health_command()),
     )
 }
 
 fn second_voter_would_stall(candidate: &Candidate<'_>) -> Option<Refusal> {
-    if !candidate.adds() || candidate.other_voters().count() != 1 {
+    if !candidate.will_add_member() || candidate.other_voters().count() != 1 {
         return None;
     }
-    let version = candidate.versions().min()?;
+    let version = candidate.survivor_versions().min()?;
     let remedy = match UNSAFE_LEARNERS.fixed_in(version) {
         Some(fixed) => {
             format!("Upgrade it from etcd {version} to {fixed} or later, where learners are safe.")
@@ -272,7 +275,7 @@ fn second_voter_would_stall(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 /// How many voters must be connected for etcd's strict-reconfig-check to accept another member
 /// (mayAddMember in server/etcdserver/server.go).
-pub(crate) fn needed_for_add(version: Version, voters: usize) -> usize {
+pub(crate) fn voters_needed_for_add(version: Version, voters: usize) -> usize {
     if ADD_NEEDS_ALL_VOTERS.contains(version) || voters == 1 {
         voters
     } else {
@@ -283,21 +286,24 @@ pub(crate) fn needed_for_add(version: Version, voters: usize) -> usize {
 /// Refuses if `--also-remove` names a member that must stay, or etcd would reject the new member.
 fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let id = RefusalId::ChangeWouldBeRefused;
-    if let Some(member) = candidate.others().find(|m| candidate.is_named(m)) {
+    if let Some(member) = candidate
+        .remaining_members()
+        .find(|m| candidate.is_named_in_also_remove(m))
+    {
         let sentence = format!(
             "`--also-remove` names {}, which may be running or hold newer data",
             member.label()
         );
         let remedy = "Use `--also-remove` only for members that are known to be down.";
-        return Some(Refusal::new(id, sentence, remedy).with(candidate.health_command()));
+        return Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()));
     }
     let voters = candidate.other_voters().count();
     let (needed, version) = candidate
-        .versions()
-        .map(|v| (needed_for_add(v, voters), v))
+        .survivor_versions()
+        .map(|v| (voters_needed_for_add(v, voters), v))
         .max()?;
     let healthy = candidate.survivors().count();
-    if !candidate.adds() || healthy >= needed {
+    if !candidate.will_add_member() || healthy >= needed {
         return None;
     }
     let names = labels(candidate.unhealthy_voters());
@@ -311,7 +317,7 @@ fn change_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
             .unhealthy_voters()
             .filter(|m| candidate.is_removable(m))
         {
-            let name = quote(&member.name_to_replace());
+            let name = quote(&member.cli_name());
             remedy += &format!(
                 " If {name} cannot start, add `--also-remove {name}` and replace it afterwards."
             );

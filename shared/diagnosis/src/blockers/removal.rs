@@ -11,7 +11,7 @@ use crate::view::{ClusterView, MemberView, Target, labels, quorum_size};
 
 /// What is known about the machine of a member that is to be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Machine {
+pub enum MachineAccess {
     /// The member can be stopped there.
     Reached,
     /// The machine is unreachable, and the operator states that it is gone.
@@ -21,18 +21,18 @@ pub enum Machine {
 
 impl<'a> ClusterView<'a> {
     /// The evidence that a member's process is running.
-    pub fn sign_of_life(&self, member: &MemberView<'_>) -> Option<String> {
-        if member.is_own {
+    pub fn running_evidence(&self, member: &MemberView<'_>) -> Option<String> {
+        if member.answers_as_listed {
             return Some("it responds to requests".to_owned());
         }
         // etcd can keep reporting a connection after it has ended.
         let is_connected = |peer: &&MemberView<'_>| {
-            peer.seen.reports_connection_to(member.id())
-                && member.seen.is_heard_by_peers != Some(false)
+            peer.observed.reports_connection_to(member.id())
+                && member.observed.is_heard_by_peers != Some(false)
         };
-        match labels(self.own().filter(is_connected)).as_str() {
+        match labels(self.responding_members().filter(is_connected)).as_str() {
             "" if self
-                .own()
+                .responding_members()
                 .any(|peer| peer.health.is_healthy() && peer.leader() == Some(member.id())) =>
             {
                 Some("it is the leader".to_owned())
@@ -44,30 +44,33 @@ impl<'a> ClusterView<'a> {
 
     /// The `remove` command for a member, unless that would be refused.
     pub fn remove_command(&self, member: &MemberView<'_>) -> Option<String> {
-        self.removal(member)?.ok()
+        self.try_remove_command(member)?.ok()
     }
 
     /// The `remove` command for a listed member, or the first reason why it would be refused.
-    pub(crate) fn removal(&self, member: &MemberView<'_>) -> Option<Result<String, Box<Refusal>>> {
+    pub(crate) fn try_remove_command(
+        &self,
+        member: &MemberView<'_>,
+    ) -> Option<Result<String, Box<Refusal>>> {
         let entry = member.listed()?;
-        let candidate = Candidate::new(self.clone(), Target::of(Some(entry), None));
+        let candidate = Candidate::new(self.clone(), Target::new(Some(entry), None));
         let machine = match member.is_seen_on_node() {
-            true => Machine::Reached,
-            false => Machine::Destroyed,
+            true => MachineAccess::Reached,
+            false => MachineAccess::Destroyed,
         };
         if let Some(blocker) = candidate.removal_blockers(machine).into_iter().next() {
             return Some(Err(Box::new(blocker)));
         }
         // Another entry can have the same name or address, but not the same id.
         let name = match entry.is_started() {
-            true => quote(&member.name_to_replace()),
+            true => quote(&member.cli_name()),
             false => entry.id.to_string(),
         };
         let mut command = format!("kubectl etcd-replace remove {name}");
-        if machine == Machine::Destroyed && !candidate.is_joining() {
+        if machine == MachineAccess::Destroyed && !candidate.is_joining() {
             command += &format!(" --destroyed {name}");
         }
-        Some(Ok(self.commands().ours(&command)))
+        Some(Ok(self.commands().with_access_flags(&command)))
     }
 }
 
@@ -75,33 +78,36 @@ impl MemberView<'_> {
     /// Whether the member's process was seen on its node. The API still shows the pod of a lost
     /// machine.
     pub(crate) fn is_seen_on_node(&self) -> bool {
-        let process = self.seen.process.as_ref();
+        let process = self.observed.process.as_ref();
         process.is_some_and(|process| process.pod.is_none())
     }
 }
 
 impl Candidate<'_> {
     /// Every blocker of removing the target without adding it again, the most fundamental first.
-    pub fn removal_blockers(&self, machine: Machine) -> Vec<Refusal> {
+    pub fn removal_blockers(&self, machine: MachineAccess) -> Vec<Refusal> {
         let Some(member) = self.member().filter(|member| member.listed().is_some()) else {
             // Only its process and its data are left.
-            return [quorum::lost(self), target::more_data(self)]
-                .into_iter()
-                .flatten()
-                .collect();
+            return [
+                quorum::no_quorum_refusal(self),
+                target::newer_data_refusal(self),
+            ]
+            .into_iter()
+            .flatten()
+            .collect();
         };
         let removing = Self {
             removes: Some(member.id()),
             ..self.clone()
         };
         let blockers = [
-            quorum::lost(self),
+            quorum::no_quorum_refusal(self),
             quorum::list_not_current(self),
-            self.managed_membership(member),
+            self.managed_membership_refusal(member),
             self.remaining_quorum_refusal(),
             self.running_member_refusal(member, machine),
             cluster::lists_differ(self),
-            self.disagreement(),
+            self.data_mismatch_refusal(),
             cluster::removal_panic(&removing),
         ];
         blockers.into_iter().flatten().collect()
@@ -133,16 +139,22 @@ impl Candidate<'_> {
             labels(self.unhealthy_voters())
         );
         let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
-        (healthy < needed && self.view.quorum_holds()).then(|| refusal.with(self.health_command()))
+        (healthy < needed && self.view.quorum_holds())
+            .then(|| refusal.with_commands(self.health_command()))
     }
 
-    fn running_member_refusal(&self, member: &MemberView<'_>, machine: Machine) -> Option<Refusal> {
-        let (name, sign) = (member.label(), self.view.sign_of_life(member));
+    fn running_member_refusal(
+        &self,
+        member: &MemberView<'_>,
+        machine: MachineAccess,
+    ) -> Option<Refusal> {
+        let (name, sign) = (member.label(), self.view.running_evidence(member));
         if self.is_joining() {
-            let has_failed = machine == Machine::Reached && self.process != ProcessState::Running;
+            let has_failed =
+                machine == MachineAccess::Reached && self.process != ProcessState::Running;
             let is_stuck = has_failed
                 || self.view.is_full_learner(member)
-                || (member.is_own && is_stalled_learner(&self.view, member));
+                || (member.answers_as_listed && is_stalled_learner(&self.view, member));
             let sentence = format!(
                 "{name} may still be joining the cluster: {}",
                 sign.filter(|_| !is_stuck)?
@@ -151,11 +163,11 @@ impl Candidate<'_> {
                 "Wait for the join to finish. To cancel it, stop etcd on that machine first.";
             return Some(
                 Refusal::new(RefusalId::JoinInProgress, sentence, remedy)
-                    .with(self.health_command()),
+                    .with_commands(self.health_command()),
             );
         }
         match (machine, sign) {
-            (Machine::Reached, _) | (Machine::Destroyed, None) => None,
+            (MachineAccess::Reached, _) | (MachineAccess::Destroyed, None) => None,
             (_, Some(sign)) => Some(Refusal::new(
                 RefusalId::MemberRunning,
                 format!("member {name} is not gone: {sign}"),
@@ -163,14 +175,14 @@ impl Candidate<'_> {
                  `--docker-host URL`, so that it can be stopped. If the machine has just been \
                  turned off, try again in ten seconds.",
             )),
-            (Machine::Unreachable, None) => Some(
+            (MachineAccess::Unreachable, None) => Some(
                 Refusal::new(
                     RefusalId::NodeUnreachable,
                     format!("the node of {name} is unreachable, so it is unknown whether that member is gone"),
                     "Reach the node with `--ssh USER@ADDRESS`, or state that its machine is \
                      permanently gone with `--destroyed`.",
                 )
-                .with(self.view.remove_command(member)),
+                .with_commands(self.view.remove_command(member)),
             ),
         }
     }

@@ -2,12 +2,12 @@
 
 //! Tests when the removal of a member is refused, and which advice is given.
 
-use super::{Candidate, Machine};
+use super::{Candidate, MachineAccess};
 use crate::model::{
     ClusterApiMachine, Distribution, KubernetesObservation, NodeObservation, Observation, Probe,
     ProbeErrorKind, Refusal, RefusalId, Remedy, Via,
 };
-use crate::testing::{at, cluster, findings, id, isolate, listed, silence};
+use crate::testing::{cluster, fail_all_probes, findings, id, isolate, listed, member_mut};
 use crate::view::{ClusterView, Target};
 
 const ACCESS: &str = "--docker-host 'ssh://root@{address}'";
@@ -15,8 +15,8 @@ const ACCESS: &str = "--docker-host 'ssh://root@{address}'";
 fn with_lost_machines(size: usize, members: &[usize]) -> Observation {
     let mut observation = cluster(size);
     for index in members {
-        let member = at(&mut observation, *index);
-        silence(member, ProbeErrorKind::DialTimeout);
+        let member = member_mut(&mut observation, *index);
+        fail_all_probes(member, ProbeErrorKind::DialTimeout);
         member.process = None;
     }
     observation
@@ -24,7 +24,7 @@ fn with_lost_machines(size: usize, members: &[usize]) -> Observation {
 
 /// etcd-n1 has a stream to etcd-n2.
 fn with_peer_connection(mut observation: Observation) -> Observation {
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).metrics {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).metrics {
         let (local, remote) = (id(1), id(2));
         let name = format!("etcd_network_active_peers{{Local=\"{local}\",Remote=\"{remote}\"}}");
         value.now.values.insert(name, 1.0);
@@ -35,7 +35,7 @@ fn with_peer_connection(mut observation: Observation) -> Observation {
 /// etcd-n1 still counts that stream, but receives nothing.
 fn with_stale_peer_connection(observation: Observation) -> Observation {
     let mut observation = with_peer_connection(observation);
-    at(&mut observation, 2).is_heard_by_peers = Some(false);
+    member_mut(&mut observation, 2).is_heard_by_peers = Some(false);
     observation
 }
 
@@ -49,16 +49,16 @@ fn unstarted(size: usize) -> Observation {
             value.clone_from(&list);
         }
     }
-    at(&mut observation, 2).listed = Some(list[1].clone());
+    member_mut(&mut observation, 2).listed = Some(list[1].clone());
     observation
 }
 
 fn second_member_candidate(observation: &Observation) -> Candidate<'_> {
-    let target = Target::of(Some(&listed(2)), None);
+    let target = Target::new(Some(&listed(2)), None);
     Candidate::new(ClusterView::new(observation), target)
 }
 
-fn blocker(observation: &Observation, machine: Machine) -> Option<Refusal> {
+fn blocker(observation: &Observation, machine: MachineAccess) -> Option<Refusal> {
     second_member_candidate(observation)
         .removal_blockers(machine)
         .into_iter()
@@ -71,7 +71,7 @@ fn remedy(observation: Observation) -> Remedy {
 
 #[test]
 fn the_first_blocker_of_each_state() {
-    use Machine::{Destroyed, Reached, Unreachable};
+    use MachineAccess::{Destroyed, Reached, Unreachable};
     use RefusalId::{JoinInProgress, MemberRunning, NodeUnreachable, QuorumWouldBeLost};
     for (number, (observation, machine, expected)) in (1..).zip([
         (with_lost_machines(3, &[2]), Destroyed, None),
@@ -139,7 +139,7 @@ fn a_refusing_address_never_gets_only_the_same_check_again() {
         for member in &mut observation.members {
             member.process = None;
         }
-        silence(at(&mut observation, 2), ProbeErrorKind::Refused);
+        fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::Refused);
         (observation.access.via, observation.access.flags) = (via, Vec::new());
         let commands = remedy(observation).commands;
         assert!(
@@ -162,8 +162,8 @@ fn an_unstarted_entry_is_removed_by_its_id() {
 #[test]
 fn a_failed_join_is_finished_or_recovered() {
     let mut observation = unstarted(2);
-    isolate(at(&mut observation, 1));
-    let refusal = blocker(&observation, Machine::Destroyed);
+    isolate(member_mut(&mut observation, 1));
+    let refusal = blocker(&observation, MachineAccess::Destroyed);
     assert_eq!(refusal.map(|it| it.id), Some(RefusalId::QuorumLost));
     let remedy = remedy(observation);
     assert!(remedy.text.contains("Start etcd at https://10.0.0.2:2380"));
@@ -174,7 +174,7 @@ fn a_failed_join_is_finished_or_recovered() {
 /// The removal is refused, and both the refusal and health's advice have the owner's procedure.
 #[track_caller]
 fn assert_externally_managed(observation: Observation, words: &str) {
-    let refusal = blocker(&observation, Machine::Destroyed).unwrap();
+    let refusal = blocker(&observation, MachineAccess::Destroyed).unwrap();
     assert_eq!(refusal.id, RefusalId::NotOursToChange);
     for text in [format!("{refusal:?}"), format!("{:?}", remedy(observation))] {
         assert!(
@@ -213,7 +213,7 @@ fn cluster_api_owns_only_the_members_on_its_machines() {
             ..NodeObservation::default()
         };
         let mut observation = with_lost_machines(3, &[2]);
-        at(&mut observation, 2).node = Some(node.clone()).filter(|_| address == "10.0.0.2");
+        member_mut(&mut observation, 2).node = Some(node.clone()).filter(|_| address == "10.0.0.2");
         observation.kubernetes = Some(KubernetesObservation {
             nodes: vec![node],
             ..KubernetesObservation::default()
@@ -222,7 +222,7 @@ fn cluster_api_owns_only_the_members_on_its_machines() {
     };
     let deletion = "kubectl delete machines.cluster.x-k8s.io --namespace prod cp-x7";
     assert_externally_managed(with_machine_at("10.0.0.2"), deletion);
-    assert!(blocker(&with_machine_at("10.9.0.1"), Machine::Destroyed).is_none());
+    assert!(blocker(&with_machine_at("10.9.0.1"), MachineAccess::Destroyed).is_none());
 }
 
 #[test]

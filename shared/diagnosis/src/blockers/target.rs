@@ -13,7 +13,7 @@ pub(super) const CHECKS: &[Check] = &[
     target_is_paused,
     identity_mismatch,
     unrelated_cluster,
-    more_data,
+    newer_data_refusal,
     invalid_certificate,
 ];
 
@@ -24,10 +24,10 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
         return None;
     }
     // Without a majority, nothing shows which data is right. `hash-unequal` refuses then.
-    if view.is_divided() && candidate.disagreement().is_some() {
+    if view.has_diverged() && candidate.data_mismatch_refusal().is_some() {
         return None;
     }
-    let read = member.seen.linearizable_read.error();
+    let read = member.observed.linearizable_read.error();
     let state = match view.responder(&candidate.target) {
         _ if member.health.is_healthy() => "is healthy",
         _ if candidate.process != ProcessState::Running => return None,
@@ -45,18 +45,21 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     };
     let sentence = format!("member {} {state}", member.label());
     let remedy = "Check that you named the right member. The health report shows which members have problems.";
-    Some(Refusal::new(RefusalId::TargetHealthy, sentence, remedy).with(candidate.health_command()))
+    Some(
+        Refusal::new(RefusalId::TargetHealthy, sentence, remedy)
+            .with_commands(candidate.health_command()),
+    )
 }
 
 fn target_is_paused(candidate: &Candidate<'_>) -> Option<Refusal> {
     if candidate.process != ProcessState::Paused {
         return None;
     }
-    let process = candidate.member().and_then(|m| m.seen.process.as_ref());
+    let process = candidate.member().and_then(|m| m.observed.process.as_ref());
     let unpause = process.and_then(|p| candidate.view.commands().unpause_command(p));
     let sentence = format!("member {} is paused", candidate.target.name);
     let remedy = "Unpause it and check whether it becomes healthy.";
-    Some(Refusal::new(RefusalId::ProcessPaused, sentence, remedy).with(unpause))
+    Some(Refusal::new(RefusalId::ProcessPaused, sentence, remedy).with_commands(unpause))
 }
 
 fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -79,7 +82,7 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
             "Check that you named the right node, and check its `--name`.",
         ));
     }
-    if target.is_at(&entry.peer_urls) {
+    if target.has_any_peer_url(&entry.peer_urls) {
         return None;
     }
     let sentence = format!(
@@ -90,17 +93,17 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
                   `--initial-advertise-peer-urls`. If the member has moved permanently, update \
                   the member list instead.";
     let update = format!("member update {} --peer-urls={}", entry.id, quote(&urls));
-    Some(Refusal::new(id, sentence, remedy).with([candidate.etcdctl(&update)]))
+    Some(Refusal::new(id, sentence, remedy).with_commands([candidate.etcdctl(&update)]))
 }
 
 fn unrelated_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member) = (&candidate.view, candidate.member()?);
     if view.responder(&candidate.target) != Responder::OtherCluster
-        || !view.serves_strangers(member)
+        || !view.serves_unrelated_cluster(member)
     {
         return None;
     }
-    let list = member.seen.member_list.value()?.iter();
+    let list = member.observed.member_list.value()?.iter();
     let urls: Vec<_> = list.flat_map(|entry| entry.peer_urls.clone()).collect();
     let sentence = format!(
         "the process at the address of {} belongs to a cluster of other nodes: {}",
@@ -109,22 +112,25 @@ fn unrelated_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     );
     let remedy = "If that cluster does not need it, stop it, rename `member` in its data directory, \
                   and check again.";
-    Some(Refusal::new(RefusalId::NotTheMember, sentence, remedy).with(candidate.health_command()))
+    Some(
+        Refusal::new(RefusalId::NotTheMember, sentence, remedy)
+            .with_commands(candidate.health_command()),
+    )
 }
 
 /// Refuses if the target may hold data that the running cluster lacks.
-pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn newer_data_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member, name) = (&candidate.view, candidate.member(), &candidate.target.name);
     let cluster_revision = view.revision()?;
     let responds = view.responder(&candidate.target) != Responder::Nobody;
     let target_revision = member
-        .filter(|m| responds && !m.is_own)
+        .filter(|m| responds && !m.answers_as_listed)
         .and_then(MemberView::revision);
-    let may_have_started_over =
-        view.lone_founder().is_some() || view.observation.access.replaced_cluster_note().is_some();
+    let may_have_started_over = view.sole_bootstrap_member().is_some()
+        || view.observation.access.replaced_cluster_note().is_some();
     let majority_data_loss = member
         .filter(|_| !candidate.is_new_member)
-        .and_then(|member| view.outvoted(member));
+        .and_then(|member| view.majority_data_loss_evidence(member));
     let sentence = if let Some(target_revision) =
         target_revision.filter(|target_revision| *target_revision > cluster_revision)
     {
@@ -151,7 +157,7 @@ pub(super) fn more_data(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let seen = candidate.member()?.seen;
+    let seen = candidate.member()?.observed;
     let why = [&seen.peer_tls, &seen.client_tls]
         .into_iter()
         .find_map(|tls| tls.value()?.verified.as_ref().err())?;

@@ -4,7 +4,7 @@
 
 use base::shell::{join, quote};
 
-use super::{MemberProcedures, Procedures, Repair};
+use super::{MemberProcedures, Procedures, RepairContext};
 use crate::model::{ListedMember, Remedy};
 use crate::script::chain;
 
@@ -21,8 +21,8 @@ impl Procedures for Canonical {
 }
 
 impl MemberProcedures for Canonical {
-    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
-        let Repair { broken, suffix, .. } = repair;
+    fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
+        let RepairContext { broken, suffix, .. } = repair;
         let (data, arguments) = (
             "/var/snap/k8s/common/var/lib/etcd/data/member",
             "/var/snap/k8s/common/args/etcd",
@@ -63,7 +63,7 @@ impl MemberProcedures for Canonical {
         Remedy::new(text, [chain(commands)])
     }
 
-    fn remove_member(&self, repair: &Repair<'_>) -> Remedy {
+    fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Remove the node through a healthy one. This also deletes the node's data if it is reachable.";
         Remedy::new(
             text,

@@ -2,12 +2,12 @@
 
 //! etcdadm, which installs etcd as a systemd service.
 
-use super::{Procedures, Vacancy};
+use super::{Procedures, RemovalContext};
 
 pub(super) struct Etcdadm;
 
 impl Procedures for Etcdadm {
-    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
         vacancy.after_deleting_node([format!(
             "Copy the CA files to the new machine, and run `etcdadm join https://{}:2379` there.",
             vacancy.peer_address()

@@ -4,7 +4,7 @@
 
 use base::shell::quote;
 
-use super::{MemberProcedures, Procedures, Repair};
+use super::{MemberProcedures, Procedures, RepairContext};
 use crate::model::Remedy;
 use crate::script::{bash, chain};
 
@@ -21,7 +21,7 @@ impl Procedures for K0s {
         )
     }
 
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         "the certificates and manifests, which `k0s backup` saves. We have not run that command"
     }
 
@@ -34,8 +34,8 @@ impl Procedures for K0s {
 }
 
 impl MemberProcedures for K0s {
-    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
-        let Repair {
+    fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
+        let RepairContext {
             broken,
             peer,
             suffix,
@@ -71,7 +71,7 @@ impl MemberProcedures for K0s {
         Remedy::new(text, [chain(commands)])
     }
 
-    fn remove_member(&self, repair: &Repair<'_>) -> Remedy {
+    fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Stop k0s on that node if it is running, and remove the member through a healthy controller.";
         Remedy::new(
             text,

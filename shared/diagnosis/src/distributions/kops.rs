@@ -2,7 +2,7 @@
 
 //! kops, whose etcd-manager runs etcd and manages the member list.
 
-use super::{MemberProcedures, Procedures, Repair};
+use super::{MemberProcedures, Procedures, RepairContext};
 use crate::model::Remedy;
 
 pub(super) struct Kops;
@@ -27,7 +27,7 @@ impl Procedures for Kops {
 }
 
 impl MemberProcedures for Kops {
-    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
+    fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let broken = &repair.broken;
         let text = format!(
             "In kops, etcd-manager replaces a member whose volume is empty. On {}:\n\
@@ -41,7 +41,7 @@ impl MemberProcedures for Kops {
         Remedy::new(text, commands)
     }
 
-    fn remove_member(&self, _: &Repair<'_>) -> Remedy {
+    fn remove_member(&self, _: &RepairContext<'_>) -> Remedy {
         let text = "etcd-manager replaces a lost machine by itself. To change the number of members, \
                  edit `etcdClusters` and the instance groups.";
         Remedy::new(text, ["kops edit cluster".to_owned()])

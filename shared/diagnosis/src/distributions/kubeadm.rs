@@ -4,10 +4,10 @@
 
 use base::shell::quote;
 
-use super::{Procedures, Vacancy};
+use super::{Procedures, RemovalContext};
 use crate::model::{CertificateRole, Remedy};
-use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
-use crate::script::{bracketed, step};
+use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
+use crate::script::{bracket_ipv6, step};
 use crate::view::{ClusterView, MemberView, host};
 
 const DIRECTORY: &str = "/etc/kubernetes";
@@ -16,7 +16,7 @@ const CONTROLLERS: &str = "kube-controller-manager|kube-scheduler";
 pub(super) struct Kubeadm;
 
 impl Procedures for Kubeadm {
-    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
         let commands = [
             "kubeadm init phase upload-certs --upload-certs",
             "kubeadm token create --print-join-command",
@@ -38,14 +38,18 @@ impl Procedures for Kubeadm {
         )
     }
 
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         "/etc/kubernetes/pki, which has the CA keys, and any encryption configuration of the API server"
     }
 
-    fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
+    fn renew_certificates<'a>(
+        &self,
+        view: &ClusterView<'a>,
+        due: &[DueCertificates<'_, 'a>],
+    ) -> Remedy {
         let mut files = due.iter().flat_map(|(_, files)| files);
         if files.any(|file| file.signing.is_none()) {
-            let can_sign = |(member, files): &Due<'_, '_>| {
+            let can_sign = |(member, files): &DueCertificates<'_, '_>| {
                 files.iter().all(|file| view.can_reissue(member, file))
             };
             if due.iter().all(can_sign) {
@@ -59,12 +63,15 @@ impl Procedures for Kubeadm {
         }
         let mut commands = view.reissue_all(due, |file| file.role == CertificateRole::Ca);
         let renew = [
-            view.keep_copy(DIRECTORY),
+            view.backup_file_command(DIRECTORY),
             "kubeadm certs renew all".to_owned(),
         ];
-        commands.extend(due.iter().map(|(member, _)| view.script(member, &renew)));
+        commands.extend(
+            due.iter()
+                .map(|(member, _)| view.script_on_member(member, &renew)),
+        );
         // etcd reads its certificate at every handshake, but its CA only at startup.
-        let etcd = if has_ca(due) { "etcd|" } else { "" };
+        let etcd = if includes_ca(due) { "etcd|" } else { "" };
         let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
         members.sort_by_key(|member| member.health.is_healthy());
         for member in members {
@@ -74,7 +81,7 @@ impl Procedures for Kubeadm {
             if member.health.is_healthy() {
                 script.extend(wait_for_api_server(member));
             }
-            commands.push(view.script(member, &script));
+            commands.push(view.script_on_member(member, &script));
         }
         commands.extend(view.save_kubeconfig(due, "cat /etc/kubernetes/admin.conf"));
         let mut text =
@@ -83,11 +90,11 @@ impl Procedures for Kubeadm {
             true => " one node at a time, and wait for each API server to return.",
             false => ".",
         };
-        text += match has_ca(due) {
+        text += match includes_ca(due) {
             true => " The Kubernetes CA is usually as old as etcd's, and is not renewed here.",
             false => " etcd uses the new files without a restart.",
         };
-        Remedy::new(format!("{text} {NEW_KUBECONFIG}"), commands)
+        Remedy::new(format!("{text} {NEW_KUBECONFIG_NOTE}"), commands)
     }
 
     fn edit_settings(
@@ -102,7 +109,9 @@ impl Procedures for Kubeadm {
             .iter()
             .map(String::as_str)
             .filter(|it| !it.starts_with(DIRECTORY));
-        let copies = outside.chain([DIRECTORY]).map(|it| view.keep_copy(it));
+        let copies = outside
+            .chain([DIRECTORY])
+            .map(|it| view.backup_file_command(it));
         let restarts = [
             "systemctl try-restart kubelet".to_owned(),
             restart_static_pods(CONTROLLERS),
@@ -125,7 +134,7 @@ fn restart_static_pods(programs: &str) -> String {
 /// etcd member on its node is. A node of an external etcd has no API server, so it gets a fixed
 /// pause instead.
 fn wait_for_api_server(member: &MemberView<'_>) -> Option<String> {
-    let address = quote(&bracketed(host(member.listed()?.peer_urls.first()?)?));
+    let address = quote(&bracket_ipv6(host(member.listed()?.peer_urls.first()?)?));
     let lines = [
         format!(
             r#"port=$(grep -soP "secure-port=\K\d+" {DIRECTORY}/manifests/kube-apiserver.yaml) || exec sleep 60"#

@@ -4,9 +4,9 @@
 
 use base::shell::quote;
 
-use super::{Procedures, Vacancy};
+use super::{Procedures, RemovalContext};
 use crate::model::Remedy;
-use crate::procedures::{Due, has_ca};
+use crate::procedures::{DueCertificates, includes_ca};
 use crate::script::step;
 use crate::view::ClusterView;
 
@@ -21,7 +21,7 @@ impl Procedures for Kubespray {
         false
     }
 
-    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
         let text = "Add the new machine at the end of the inventory's groups in place of the old one, and install it:";
         let install = ["cluster.yml", "upgrade-cluster.yml"].map(|playbook| {
             format!(
@@ -43,12 +43,16 @@ impl Procedures for Kubespray {
         )
     }
 
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         "the inventory, /etc/kubernetes/ssl and /etc/ssl/etcd/ssl, which have the CA keys, and any encryption configuration"
     }
 
-    fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
-        if has_ca(due) {
+    fn renew_certificates<'a>(
+        &self,
+        view: &ClusterView<'a>,
+        due: &[DueCertificates<'_, 'a>],
+    ) -> Remedy {
+        if includes_ca(due) {
             return view.renew_with_openssl(due);
         }
         let text = "Run the first command in your kubespray directory, with INVENTORY set to that of this \
@@ -58,7 +62,7 @@ impl Procedures for Kubespray {
     }
 }
 
-fn remove_host(vacancy: &Vacancy<'_>) -> String {
+fn remove_host(vacancy: &RemovalContext<'_>) -> String {
     let mut text =
         "If the old machine is the first host of `etcd` or `kube_control_plane`, move it \
                     down the list, because the playbook runs tasks on the first host. "

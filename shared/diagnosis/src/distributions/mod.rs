@@ -19,4 +19,4 @@ mod talos;
 
 pub use procedures::{MemberProcedures, Procedures};
 pub use restore::restore_snapshot;
-pub use situation::{Names, Repair, Vacancy};
+pub use situation::{MemberLocation, RemovalContext, RepairContext};

@@ -4,7 +4,7 @@
 
 use base::shell::quote;
 
-use super::{MemberProcedures, Procedures, Repair};
+use super::{MemberProcedures, Procedures, RepairContext};
 use crate::model::Remedy;
 use crate::script::chain;
 
@@ -20,7 +20,7 @@ impl Procedures for OpenShift {
             .to_owned()
     }
 
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         "the static pod resources, which cluster-backup.sh saves"
     }
 
@@ -33,8 +33,8 @@ impl Procedures for OpenShift {
 }
 
 impl MemberProcedures for OpenShift {
-    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
-        let Repair {
+    fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
+        let RepairContext {
             broken,
             peer,
             suffix,
@@ -70,7 +70,7 @@ impl MemberProcedures for OpenShift {
         Remedy::new(text, [chain(commands)])
     }
 
-    fn remove_member(&self, repair: &Repair<'_>) -> Remedy {
+    fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Delete its Machine and its Node. The etcd operator then removes the member.";
         Remedy::new(
             text,
@@ -80,7 +80,7 @@ impl MemberProcedures for OpenShift {
 }
 
 /// Returns `oc` and the flags that select the cluster, which are the same as kubectl's.
-fn oc(repair: &Repair<'_>) -> String {
+fn oc(repair: &RepairContext<'_>) -> String {
     repair
         .view
         .commands()

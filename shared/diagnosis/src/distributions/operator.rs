@@ -2,7 +2,7 @@
 
 //! etcd in pods that an operator or a StatefulSet manages.
 
-use super::{MemberProcedures, Procedures, Repair};
+use super::{MemberProcedures, Procedures, RepairContext};
 use crate::model::Remedy;
 
 pub(super) struct Operator;
@@ -18,7 +18,7 @@ impl Procedures for Operator {
 }
 
 impl MemberProcedures for Operator {
-    fn replace_member(&self, _: &Repair<'_>) -> Remedy {
+    fn replace_member(&self, _: &RepairContext<'_>) -> Remedy {
         let text = "Take a backup, and replace the member as the documentation of its operator or chart \
                     describes. Do not just delete its volume claim: that destroys the data, and in a \
                     plain StatefulSet the member cannot rejoin. There, remove the member, set its \
@@ -26,7 +26,7 @@ impl MemberProcedures for Operator {
         Remedy::new(text, [])
     }
 
-    fn remove_member(&self, _: &Repair<'_>) -> Remedy {
+    fn remove_member(&self, _: &RepairContext<'_>) -> Remedy {
         Remedy::new(
             "Change the number of replicas as its documentation describes.",
             [],

@@ -3,13 +3,13 @@
 //! The traits through which each distribution provides its manual procedures.
 
 use super::{
-    Repair, Vacancy, canonical, etcdadm, k0s, kops, kubeadm, kubespray, openshift, operator,
-    rancher, rke1, talos,
+    RemovalContext, RepairContext, canonical, etcdadm, k0s, kops, kubeadm, kubespray, openshift,
+    operator, rancher, rke1, talos,
 };
 use crate::model::{Distribution, Observation, Remedy};
-use crate::procedures::Due;
+use crate::procedures::DueCertificates;
 use crate::script::step;
-use crate::view::{ClusterView, MemberView, Move};
+use crate::view::{AddressChange, ClusterView, MemberView};
 
 /// The instructions that differ between distributions. The defaults apply to etcd that was
 /// installed by hand.
@@ -25,7 +25,7 @@ pub trait Procedures {
     }
 
     /// Returns the steps that add a machine in place of a removed one.
-    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
         let text = "Install etcd on the new machine with its own name, addresses and certificates, \
                             and with a current member in its `--initial-cluster`. Do not start it.";
         vec![
@@ -35,7 +35,7 @@ pub trait Procedures {
     }
 
     /// Returns the steps that retire the machine of a removed member.
-    fn retire_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+    fn retire_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
         let text = "Take it out of your load balancers and of the configuration from which the nodes \
                     are installed, and shut it down.";
         let mut steps = vec![text.to_owned()];
@@ -53,7 +53,7 @@ pub trait Procedures {
     }
 
     /// Names what a restore needs in addition to a snapshot.
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
     }
 
@@ -62,7 +62,11 @@ pub trait Procedures {
         None
     }
 
-    fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
+    fn renew_certificates<'a>(
+        &self,
+        view: &ClusterView<'a>,
+        due: &[DueCertificates<'_, 'a>],
+    ) -> Remedy {
         match view
             .observation
             .distribution()
@@ -80,7 +84,11 @@ pub trait Procedures {
     }
 
     /// Returns `Some` if a member's address cannot be changed by editing its files.
-    fn change_address(&self, _: &ClusterView<'_>, _: &[(&MemberView<'_>, Move)]) -> Option<Remedy> {
+    fn change_address(
+        &self,
+        _: &ClusterView<'_>,
+        _: &[(&MemberView<'_>, AddressChange)],
+    ) -> Option<Remedy> {
         None
     }
 
@@ -92,7 +100,7 @@ pub trait Procedures {
         files: &[String],
         edit: String,
     ) -> Vec<String> {
-        let copies = files.iter().map(|file| view.keep_copy(file));
+        let copies = files.iter().map(|file| view.backup_file_command(file));
         copies
             .chain([edit])
             .chain(view.restart_service(member).unwrap_or_default())
@@ -123,8 +131,8 @@ pub trait Procedures {
 
 /// What to do instead of `kubectl etcd-replace node` and `kubectl etcd-replace remove`.
 pub trait MemberProcedures {
-    fn replace_member(&self, repair: &Repair<'_>) -> Remedy;
-    fn remove_member(&self, repair: &Repair<'_>) -> Remedy;
+    fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy;
+    fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy;
 }
 
 struct ManualInstallation;

@@ -6,11 +6,11 @@ pub mod reset;
 
 use base::shell::quote;
 
-use super::{Procedures, Vacancy};
+use super::{Procedures, RemovalContext};
 
 use crate::model::Remedy;
-use crate::procedures::{Due, NEW_KUBECONFIG, has_ca};
-use crate::script::bracketed;
+use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
+use crate::script::bracket_ipv6;
 use crate::view::ClusterView;
 
 pub(super) struct Rancher {
@@ -41,7 +41,7 @@ impl Procedures for Rancher {
         member.rsplit_once('-').map(|(node, _)| node)
     }
 
-    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
         vacancy.after_deleting_node([format!(
             "Install {} on the new machine with the same settings and token as the others and with \
                  `server: https://{}:{}`, and start it.",
@@ -57,7 +57,7 @@ impl Procedures for Rancher {
         )
     }
 
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         self.token_backup_note
     }
 
@@ -77,20 +77,24 @@ impl Procedures for Rancher {
         Some(Remedy::new("follow these steps", []))
     }
 
-    fn renew_certificates<'a>(&self, view: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
+    fn renew_certificates<'a>(
+        &self,
+        view: &ClusterView<'a>,
+        due: &[DueCertificates<'_, 'a>],
+    ) -> Remedy {
         let Self { program, unit, .. } = *self;
         // Without a quorum, the first server would wait for the others forever.
         let (restart, order) = match view.quorum_holds() {
             true => ("restart", "one at a time"),
             false => ("restart --no-block", "all together"),
         };
-        let systemctl = |verb: &str, (member, _): &Due<'_, '_>| {
+        let systemctl = |verb: &str, (member, _): &DueCertificates<'_, '_>| {
             let unit = member
                 .host()
                 .and_then(|host| host.unit.as_deref())
                 .unwrap_or(unit);
             let command = format!("systemctl {verb} {}", quote(unit));
-            view.commands().on_member(member.seen, &command)
+            view.commands().on_member(member.observed, &command)
         };
         let mut commands: Vec<_> = due.iter().map(|it| systemctl(restart, it)).collect();
         if !view.quorum_holds() {
@@ -103,15 +107,15 @@ impl Procedures for Rancher {
             "sed {} /etc/rancher/{program}/{program}.yaml",
             quote(&format!(
                 "s/127.0.0.1/{}/",
-                bracketed(address.unwrap_or("127.0.0.1"))
+                bracket_ipv6(address.unwrap_or("127.0.0.1"))
             ))
         );
         commands.extend(view.save_kubeconfig(due, &copy));
         let mut text = format!(
             "A server renews its certificates when it starts, so restart the servers {order}. \
-                 {NEW_KUBECONFIG}"
+                 {NEW_KUBECONFIG_NOTE}"
         );
-        if has_ca(due) {
+        if includes_ca(due) {
             text += &format!(
                 " A restart does not renew the CA. First prepare new CA files as the documentation of \
                  {} describes, and load them with `{program} certificate rotate-ca --path DIRECTORY`.",

@@ -10,7 +10,7 @@ use crate::model::{Distribution, Remedy};
 
 impl Distribution {
     /// Recognizes the default data directories that only one distribution uses.
-    pub fn of_data_directory(path: &str) -> Option<Self> {
+    pub fn from_data_directory(path: &str) -> Option<Self> {
         let known = [
             ("/k3s/server/db", Self::K3s),
             ("/rke2/server/db", Self::Rke2),

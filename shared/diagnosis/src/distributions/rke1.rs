@@ -2,11 +2,11 @@
 
 //! RKE1, which runs etcd in Docker and reconciles the nodes with cluster.yml.
 
-use super::{Procedures, Vacancy};
+use super::{Procedures, RemovalContext};
 use crate::model::Remedy;
-use crate::procedures::{Due, has_ca};
+use crate::procedures::{DueCertificates, includes_ca};
 use crate::script::{chain, step};
-use crate::view::{ClusterView, MemberView, Move, labels};
+use crate::view::{AddressChange, ClusterView, MemberView, labels};
 
 pub(super) struct Rke1;
 
@@ -15,7 +15,7 @@ impl Procedures for Rke1 {
         member.strip_prefix("etcd-")
     }
 
-    fn add_machine(&self, vacancy: &Vacancy<'_>) -> Vec<String> {
+    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
         // RKE identifies a host by its address, so one run adds no member at a reused address.
         let steps = [
             "Remove the old machine from cluster.yml. If RKE can reach it, this deletes its \
@@ -34,14 +34,18 @@ impl Procedures for Rke1 {
         )
     }
 
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         "cluster.yml and cluster.rkestate, which has the certificates and the encryption configuration"
     }
 
-    fn renew_certificates<'a>(&self, _: &ClusterView<'a>, due: &[Due<'_, 'a>]) -> Remedy {
+    fn renew_certificates<'a>(
+        &self,
+        _: &ClusterView<'a>,
+        due: &[DueCertificates<'_, 'a>],
+    ) -> Remedy {
         let text = "Run the first command in the directory that has cluster.yml and cluster.rkestate. \
                  It restarts the components and writes a new kube_config_cluster.yml.";
-        let command = match has_ca(due) {
+        let command = match includes_ca(due) {
             true => "rke cert rotate --rotate-ca",
             false => "rke cert rotate",
         };
@@ -53,7 +57,7 @@ impl Procedures for Rke1 {
     fn change_address(
         &self,
         view: &ClusterView<'_>,
-        moves: &[(&MemberView<'_>, Move)],
+        moves: &[(&MemberView<'_>, AddressChange)],
     ) -> Option<Remedy> {
         let warning =
             "Do not just change the address in cluster.yml, because that breaks the member.";
@@ -83,7 +87,7 @@ impl Procedures for Rke1 {
             ),
         ];
         let mut commands = vec![view.commands().snapshot_command()];
-        commands.extend(moved.map(|member| view.script(member, &set_aside)));
+        commands.extend(moved.map(|member| view.script_on_member(member, &set_aside)));
         Some(Remedy::new(text, [chain(commands)]))
     }
 }

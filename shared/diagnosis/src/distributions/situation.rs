@@ -6,11 +6,11 @@ use base::shell::quote;
 
 use crate::commands::Commands;
 use crate::model::{ListedMember, MemberObservation};
-use crate::script::{bracketed, step};
+use crate::script::{bracket_ipv6, step};
 use crate::view::{ClusterView, MemberView, Target, host};
 
 /// A member, as the commands refer to it.
-pub struct Names<'a> {
+pub struct MemberLocation<'a> {
     pub(super) entry: &'a ListedMember,
     pub(super) node: &'a str,
     pub(super) address: &'a str,
@@ -18,18 +18,18 @@ pub struct Names<'a> {
     commands: Commands<'a>,
 }
 
-impl<'a> Names<'a> {
+impl<'a> MemberLocation<'a> {
     fn new(view: &ClusterView<'a>, member: &MemberView<'a>) -> Option<Self> {
         let entry = member.listed()?;
         let node = member
-            .seen
+            .observed
             .node
             .as_ref()
             .map_or(&entry.name, |node| &node.name);
         Some(Self {
             entry,
             node,
-            member_observation: member.seen,
+            member_observation: member.observed,
             commands: Commands(view.observation),
             address: host(entry.peer_urls.first()?)?,
         })
@@ -43,24 +43,24 @@ impl<'a> Names<'a> {
 }
 
 /// A member that has to be replaced or removed, and a healthy one.
-pub struct Repair<'a> {
+pub struct RepairContext<'a> {
     pub(super) view: &'a ClusterView<'a>,
-    pub(super) broken: Names<'a>,
-    pub(super) peer: Names<'a>,
+    pub(super) broken: MemberLocation<'a>,
+    pub(super) peer: MemberLocation<'a>,
     /// The end of the names of files that are set aside.
     pub(super) suffix: String,
 }
 
-impl<'a> Repair<'a> {
-    pub(crate) fn of(
+impl<'a> RepairContext<'a> {
+    pub(crate) fn new(
         view: &'a ClusterView<'a>,
         broken: &MemberView<'a>,
         peer: &MemberView<'a>,
     ) -> Option<Self> {
         Some(Self {
             view,
-            broken: Names::new(view, broken)?,
-            peer: Names::new(view, peer)?,
+            broken: MemberLocation::new(view, broken)?,
+            peer: MemberLocation::new(view, peer)?,
             suffix: view.now().strftime("before-%Y%m%dT%H%M%SZ").to_string(),
         })
     }
@@ -74,7 +74,7 @@ impl<'a> Repair<'a> {
 }
 
 /// A cluster from which a member was removed.
-pub struct Vacancy<'a> {
+pub struct RemovalContext<'a> {
     pub(super) view: &'a ClusterView<'a>,
     target: &'a Target,
     peer: Option<&'a MemberView<'a>>,
@@ -83,8 +83,8 @@ pub struct Vacancy<'a> {
     pub(super) old_node: Option<&'a str>,
 }
 
-impl<'a> Vacancy<'a> {
-    pub(crate) fn of(
+impl<'a> RemovalContext<'a> {
+    pub(crate) fn new(
         view: &'a ClusterView<'a>,
         target: &'a Target,
         node: &'a str,
@@ -101,13 +101,13 @@ impl<'a> Vacancy<'a> {
         }
     }
 
-    fn peer(&self) -> Option<Names<'a>> {
-        Names::new(self.view, self.peer?)
+    fn peer(&self) -> Option<MemberLocation<'a>> {
+        MemberLocation::new(self.view, self.peer?)
     }
 
     /// Returns a healthy member's host, formatted for a URL.
     pub(super) fn peer_address(&self) -> String {
-        bracketed(self.peer().map_or("ADDRESS", |peer| peer.address))
+        bracket_ipv6(self.peer().map_or("ADDRESS", |peer| peer.address))
     }
 
     pub(super) fn on_peer(&self, command: &str) -> String {

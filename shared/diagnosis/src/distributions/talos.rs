@@ -4,7 +4,7 @@
 
 use base::shell::quote;
 
-use super::{MemberProcedures, Names, Procedures, Repair};
+use super::{MemberLocation, MemberProcedures, Procedures, RepairContext};
 use crate::model::Remedy;
 use crate::script::chain;
 
@@ -21,7 +21,7 @@ impl Procedures for Talos {
         )
     }
 
-    fn backup_also_needs(&self) -> &'static str {
+    fn extra_backup_items(&self) -> &'static str {
         "the machine configuration, which has the CA keys and the encryption secret"
     }
 
@@ -34,14 +34,14 @@ impl Procedures for Talos {
 }
 
 impl MemberProcedures for Talos {
-    fn replace_member(&self, repair: &Repair<'_>) -> Remedy {
-        let Repair { broken, peer, .. } = repair;
+    fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
+        let RepairContext { broken, peer, .. } = repair;
         let text = format!(
             "Talos manages this member, and rejoins it after a reset. The reset erases all of /var on {}, \
          including any local volumes, so drain the node and copy what you need first.",
             broken.node
         );
-        let on = |member: &Names<'_>, command: &str| {
+        let on = |member: &MemberLocation<'_>, command: &str| {
             format!("talosctl --nodes {} {command}", quote(member.address))
         };
         let commands = [
@@ -55,7 +55,7 @@ impl MemberProcedures for Talos {
         Remedy::new(text, [chain(commands)])
     }
 
-    fn remove_member(&self, repair: &Repair<'_>) -> Remedy {
+    fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text =
             "If the node works, run `talosctl etcd leave` on it. If it is gone, run this command.";
         Remedy::new(

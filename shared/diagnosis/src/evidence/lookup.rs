@@ -2,7 +2,7 @@
 
 //! Matches commands to their evidence, and tells the user about those that were not run.
 
-use super::parse::{in_text, invocations};
+use super::parse::{commands_in_text, invocations};
 use super::table::{Basis, NOT_ADVICE, TABLE};
 
 const NOT_RUN: &str = "We have not run";
@@ -19,7 +19,7 @@ pub(super) fn rows() -> impl Iterator<Item = (&'static str, Basis)> {
 }
 
 /// Returns the most specific row that has the same program, and whose other words follow in order.
-pub(super) fn row_of(words: &[String]) -> Option<(&'static str, Basis)> {
+pub(super) fn find_row(words: &[String]) -> Option<(&'static str, Basis)> {
     let matches = |(pattern, _): &(&str, Basis)| {
         let (mut wanted, mut words) = (pattern.split(' '), words.iter().map(String::as_str));
         wanted.next() == words.next()
@@ -31,11 +31,11 @@ pub(super) fn row_of(words: &[String]) -> Option<(&'static str, Basis)> {
 }
 
 /// Returns the words of each program invocation in a remedy's text and commands.
-pub(super) fn advised<'a>(
+pub(super) fn advised_invocations<'a>(
     text: &'a str,
     commands: impl IntoIterator<Item = &'a String>,
 ) -> impl Iterator<Item = Vec<String>> {
-    let quoted = in_text(text).filter(|it| !NOT_ADVICE.contains(it));
+    let quoted = commands_in_text(text).filter(|it| !NOT_ADVICE.contains(it));
     quoted
         .chain(commands.into_iter().map(String::as_str))
         .flat_map(invocations)
@@ -44,7 +44,8 @@ pub(super) fn advised<'a>(
 /// Returns the line about the commands that no test runs, unless `text` already has one.
 pub fn caveat<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) -> Option<String> {
     let mut names = Vec::new();
-    for (pattern, basis) in advised(text, commands).filter_map(|words| row_of(&words)) {
+    for (pattern, basis) in advised_invocations(text, commands).filter_map(|words| find_row(&words))
+    {
         let name = format!("`{pattern}`");
         if matches!(basis, Basis::Source(_)) && !names.contains(&name) {
             names.push(name);
@@ -54,8 +55,8 @@ pub fn caveat<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>)
 }
 
 /// Returns the commands that the table attributes to the test `function`, but that are not in `ran`.
-pub fn left_out(function: &str, ran: &[String]) -> Vec<&'static str> {
-    let ran = Vec::from_iter(advised("", ran).filter_map(|words| row_of(&words)));
+pub fn claimed_but_not_run(function: &str, ran: &[String]) -> Vec<&'static str> {
+    let ran = Vec::from_iter(advised_invocations("", ran).filter_map(|words| find_row(&words)));
     let claimed =
         rows().filter(|(_, basis)| matches!(basis, Basis::Test(_, name) if *name == function));
     claimed

@@ -10,5 +10,5 @@ mod table;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use lookup::{caveat, left_out};
-pub use parse::in_text;
+pub use lookup::{caveat, claimed_but_not_run};
+pub use parse::commands_in_text;

@@ -51,7 +51,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
 }
 
 /// Returns the commands in a text: those in backticks, and those on the lines below a numbered step.
-pub fn in_text(text: &str) -> impl Iterator<Item = &str> {
+pub fn commands_in_text(text: &str) -> impl Iterator<Item = &str> {
     let is_command = |span: &&str| {
         span.contains(".sh")
             || span.split_once(' ').is_some_and(|(program, _)| {

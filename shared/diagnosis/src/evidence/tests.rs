@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::lookup::{advised, caveat, row_of, rows};
+use super::lookup::{advised_invocations, caveat, find_row, rows};
 use super::parse::invocations;
 use super::table::Basis;
 use crate::testing::procedures::{all, catalogue_remedies, distributions};
@@ -13,8 +13,8 @@ fn commands_without_evidence<'a>(
     text: &'a str,
     commands: impl IntoIterator<Item = &'a String>,
 ) -> BTreeSet<String> {
-    let lines = advised(text, commands)
-        .filter(|words| row_of(words).is_none())
+    let lines = advised_invocations(text, commands)
+        .filter(|words| find_row(words).is_none())
         .map(|words| words.join(" "));
     let ours = [
         "kubectl etcd-health",

@@ -27,7 +27,7 @@ impl Choice {
     }
 
     #[must_use]
-    pub fn losing(mut self, what: impl Into<String>) -> Self {
+    pub fn with_loss(mut self, what: impl Into<String>) -> Self {
         self.loses = Some(what.into());
         self
     }
@@ -41,7 +41,7 @@ impl Choice {
     }
 
     /// Pairs each choice with its heading. Letters are used because numbers would suggest steps.
-    pub fn headed(choices: &[Self]) -> impl Iterator<Item = (String, &Self)> {
+    pub fn with_headings(choices: &[Self]) -> impl Iterator<Item = (String, &Self)> {
         ('A'..).zip(choices).map(|(letter, choice)| match letter {
             'A' => ("choice A".to_owned(), choice),
             _ => (format!("or choice {letter}"), choice),

@@ -25,7 +25,7 @@ pub enum Distribution {
 
 impl Distribution {
     /// Whether a server without data adds itself to the cluster, as a learner and under a new name.
-    pub fn joins_itself(self) -> bool {
+    pub fn joins_automatically(self) -> bool {
         matches!(self, Self::Rke2 | Self::K3s)
     }
 
@@ -36,7 +36,8 @@ impl Distribution {
             let (node, suffix) = name.rsplit_once('-')?;
             (suffix.len() == 8 && suffix.bytes().all(|c| c.is_ascii_hexdigit())).then_some(node)
         }
-        self.joins_itself() && node(one).is_some_and(|own| own == other || Some(own) == node(other))
+        self.joins_automatically()
+            && node(one).is_some_and(|own| own == other || Some(own) == node(other))
     }
 
     /// The name to show.

@@ -47,7 +47,7 @@ impl HostFacts {
                 .addresses
                 .iter()
                 .any(|it| certified.contains(&it.address));
-            file.facts.is_due(now)
+            file.facts.needs_renewal(now)
                 || !(certified.is_empty() || self.addresses.is_empty() || matches_host)
         })
     }

@@ -45,7 +45,8 @@ pub use member::{
     ReadProbe, ResponseHeader, Status,
 };
 pub use node::{
-    ApiServer, ClusterApiMachine, EtcdPlace, KubernetesObservation, NodeCondition, NodeObservation,
+    ApiServer, ClusterApiMachine, EtcdDeploymentSummary, KubernetesObservation, NodeCondition,
+    NodeObservation,
 };
 pub use observation::{AccessReport, ListSource, OBSERVATION_SCHEMA, Observation, Via};
 pub use pod::{PodEvent, PodFacts, Termination};

@@ -19,7 +19,7 @@ pub struct KubernetesObservation {
     pub reachable: Option<Result<(), String>>,
     /// How etcd is deployed, according to the API's objects.
     #[serde(default)]
-    pub etcd: Option<EtcdPlace>,
+    pub etcd: Option<EtcdDeploymentSummary>,
     /// Control-plane and etcd nodes.
     pub nodes: Vec<NodeObservation>,
     /// The API servers that run as pods.
@@ -31,7 +31,7 @@ pub struct KubernetesObservation {
 
 /// Where a cluster runs etcd, according to one discovery source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EtcdPlace {
+pub struct EtcdDeploymentSummary {
     /// The source's name, such as "kubeadm", "rke2", "external".
     pub source: String,
     /// A description, such as "static pods made by kubeadm".

@@ -74,12 +74,13 @@ pub struct AccessReport {
 
 impl AccessReport {
     /// The prefix of the note that a larger cluster was seen at these addresses.
-    pub const SEEN_BEFORE: &str = "an earlier run saw another cluster at these addresses";
+    pub const REPLACED_CLUSTER_PREFIX: &str =
+        "an earlier run saw another cluster at these addresses";
 
     /// Returns the note that the responding cluster has replaced a larger one.
     pub fn replaced_cluster_note(&self) -> Option<&str> {
         let mut notes = self.notes.iter();
-        let note = notes.find(|note| note.starts_with(Self::SEEN_BEFORE));
+        let note = notes.find(|note| note.starts_with(Self::REPLACED_CLUSTER_PREFIX));
         note.map(String::as_str)
     }
 }

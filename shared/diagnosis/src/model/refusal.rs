@@ -67,7 +67,7 @@ impl Refusal {
         for (number, step) in (1..).zip(&self.steps) {
             hint += &format!("\n  {number}. {step}");
         }
-        for (heading, choice) in Choice::headed(&self.choices) {
+        for (heading, choice) in Choice::with_headings(&self.choices) {
             hint += &format!("\n  {heading}: {}", choice.text());
             for command in &choice.commands {
                 hint += &format!("\n    $ {}", indented(command, 6));
@@ -77,13 +77,13 @@ impl Refusal {
             hint += &format!("\n  $ {}", indented(command, 4));
         }
         hint.extend(self.caveat());
-        let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).hinted(hint);
+        let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).with_hint(hint);
         match self
             .override_flag
             .as_ref()
             .filter(|_| self.choices.is_empty())
         {
-            Some(flag) => error.hinted(format!("To continue anyway, add `{flag}`.")),
+            Some(flag) => error.with_hint(format!("To continue anyway, add `{flag}`.")),
             None => error,
         }
     }
@@ -98,7 +98,7 @@ impl Refusal {
 
     /// Adds commands to run.
     #[must_use]
-    pub fn with(mut self, commands: impl IntoIterator<Item = String>) -> Self {
+    pub fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
         self.commands.extend(commands);
         self
     }

@@ -57,7 +57,7 @@ pub struct DiskEntry {
 
 impl StorageFacts {
     /// Whether etcd's user cannot write to the data directory, as after a restore by root.
-    pub fn is_closed(&self) -> bool {
+    pub fn is_unwritable(&self) -> bool {
         let obstacle = self.ownership.as_ref().and_then(|it| it.obstacle.as_ref());
         // 0o022 are the write permissions of the group and of other users.
         obstacle.is_some_and(|file| file.path == self.data_dir && file.mode & 0o022 == 0)

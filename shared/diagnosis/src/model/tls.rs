@@ -37,12 +37,12 @@ pub struct CertificateFacts {
 
 impl CertificateFacts {
     /// Whether the certificate has expired, or will within 30 days.
-    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
+    pub(crate) fn needs_renewal(&self, now: Timestamp) -> bool {
         self.not_after.as_second() - now.as_second() < 30 * 86_400
     }
 
     /// Whether the certificate is valid for this host.
-    pub fn is_for(&self, host: &str) -> bool {
+    pub fn is_valid_for_host(&self, host: &str) -> bool {
         if let Ok(address) = host.parse::<std::net::IpAddr>() {
             let mut own = self.ip_addresses.iter().filter_map(|own| own.parse().ok());
             return own.any(|own: std::net::IpAddr| own == address);

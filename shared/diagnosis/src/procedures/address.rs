@@ -6,11 +6,14 @@ use base::shell::{join, quote};
 
 use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
 use crate::script::chain_if_any;
-use crate::view::{ClusterView, MemberView, Move, host, is_loopback};
+use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
 
 impl<'a> ClusterView<'a> {
     /// One procedure for all members that have moved, because its steps depend on each other.
-    pub(crate) fn change_of_address(&self, moves: &[(&MemberView<'a>, Move)]) -> Remedy {
+    pub(crate) fn address_change_remedy(
+        &self,
+        moves: &[(&MemberView<'a>, AddressChange)],
+    ) -> Remedy {
         let procedures = self.observation.procedures();
         let has_new_address = moves.iter().any(|(_, change)| !is_loopback(&change.old));
         let mut text = match has_new_address {
@@ -45,8 +48,8 @@ false => "Correct the member list. The data is not changed.",
         // Signing is the most likely step to fail, so it comes before every other change.
         let mut commands = Vec::new();
         for (member, moved) in moves {
-            let lacking =
-                member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
+            let lacking = member
+                .certificates_missing_hosts(|role| self.hosts_after_move(member, moved, role));
             let lacking = lacking.iter();
             commands.extend(lacking.filter_map(|(file, new)| self.reissue(member, file, new)));
         }
@@ -63,9 +66,9 @@ false => "Correct the member list. The data is not changed.",
         if needs_recovery && self.quorum.voters > 1 {
             text += " No member can reach another, so the last command recovers the cluster at the \
                      new addresses. It needs access to every node.";
-            commands.push(self.recover_with(""));
+            commands.push(self.recover_command_with(""));
         } else if commands.is_empty() {
-            commands.push(self.recover_command());
+            commands.push(self.recover_dry_run_command());
         } else {
             check = Some(self.commands().health_command());
         }
@@ -80,7 +83,7 @@ false => "Correct the member list. The data is not changed.",
     }
 
     /// The step for which no command can be printed.
-    fn manual_step(&self, member: &MemberView<'_>, moved: &Move) -> Option<String> {
+    fn manual_step(&self, member: &MemberView<'_>, moved: &AddressChange) -> Option<String> {
         let name = member.label();
         let Some(new) = &moved.new else {
             return Some(format!(
@@ -88,12 +91,12 @@ false => "Correct the member list. The data is not changed.",
             ));
         };
         let lacking =
-            member.certificates_lacking(|role| self.hosts_after_move(member, moved, role));
+            member.certificates_missing_hosts(|role| self.hosts_after_move(member, moved, role));
         let unsigned = lacking
             .iter()
             .filter(|(file, _)| !self.can_reissue(member, file));
         let paths: Vec<_> = unsigned.map(|(file, _)| file.path.as_str()).collect();
-        let process = member.seen.process.as_ref()?;
+        let process = member.observed.process.as_ref()?;
         let has_files = member
             .host()
             .is_some_and(|host| !host.settings_files.is_empty());
@@ -124,14 +127,14 @@ false => "Correct the member list. The data is not changed.",
     fn hosts_after_move(
         &self,
         member: &MemberView<'_>,
-        moved: &Move,
+        moved: &AddressChange,
         role: CertificateRole,
     ) -> Vec<String> {
         // RKE2 and k3s add the node's address themselves when they start.
         let is_automatic = self
             .observation
             .distribution()
-            .is_some_and(Distribution::joins_itself);
+            .is_some_and(Distribution::joins_automatically);
         let is_served = match role {
             CertificateRole::ApiServer => {
                 self.observation.distribution() == Some(Distribution::Kubeadm)
@@ -142,8 +145,12 @@ false => "Correct the member list. The data is not changed.",
         Vec::from_iter(moved.new.clone().filter(|_| is_served && !is_automatic))
     }
 
-    fn member_update_command(&self, member: &MemberView<'_>, moved: &Move) -> Option<String> {
-        let config = &member.seen.process.as_ref()?.config;
+    fn member_update_command(
+        &self,
+        member: &MemberView<'_>,
+        moved: &AddressChange,
+    ) -> Option<String> {
+        let config = &member.observed.process.as_ref()?.config;
         let urls = config.urls("initial-advertise-peer-urls").into_iter();
         let urls = urls.map(|url| match &moved.new {
             Some(new) if host(&url) == Some(&moved.old) => url.replacen(&moved.old, new, 1),
@@ -151,17 +158,17 @@ false => "Correct the member list. The data is not changed.",
         });
         let urls = quote(&urls.collect::<Vec<_>>().join(","));
         let healthy = self.voters().filter(|other| other.health.is_healthy());
-        let through = healthy.min_by_key(|other| self.move_of(other).is_some())?;
+        let through = healthy.min_by_key(|other| self.address_change(other).is_some())?;
         let update = format!("member update {} --peer-urls={urls}", member.id());
-        Some(self.commands().etcdctl_command(through.seen, &update))
+        Some(self.commands().etcdctl_command(through.observed, &update))
     }
 
     /// Changes the addresses in the member's files, and restarts whatever reads them.
     fn rewrite_settings(
         &self,
         member: &MemberView<'_>,
-        own: &Move,
-        moves: &[(&MemberView<'_>, Move)],
+        own: &AddressChange,
+        moves: &[(&MemberView<'_>, AddressChange)],
     ) -> String {
         let all = moves
             .iter()
@@ -182,7 +189,7 @@ false => "Correct the member list. The data is not changed.",
             join(files.iter().map(String::as_str))
         );
         let procedures = self.observation.procedures();
-        self.script(member, &procedures.edit_settings(self, member, files, edit))
+        self.script_on_member(member, &procedures.edit_settings(self, member, files, edit))
     }
 
     /// Returns the script lines that restart the member's unit.

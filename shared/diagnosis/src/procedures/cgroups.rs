@@ -36,9 +36,9 @@ impl ClusterView<'_> {
             format!(
                 r#"then rm $new; echo "Nothing was changed. Set {right} in the file that configures the runtime. It may be one that config.toml imports." >&2; exit 1; fi"#
             ),
-            format!("test ! -e config.toml || {}", self.keep_copy("config.toml")),
+            format!("test ! -e config.toml || {}", self.backup_file_command("config.toml")),
             "mv $new config.toml; systemctl restart containerd kubelet".to_owned(),
         ];
-        self.script(member, &commands)
+        self.script_on_member(member, &commands)
     }
 }

@@ -8,4 +8,4 @@ mod renewal;
 mod shell;
 mod signing;
 
-pub(crate) use renewal::{Due, NEW_KUBECONFIG, has_ca};
+pub(crate) use renewal::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};

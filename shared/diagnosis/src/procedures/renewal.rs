@@ -8,14 +8,14 @@ use crate::view::{ClusterView, MemberView, labels};
 
 /// The file in the working directory that receives the new kubeconfig.
 const KUBECONFIG: &str = "admin-renewed.conf";
-pub(crate) const NEW_KUBECONFIG: &str = "The new kubeconfig is saved as admin-renewed.conf.";
+pub(crate) const NEW_KUBECONFIG_NOTE: &str = "The new kubeconfig is saved as admin-renewed.conf.";
 
 /// A member, and those of its certificate files that have to be renewed.
-pub(crate) type Due<'v, 'a> = (&'v MemberView<'a>, Vec<&'a CertificateFile>);
+pub(crate) type DueCertificates<'v, 'a> = (&'v MemberView<'a>, Vec<&'a CertificateFile>);
 
 impl<'a> ClusterView<'a> {
     /// Returns the distribution's renewal commands as one chain, followed by a health check.
-    pub(crate) fn renewal(&self, due: &[Due<'_, 'a>]) -> Remedy {
+    pub(crate) fn renewal_remedy(&self, due: &[DueCertificates<'_, 'a>]) -> Remedy {
         let mut remedy = self.observation.procedures().renew_certificates(self, due);
         if !remedy.commands.is_empty() {
             remedy.commands = vec![chain(remedy.commands), self.commands().health_command()];
@@ -26,8 +26,8 @@ impl<'a> ClusterView<'a> {
         remedy
     }
 
-    pub(crate) fn renew_with_openssl(&self, due: &[Due<'_, 'a>]) -> Remedy {
-        let lacks_key = |(member, files): &&Due<'_, '_>| {
+    pub(crate) fn renew_with_openssl(&self, due: &[DueCertificates<'_, 'a>]) -> Remedy {
+        let lacks_key = |(member, files): &&DueCertificates<'_, '_>| {
             files.is_empty() || files.iter().any(|file| !self.can_reissue(member, file))
         };
         let manual = labels(due.iter().filter(lacks_key).map(|(member, _)| *member));
@@ -40,7 +40,7 @@ impl<'a> ClusterView<'a> {
                  member's node has the CA's key beside its certificate, as NAME.key or NAME-key.pem."
             ),
         };
-        if !has_ca(due) {
+        if !includes_ca(due) {
             text += " etcd uses the new files without a restart. Renew the client certificates of \
                      the API servers too.";
         } else {
@@ -48,7 +48,7 @@ impl<'a> ClusterView<'a> {
                      give the new CA file to every client.";
             let restarts = due.iter().filter(|_| manual.is_empty());
             commands.extend(restarts.filter_map(|(member, _)| {
-                Some(self.script(member, &self.restart_service(member)?))
+                Some(self.script_on_member(member, &self.restart_service(member)?))
             }));
         }
         Remedy::new(text, commands)
@@ -56,7 +56,7 @@ impl<'a> ClusterView<'a> {
 
     pub(crate) fn reissue_all(
         &self,
-        due: &[Due<'_, 'a>],
+        due: &[DueCertificates<'_, 'a>],
         is_wanted: impl Fn(&CertificateFile) -> bool,
     ) -> Vec<String> {
         let files = due
@@ -69,8 +69,12 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Saves the new kubeconfig in a file of its own, because the user's can have other clusters.
-    pub(crate) fn save_kubeconfig(&self, due: &[Due<'_, 'a>], print: &str) -> Option<String> {
-        let print = self.commands().on_member(due.first()?.0.seen, print);
+    pub(crate) fn save_kubeconfig(
+        &self,
+        due: &[DueCertificates<'_, 'a>],
+        print: &str,
+    ) -> Option<String> {
+        let print = self.commands().on_member(due.first()?.0.observed, print);
         let new = format!("{KUBECONFIG}{}", self.temporary_suffix());
         Some(format!(
             "(umask 077; {print} > {new}) && test -s {new} && mv {new} {KUBECONFIG}"
@@ -78,7 +82,7 @@ impl<'a> ClusterView<'a> {
     }
 }
 
-pub(crate) fn has_ca(due: &[Due<'_, '_>]) -> bool {
+pub(crate) fn includes_ca(due: &[DueCertificates<'_, '_>]) -> bool {
     let mut files = due.iter().flat_map(|(_, files)| files);
     files.any(|file| file.role == CertificateRole::Ca)
 }

@@ -20,12 +20,12 @@ impl ClusterView<'_> {
 
     /// Builds a script that runs as root on a member's machine, and stops at the first command that
     /// fails.
-    pub(crate) fn script(&self, member: &MemberView<'_>, commands: &[String]) -> String {
-        self.commands().on_member(member.seen, &bash(commands))
+    pub(crate) fn script_on_member(&self, member: &MemberView<'_>, commands: &[String]) -> String {
+        self.commands().on_member(member.observed, &bash(commands))
     }
 
     /// Returns a script line that copies `path`. A second run keeps the copy from the first.
-    pub(crate) fn keep_copy(&self, path: &str) -> String {
+    pub(crate) fn backup_file_command(&self, path: &str) -> String {
         let copy = quote(&format!("{path}{}", self.backup_suffix()));
         format!("test -e {copy} || cp -aH {} {copy}", quote(path))
     }

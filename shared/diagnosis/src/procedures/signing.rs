@@ -20,7 +20,7 @@ const KEY_HINT: &str = "If this CA key is wrong or encrypted, rename it and run 
 impl ClusterView<'_> {
     /// The commands that add the configured addresses to the member's certificates.
     pub fn add_configured_addresses(&self, member: &MemberView<'_>) -> Vec<String> {
-        let files = member.certificates_lacking(|role| member.hosts_to_certify(role));
+        let files = member.certificates_missing_hosts(|role| member.hosts_to_certify(role));
         let files = files.into_iter();
         let commands = files.filter_map(|(file, missing)| self.reissue(member, file, &missing));
         Vec::from_iter(chain_if_any(commands.collect()))
@@ -52,7 +52,7 @@ impl ClusterView<'_> {
         };
         if let Some(signing) = &file.signing {
             let issue = format!("{request} | {}", sign_command(file, signing, added)?);
-            return Some(self.script(member, &self.install_commands(file, ca, &issue)));
+            return Some(self.script_on_member(member, &self.install_commands(file, ca, &issue)));
         }
         let (signer, signing) = self.members.iter().find_map(|other| {
             let files = other.host()?.certificates.iter();
@@ -63,15 +63,15 @@ impl ClusterView<'_> {
         Some(chain([
             format!(
                 "request=$({})",
-                self.commands().on_member(member.seen, &request)
+                self.commands().on_member(member.observed, &request)
             ),
             format!(
                 "signed=$(echo \"$request\" | {})",
-                self.script(signer, &[sign_command(file, signing, added)?])
+                self.script_on_member(signer, &[sign_command(file, signing, added)?])
             ),
             format!(
                 "echo \"$signed\" | {}",
-                self.script(member, &self.install_commands(file, ca, "openssl x509"))
+                self.script_on_member(member, &self.install_commands(file, ca, "openssl x509"))
             ),
         ]))
     }
@@ -93,7 +93,7 @@ _ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
             ),
             r#"cp -a "$f" "$new"; echo "$pem" > "$new""#.to_owned(),
             verify,
-            self.keep_copy(&file.path),
+            self.backup_file_command(&file.path),
             r#"mv "$new" "$f""#.to_owned(),
         ]
     }
@@ -152,13 +152,18 @@ impl<'a> MemberView<'a> {
             CertificateRole::Server => "advertise-client-urls",
             _ => return Vec::new(),
         };
-        let mut urls = Vec::from_iter(self.seen.process.iter().flat_map(|p| p.config.urls(flag)));
+        let mut urls = Vec::from_iter(
+            self.observed
+                .process
+                .iter()
+                .flat_map(|p| p.config.urls(flag)),
+        );
         urls.retain(|url| url.starts_with("https://"));
         hosts(&urls)
     }
 
     /// Each certificate file that does not name all the hosts that are wanted for it, with those hosts.
-    pub(crate) fn certificates_lacking(
+    pub(crate) fn certificates_missing_hosts(
         &self,
         wanted: impl Fn(CertificateRole) -> Vec<String>,
     ) -> Vec<(&'a CertificateFile, Vec<String>)> {
@@ -167,7 +172,7 @@ impl<'a> MemberView<'a> {
             for host in wanted(file.role) {
                 // One file can serve both ports.
                 match found.iter_mut().find(|(known, _)| known.path == file.path) {
-                    _ if file.facts.is_for(&host) => {}
+                    _ if file.facts.is_valid_for_host(&host) => {}
                     Some((_, missing)) if missing.contains(&host) => {}
                     Some((_, missing)) => missing.push(host),
                     None => found.push((file, vec![host])),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use base::human::counted;
+use base::human::pluralize;
 
 use super::candidate::{Candidate, Lineage, Presence, Role};
 use super::decision::Evidence;
@@ -27,7 +27,7 @@ impl Evidence {
             .filter_map(|m| m.cluster_id)
             .collect();
         let groups = ids.iter().map(|id| {
-            let names = self.names(|member| member.cluster_id == Some(*id));
+            let names = self.names_where(|member| member.cluster_id == Some(*id));
             format!("{id} ({})", names.join(", "))
         });
         let groups: Vec<_> = groups.collect();
@@ -54,7 +54,7 @@ impl Evidence {
             let members = self.candidates.iter().filter(|m| m.history == lineage);
             members.map(Candidate::label).collect::<Vec<_>>().join(", ")
         };
-        if !self.is_divided() || self.requested.is_some() || self.snapshot.is_some() {
+        if !self.is_divided() || self.requested_source.is_some() || self.snapshot.is_some() {
             return None;
         }
         Some(Refusal::new(
@@ -71,7 +71,7 @@ impl Evidence {
     /// Whether the operator has yet to choose between the members' data.
     pub fn needs_choice(&self) -> bool {
         self.is_split()
-            && self.requested.is_none()
+            && self.requested_source.is_none()
             && self.snapshot.is_none()
             && self.different_clusters().is_none()
     }
@@ -91,12 +91,12 @@ impl Evidence {
         }
         let voters = self.candidates.iter().filter(|m| m.role == Role::Voter);
         let intact = voters.filter(|member| member.is_intact);
-        let running = self.names(|member| {
+        let running = self.names_where(|member| {
             member.role == Role::Voter
                 && member.has_sound_files
                 && member.presence == Presence::Running
         });
-        let is_deliberate = self.snapshot.is_some() || self.requested.is_some();
+        let is_deliberate = self.snapshot.is_some() || self.requested_source.is_some();
         let (sentence, remedy) = if running.len() >= self.quorum().max(1) && !self.is_split() {
             (
                 format!("enough members for a quorum are running with intact data: {}", running.join(", ")),
@@ -131,7 +131,7 @@ impl Evidence {
 
     fn unreachable_majority(&self) -> Option<Refusal> {
         let is_unreachable = |member: &Candidate| member.presence == Presence::Unreachable;
-        let names = self.names(|member| self.may_vote(member) && is_unreachable(member));
+        let names = self.names_where(|member| self.may_vote(member) && is_unreachable(member));
         // A statement about some of the missing machines is not enough: each one must be named.
         if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
             return None;
@@ -143,7 +143,7 @@ impl Evidence {
             RefusalId::OldMajorityMayLive,
             format!(
                 "the old cluster could still be running, or come back, on {} that cannot be reached: {}",
-                counted(names.len() as u64, "member"),
+                pluralize(names.len() as u64, "member"),
                 names.join(", ")
             ),
             format!(
@@ -175,7 +175,9 @@ impl Evidence {
 
     fn unfit_source(&self, accepts_data_loss: bool) -> Option<Refusal> {
         let Some(source) = self.source() else {
-            let name = self.requested.map(|member| &self.candidates[member].name);
+            let name = self
+                .requested_source
+                .map(|member| &self.candidates[member].name);
             let (sentence, remedy) = match name {
                 Some(name) if self.snapshot.is_some() => (
                     format!("the log of {name} does not continue the snapshot"),
@@ -192,7 +194,7 @@ impl Evidence {
             };
             return Some(Refusal::new(RefusalId::NoSource, sentence, remedy));
         };
-        if self.databases_disagree && self.requested.is_none() && self.snapshot.is_none() {
+        if self.databases_disagree && self.requested_source.is_none() && self.snapshot.is_none() {
             return Some(Refusal::new(
                 RefusalId::NoSource,
                 "the members' databases differ, and nothing shows which one is wrong",
@@ -202,25 +204,25 @@ impl Evidence {
         if let Some(refusal) = self.lossy_salvage().filter(|_| !accepts_data_loss) {
             return Some(refusal);
         }
-        let ahead = self.ahead_of(source);
+        let ahead = self.members_ahead_of(source);
         if ahead.is_empty() || accepts_data_loss {
             return None;
         }
         let unforced = Self {
             snapshot: None,
             salvage: None,
-            requested: None,
+            requested_source: None,
             ..self.clone()
         };
         let continuing = (0..self.candidates.len()).find(|member| {
-            self.replay_of(*member)
-                .is_some_and(|other| self.ahead_of(other).is_empty())
+            self.replay_source(*member)
+                .is_some_and(|other| self.members_ahead_of(other).is_empty())
         });
         let keep = if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
         } else if unforced
             .source()
-            .is_some_and(|best| unforced.ahead_of(best).is_empty())
+            .is_some_and(|best| unforced.members_ahead_of(best).is_empty())
         {
             "to keep it, omit `--source` and `--snapshot`".to_owned()
         } else if let Some(member) = continuing {

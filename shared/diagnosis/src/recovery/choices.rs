@@ -12,11 +12,18 @@ use crate::model::Choice;
 /// `command` builds the recovery from the member with a given name.
 pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<Choice> {
     let usable = outcomes.iter().filter_map(|evidence| {
-        let (position, source) = evidence.requested.zip(evidence.source())?;
+        let (position, source) = evidence.requested_source.zip(evidence.source())?;
         let member = &evidence.candidates[position];
         // Its log alone would not say which of the databases is meant.
         let is_ambiguous = evidence.databases_disagree && member.database.is_none();
-        (!is_ambiguous).then(|| (position, member, evidence, evidence.ahead_of(source)))
+        (!is_ambiguous).then(|| {
+            (
+                position,
+                member,
+                evidence,
+                evidence.members_ahead_of(source),
+            )
+        })
     });
     // Within one history, the most advanced log is better than the largest database.
     let mut usable: Vec<_> = usable.collect();
@@ -41,7 +48,7 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
             .filter(|it| lost.contains(&it.name));
         let others: Vec<_> = others.map(Candidate::label).collect();
         let label = format!("Put the data of {} on every member.", member.label());
-        Choice::new(label, [command(&member.name)]).losing(match others.is_empty() {
+        Choice::new(label, [command(&member.name)]).with_loss(match others.is_empty() {
             // A forced start drops the entries above the stored commit index, which lags behind the
             // acknowledged writes. If every member that had one was forced, no history has it.
             true if evidence.was_forced => "no write that another choice would keep, but --force-new-cluster may already have discarded the last writes before it".to_owned(),

@@ -24,7 +24,7 @@ pub struct Evidence {
     /// Whether any log shows a start with `--force-new-cluster`.
     pub was_forced: bool,
     /// A reason for which raft's guarantees may not hold for these members.
-    pub doubt: Option<Uncertainty>,
+    pub uncertainty: Option<Uncertainty>,
     /// The highest revision that a member reported before it was stopped.
     pub earlier_revision: i64,
     /// The file given with `--snapshot`.
@@ -32,7 +32,7 @@ pub struct Evidence {
     /// If there is one, it is the source.
     pub salvage: Option<SalvageFacts>,
     /// The position in `candidates` of the member given with `--source`.
-    pub requested: Option<usize>,
+    pub requested_source: Option<usize>,
 }
 
 /// The data to restore. Members are positions in [`Evidence::candidates`].
@@ -62,20 +62,21 @@ impl Evidence {
             return Some(alone(BaseData::Salvaged));
         }
         if self.snapshot.is_some() {
-            return match self.requested {
-                Some(member) => self.replay_of(member),
+            return match self.requested_source {
+                Some(member) => self.replay_source(member),
                 None => Some(alone(BaseData::Snapshot)),
             };
         }
-        let members = (0..self.candidates.len())
-            .rev()
-            .filter(|member| match self.requested {
-                Some(wanted) => wanted == *member,
-                None => self.candidates[*member].history != Lineage::Different,
-            });
+        let members =
+            (0..self.candidates.len())
+                .rev()
+                .filter(|member| match self.requested_source {
+                    Some(wanted) => wanted == *member,
+                    None => self.candidates[*member].history != Lineage::Different,
+                });
         let replay = members
             .clone()
-            .filter_map(|member| Some((member, self.log(member)?.end, self.replay_of(member)?)))
+            .filter_map(|member| Some((member, self.log(member)?.end, self.replay_source(member)?)))
             .max_by_key(|(member, end, source)| (*end, source.base == BaseData::Member(*member)));
         let database = members
             .filter_map(|member| Some((member, self.candidates[member].database?.applied_index)))
@@ -95,14 +96,14 @@ impl Evidence {
         let is_best = |source: Source| match self.is_split() {
             // A sound database is the data that was chosen. The log beside it may be of a later start.
             true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
-            false => source.log.is_some() && self.ahead_of(source).is_empty(),
+            false => source.log.is_some() && self.members_ahead_of(source).is_empty(),
         };
-        !self.source().is_some_and(is_best) && (self.requested.is_some() || !self.is_split())
+        !self.source().is_some_and(is_best) && (self.requested_source.is_some() || !self.is_split())
     }
 
     /// Chooses the database on which to replay a member's log. A learner's log is never replayed:
     /// etcd cannot make a learner the only member.
-    pub(super) fn replay_of(&self, member: usize) -> Option<Source> {
+    pub(super) fn replay_source(&self, member: usize) -> Option<Source> {
         let log = self
             .log(member)
             .filter(|_| self.candidates[member].role == Role::Voter)?;
@@ -147,7 +148,7 @@ impl Evidence {
             .candidates
             .iter()
             .filter(|member| member.has_sound_files && member.role == Role::Voter)
-            .filter(|member| self.requested.is_none() || !member.has_other_database);
+            .filter(|member| self.requested_source.is_none() || !member.has_other_database);
         intact.max_by_key(|member| member.log.map(|log| log.end))
     }
 
@@ -187,17 +188,17 @@ impl Evidence {
             let revisions = self.highest_revision().abs_diff(revision);
             return Loss::AtLeast { revisions };
         }
-        let ahead = self.ahead_of(source);
-        let reason = if let Some(doubt) = &self.doubt {
+        let ahead = self.members_ahead_of(source);
+        let reason = if let Some(doubt) = &self.uncertainty {
             doubt.clone()
         } else if !self.covers_every_quorum(has_complete_log) {
             Uncertainty::LogsNotRead(
-                self.names(|member| self.may_vote(member) && !has_complete_log(member)),
+                self.names_where(|member| self.may_vote(member) && !has_complete_log(member)),
             )
         } else if !ahead.is_empty() {
             Uncertainty::LogsNotReplayed(ahead)
         } else if source.log.is_none() {
-            Uncertainty::LogsNotReplayed(self.names(has_complete_log))
+            Uncertainty::LogsNotReplayed(self.names_where(has_complete_log))
         } else if source.base == BaseData::Snapshot {
             Uncertainty::SnapshotOrigin
         } else if self.databases_disagree {
@@ -238,14 +239,14 @@ impl Evidence {
             .iter()
             .filter(|member| self.may_vote(member));
         let mut logs = voters.filter_map(|member| member.log);
-        self.doubt.is_none()
+        self.uncertainty.is_none()
             && self.covers_every_quorum(has_complete_log)
             && logs.all(|other| other.end <= log.end)
     }
 
     /// Whether every possible quorum includes a member that satisfies `is_covered`.
     pub(super) fn covers_every_quorum(&self, is_covered: impl Fn(&Candidate) -> bool) -> bool {
-        let others = self.names(|member| self.may_vote(member) && !is_covered(member));
+        let others = self.names_where(|member| self.may_vote(member) && !is_covered(member));
         match self.is_membership_settled {
             true => others.len() < self.quorum(),
             false => others.is_empty(),
@@ -253,7 +254,7 @@ impl Evidence {
     }
 
     /// The members that are known to hold entries which the source lacks.
-    pub(super) fn ahead_of(&self, source: Source) -> Vec<String> {
+    pub(super) fn members_ahead_of(&self, source: Source) -> Vec<String> {
         let base = self.base(source);
         let end = source
             .log
@@ -267,7 +268,7 @@ impl Evidence {
             (None, _) => false,
         };
         // Once there are several histories, only a shared log entry makes two indexes comparable.
-        let chosen = self.requested.map(|at| &self.candidates[at]);
+        let chosen = self.requested_source.map(|at| &self.candidates[at]);
         let chosen = chosen.filter(|_| self.salvage.is_none());
         let is_incomparable = |member: &Candidate| {
             // The remains of a damaged log can be too short to show that there are several.
@@ -277,7 +278,7 @@ impl Evidence {
                 chosen.name != member.name && [chosen.history, member.history] != [Lineage::Same; 2]
             })
         };
-        self.names(|member| match end {
+        self.names_where(|member| match end {
             _ if member.has_own_writes && is_incomparable(member) => true,
             // Writes that it shares with the source's log are kept only if that log is replayed.
             None if is_incomparable(member)
@@ -293,7 +294,10 @@ impl Evidence {
                 true
             }
             _ if is_different(member) != is_source_different => member.has_own_writes,
-            _ if member.has_other_database && member.has_own_writes && self.requested.is_some() => {
+            _ if member.has_other_database
+                && member.has_own_writes
+                && self.requested_source.is_some() =>
+            {
                 true
             }
             _ if source.base == BaseData::Salvaged => self.salvage.iter().any(|salvage| {
@@ -330,14 +334,14 @@ impl Evidence {
     }
 
     pub(super) fn quorum(&self) -> usize {
-        quorum_size(self.names(|member| member.role == Role::Voter).len())
+        quorum_size(self.names_where(|member| member.role == Role::Voter).len())
     }
 
     fn log(&self, member: usize) -> Option<Log> {
         self.candidates[member].log
     }
 
-    pub(super) fn names(&self, is_wanted: impl Fn(&Candidate) -> bool) -> Vec<String> {
+    pub(super) fn names_where(&self, is_wanted: impl Fn(&Candidate) -> bool) -> Vec<String> {
         let wanted = self.candidates.iter().filter(|member| is_wanted(member));
         wanted.map(|member| member.name.clone()).collect()
     }

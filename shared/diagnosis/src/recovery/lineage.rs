@@ -14,7 +14,7 @@ use super::survey::{MemberFacts, Survey};
 pub(super) struct Lineages {
     /// The requested member, or else the one that a recovery would follow.
     pub reference: Option<usize>,
-    pub of: Vec<Lineage>,
+    pub by_member: Vec<Lineage>,
 }
 
 impl Survey<'_> {
@@ -24,17 +24,17 @@ impl Survey<'_> {
             .filter_map(|member| Some((member, self.members[member].history()?)));
         let requested = with_log
             .clone()
-            .find(|(member, _)| Some(*member) == self.requested);
+            .find(|(member, _)| Some(*member) == self.requested_source);
         let newest = with_log.clone().max_by_key(|(_, history)| {
             let end = history.end();
             (end.term, end.index)
         });
         let lineages = self.relative_to(requested.or(newest).map(|(member, _)| member));
-        if requested.is_some() || !lineages.of.contains(&Lineage::Different) {
+        if requested.is_some() || !lineages.by_member.contains(&Lineage::Different) {
             return lineages;
         }
         // Terms of different histories cannot be compared, so the one with the most data is followed.
-        let largest = with_log.max_by_key(|(member, _)| self.members[*member].extent());
+        let largest = with_log.max_by_key(|(member, _)| self.members[*member].estimated_revision());
         self.relative_to(largest.map(|(member, _)| member))
     }
 
@@ -64,7 +64,10 @@ impl Survey<'_> {
                 }
             }
         }
-        Lineages { reference, of }
+        Lineages {
+            reference,
+            by_member: of,
+        }
     }
 }
 
@@ -77,7 +80,9 @@ impl MemberFacts<'_> {
         };
         let databases = self.sound_database().zip(other.sound_database());
         match by_log {
-            Lineage::Unverified if databases.is_some_and(|(a, b)| differ(a.state, b.state)) => {
+            Lineage::Unverified
+                if databases.is_some_and(|(a, b)| have_conflicting_revisions(a.state, b.state)) =>
+            {
                 Lineage::Different
             }
             lineage => lineage,
@@ -86,7 +91,7 @@ impl MemberFacts<'_> {
 
     /// Its revision or, if its database is damaged, an estimate of that from its log. The index is
     /// no measure, because health checks also raise it.
-    pub(super) fn extent(&self) -> u64 {
+    pub(super) fn estimated_revision(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
         let revision = databases
             .iter()
@@ -145,7 +150,7 @@ pub fn writes_lost_by_force(
 
 /// Whether two databases must be of different histories. In one history, the same entries lead to
 /// the same revision, and later entries never lower it.
-pub(super) fn differ(a: Database, b: Database) -> bool {
+pub(super) fn have_conflicting_revisions(a: Database, b: Database) -> bool {
     let by_revision = a.revision.cmp(&b.revision);
     by_revision.is_ne() && by_revision != a.applied_index.cmp(&b.applied_index)
 }

@@ -31,13 +31,13 @@ pub(super) struct Membership<'s> {
 impl Survey<'_> {
     /// The members that the files name, but whose nodes have not been looked for yet.
     pub fn unknown_members(&self) -> Vec<ListedMember> {
-        let membership = Membership::of(self, &self.lineages());
+        let membership = Membership::new(self, &self.lineages());
         let others = membership.other_entries.iter().copied();
         let mut unknown: Vec<ListedMember> = Vec::new();
         for entry in membership.entries.iter().chain(others) {
             let is_known = self.members.iter().any(|member| {
-                member.owner() == Some(entry.id)
-                    || member.is_at(&entry.peer_urls)
+                member.wal_member_id() == Some(entry.id)
+                    || member.has_any_peer_url(&entry.peer_urls)
                     || entry.peer_urls.is_empty() && member.name == entry.name
             });
             let mut earlier = unknown.iter().flat_map(|other| &other.peer_urls);
@@ -51,8 +51,11 @@ impl Survey<'_> {
 }
 
 impl<'s> Membership<'s> {
-    pub(super) fn of(survey: &'s Survey<'s>, lineages: &Lineages) -> Self {
-        let members = survey.members.iter().zip(lineages.of.iter().copied());
+    pub(super) fn new(survey: &'s Survey<'s>, lineages: &Lineages) -> Self {
+        let members = survey
+            .members
+            .iter()
+            .zip(lineages.by_member.iter().copied());
         let related = members
             .clone()
             .filter(|(_, lineage)| *lineage != Lineage::Different);
@@ -199,9 +202,9 @@ impl<'s> Membership<'s> {
     pub(super) fn entry_of(&self, member: &MemberFacts<'_>) -> Option<&ListedMember> {
         let mut entries = self.entries.iter().rev();
         entries.find(|entry| match self.holder_of(entry) {
-            Some(_) => member.owner() == Some(entry.id),
+            Some(_) => member.wal_member_id() == Some(entry.id),
             None if entry.peer_urls.is_empty() => member.name == entry.name,
-            None => member.is_at(&entry.peer_urls),
+            None => member.has_any_peer_url(&entry.peer_urls),
         })
     }
 
@@ -216,7 +219,7 @@ impl<'s> Membership<'s> {
             .filter(|id| !self.was_forced_out(**id))
             .collect();
         databases.flat_map(|db| &db.members).any(|entry| {
-            (member.owner() == Some(entry.id) || member.is_at(&entry.peer_urls))
+            (member.wal_member_id() == Some(entry.id) || member.has_any_peer_url(&entry.peer_urls))
                 && !entry.is_learner
                 && !removed.contains(&&entry.id)
         })
@@ -230,38 +233,43 @@ impl<'s> Membership<'s> {
 
     fn holder_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
         let mut members = self.survey.members.iter();
-        members.find(|member| member.owner() == Some(entry.id))
+        members.find(|member| member.wal_member_id() == Some(entry.id))
     }
 
     /// The members without which the reference history may have been started or continued. They
     /// may hold the cluster's real data, and may have a quorum of their own.
-    pub(super) fn left_behind(&self, lineages: &[Lineage]) -> Vec<usize> {
+    pub(super) fn excluded_members(&self, lineages: &[Lineage]) -> Vec<usize> {
         let changes = self.changes();
         let never_started = changes.iter().filter(|change| {
             let mut logs = self.logs.iter();
             change.position.term == BOOTSTRAP_TERM
-                && logs.all(|log| log.first_start(change.member_id).is_none())
+                && logs.all(|log| log.first_start_term(change.member_id).is_none())
         });
         let (mut absent, mut unexplained) = (Vec::new(), Vec::new());
         for (position, member) in self.survey.members.iter().enumerate() {
             if lineages[position] == Lineage::Same {
                 continue;
             }
-            if never_started.clone().any(|c| member.is_at(&c.peer_urls)) {
+            if never_started
+                .clone()
+                .any(|c| member.has_any_peer_url(&c.peer_urls))
+            {
                 absent.push(position);
                 continue;
             } else if self.entry_of(member).is_some() {
                 continue;
             }
             // The address from which a member has moved is explained by that member.
-            let is_at = |entry: &ListedMember| member.is_at(&entry.peer_urls);
+            let is_at = |entry: &ListedMember| member.has_any_peer_url(&entry.peer_urls);
             let has_moved = !member.has_files && self.entries.iter().any(is_at);
-            match member.owner() {
+            match member.wal_member_id() {
                 _ if has_moved || self.database.is_none() => {}
                 Some(id) if self.removed.contains(&id) => {}
                 Some(_) => absent.push(position),
                 None if self.other_entries.iter().copied().any(is_at) => absent.push(position),
-                None if changes.iter().any(|c| member.is_at(&c.peer_urls)) => {}
+                None if changes
+                    .iter()
+                    .any(|c| member.has_any_peer_url(&c.peer_urls)) => {}
                 None => unexplained.push(position),
             }
         }
@@ -270,7 +278,7 @@ impl<'s> Membership<'s> {
         let unplaced = self.removed.iter().filter(|id| {
             let mut members = self.survey.members.iter();
             let mut with_address = changes.iter().filter(|c| !c.peer_urls.is_empty());
-            !members.any(|member| member.owner() == Some(**id))
+            !members.any(|member| member.wal_member_id() == Some(**id))
                 && !with_address.any(|change| change.member_id == id.0)
         });
         if !is_recovered && unexplained.len() > unplaced.count() {

@@ -28,7 +28,7 @@ pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};
 use crate::commands::Commands;
 use crate::model::{Observation, ProcessObservation};
 pub use crate::view::REVISION_BUMP;
-use crate::view::followed_leader;
+use crate::view::majority_leader;
 
 /// Whether a cluster at revision `new` is the recovered successor of one at revision `old` that
 /// shares an address with it. The margin allows for writes that the old one has accepted since.
@@ -38,7 +38,7 @@ pub fn supersedes(new: i64, old: i64) -> bool {
 
 /// Whether a quorum is known to exist, even one that is too slow to confirm a read.
 pub fn has_quorum(observation: &Observation) -> bool {
-    observation.has_current_list() || followed_leader(observation).is_some()
+    observation.has_current_list() || majority_leader(observation).is_some()
 }
 
 /// The command that brings a stopped or paused member back.

@@ -5,17 +5,17 @@
 use etcd_files::EntryKind;
 
 use super::candidate::{Candidate, Lineage};
-use super::lineage::differ;
+use super::lineage::have_conflicting_revisions;
 use super::survey::{MemberFacts, Survey};
-use crate::view::is_made_for;
+use crate::view::list_matches_nodes;
 
 impl Survey<'_> {
     /// The members whose databases list only themselves, if there are several and no other kind.
     pub(super) fn separately_restored(&self) -> Vec<usize> {
         let size = |member: &MemberFacts<'_>| member.database.as_ref().map(|db| db.members.len());
-        let alone = self.positions(|_, member| {
+        let alone = self.member_indexes_where(|_, member| {
             let mut entries = member.database.iter().flat_map(|db| &db.members);
-            size(member) == Some(1) && entries.all(|entry| Some(entry.id) == member.owner())
+            size(member) == Some(1) && entries.all(|entry| Some(entry.id) == member.wal_member_id())
         });
         match alone.len() > 1 && self.members.iter().all(|member| size(member) <= Some(1)) {
             true => alone,
@@ -25,8 +25,9 @@ impl Survey<'_> {
 
     /// Whether each cluster id belongs to a member list that was made for the nodes that were reached.
     pub(super) fn are_clusters_related(&self) -> bool {
-        let related = self.positions(|at, member| {
-            let others = self.positions(|other, facts| other != at && facts.presence.is_reached());
+        let related = self.member_indexes_where(|at, member| {
+            let others = self
+                .member_indexes_where(|other, facts| other != at && facts.presence.is_reached());
             let urls: Vec<_> = others
                 .iter()
                 .flat_map(|at| self.members[*at].peer_urls.clone())
@@ -36,7 +37,7 @@ impl Survey<'_> {
                 .history()
                 .into_iter()
                 .flat_map(|log| log.member_changes());
-            list.is_some_and(|list| is_made_for(list, &member.peer_urls, &urls))
+            list.is_some_and(|list| list_matches_nodes(list, &member.peer_urls, &urls))
                 || changes
                     .flat_map(|change| &change.peer_urls)
                     .any(|url| urls.contains(url))
@@ -55,13 +56,14 @@ impl Survey<'_> {
             .sound_database()
             .zip(self.members[b].sound_database());
         databases.is_some_and(|(one, other)| {
-            differ(one.state, other.state) || self.members[a].differs_from.contains(&b)
+            have_conflicting_revisions(one.state, other.state)
+                || self.members[a].differs_from.contains(&b)
         })
     }
 
     /// Whether members of one history, whose databases show no fault, answered with different data.
-    pub(super) fn have_disagreed(&self, candidates: &[Candidate]) -> bool {
-        let trusted = self.positions(|at, _| {
+    pub(super) fn have_reported_different_data(&self, candidates: &[Candidate]) -> bool {
+        let trusted = self.member_indexes_where(|at, _| {
             candidates[at].history == Lineage::Same && candidates[at].database.is_some()
         });
         let mut opponents = trusted
@@ -85,7 +87,7 @@ impl MemberFacts<'_> {
     /// Whether the source is known to have every write that this member has applied.
     pub(super) fn has_only_shared_writes(&self) -> bool {
         self.shared_revision.is_some_and(|shared| {
-            self.sound_database().is_some() && self.extent() <= shared.unsigned_abs()
+            self.sound_database().is_some() && self.estimated_revision() <= shared.unsigned_abs()
         })
     }
 
@@ -93,7 +95,7 @@ impl MemberFacts<'_> {
     fn since_restore(&self) -> Option<(i64, i64)> {
         let log = self
             .log
-            .filter(|log| log.ending.is_whole() && log.history.offset() <= 1)?;
+            .filter(|log| log.ending.has_all_entries() && log.history.offset() <= 1)?;
         let writes = log
             .history
             .entries()

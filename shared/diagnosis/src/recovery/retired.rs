@@ -12,19 +12,20 @@ impl Survey<'_> {
     pub(super) fn is_retired(&self, node: &MemberFacts<'_>) -> bool {
         let logs = self.members.iter().filter_map(MemberFacts::history);
         let changes = logs.clone().flat_map(|log| log.member_changes());
-        let added = Vec::from_iter(changes.filter(|change| node.is_at(&change.peer_urls)));
+        let added =
+            Vec::from_iter(changes.filter(|change| node.has_any_peer_url(&change.peer_urls)));
         let databases = self.members.iter().filter_map(MemberFacts::sound_database);
         let listed = databases.flat_map(|database| &database.members);
         let ids = listed
-            .filter(|entry| node.is_at(&entry.peer_urls))
+            .filter(|entry| node.has_any_peer_url(&entry.peer_urls))
             .map(|entry| entry.id)
             .chain(added.iter().map(|change| MemberId(change.member_id)))
-            .chain(node.owner());
+            .chain(node.wal_member_id());
         let (removed, others): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
         // A restore with an outdated `--initial-cluster` lists the node again, under a new id.
         let is_only_configured = |id: &MemberId| {
-            node.owner() != Some(*id)
-                && logs.clone().all(|log| log.first_start(id.0).is_none())
+            node.wal_member_id() != Some(*id)
+                && logs.clone().all(|log| log.first_start_term(id.0).is_none())
                 && added
                     .iter()
                     .any(|it| it.member_id == id.0 && it.position.term == BOOTSTRAP_TERM)

@@ -21,7 +21,7 @@ pub struct Survey<'a> {
     /// The member list of a running member.
     pub live_list: Vec<ListedMember>,
     /// The position in `members` of the member given with `--source`.
-    pub requested: Option<usize>,
+    pub requested_source: Option<usize>,
     /// The highest revision that a member reported before it was stopped.
     pub earlier_revision: i64,
 }
@@ -90,7 +90,7 @@ pub struct SalvageFacts {
 }
 
 impl MemberFacts<'_> {
-    pub(super) fn is_at(&self, peer_urls: &[String]) -> bool {
+    pub(super) fn has_any_peer_url(&self, peer_urls: &[String]) -> bool {
         self.peer_urls.iter().any(|url| peer_urls.contains(url))
     }
 
@@ -104,7 +104,7 @@ impl MemberFacts<'_> {
         !self.addresses.is_empty() && !hosts.is_empty() && hosts.iter().all(is_elsewhere)
     }
 
-    pub(super) fn owner(&self) -> Option<MemberId> {
+    pub(super) fn wal_member_id(&self) -> Option<MemberId> {
         self.log.map(|log| log.owner)
     }
 
@@ -117,7 +117,7 @@ impl MemberFacts<'_> {
     }
 
     /// The last entry that its log or its database shows to be committed.
-    pub(super) fn committed(&self) -> u64 {
+    pub(super) fn committed_index(&self) -> u64 {
         let databases = self.sound_database().map(|database| database.state);
         let applied = databases.iter().chain(&self.live);
         let commit = self.history().map_or(0, |history| history.commit().index);
@@ -130,7 +130,7 @@ impl MemberFacts<'_> {
     pub(super) fn has_log_of_database(&self) -> bool {
         let pair = self.log.zip(self.sound_database());
         pair.is_some_and(|(log, database)| {
-            !log.ending.is_whole() || database.state.applied_index <= log.history.end().index
+            !log.ending.has_all_entries() || database.state.applied_index <= log.history.end().index
         })
     }
 }

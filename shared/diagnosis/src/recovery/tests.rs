@@ -74,7 +74,7 @@ fn a_higher_term_wins_over_a_longer_log() {
     assert_eq!(evidence.source(), replay(1, 0));
     assert_eq!((loss(&evidence), blocker(&evidence)), (Loss::None, None));
 
-    evidence.requested = Some(0);
+    evidence.requested_source = Some(0);
     assert_eq!(blocker(&evidence), Some(RefusalId::NewerDataExists));
     assert_eq!(evidence.blocker(true), None);
     assert_ne!(loss(&evidence), Loss::None);
@@ -83,7 +83,7 @@ fn a_higher_term_wins_over_a_longer_log() {
 #[test]
 fn a_stale_log_is_never_replayed_on_a_database_of_a_later_term() {
     let mut evidence = cluster([member(2, 88, None), member(3, 46, Some(46)), unreachable()]);
-    evidence.requested = Some(0);
+    evidence.requested_source = Some(0);
     assert_eq!(evidence.source(), None);
 }
 
@@ -237,7 +237,7 @@ fn no_flag_allows_recovering_a_running_intact_majority() {
         ..member(2, 50, Some(50))
     };
     let mut evidence = cluster([running.clone(), running, unreachable()]);
-    (evidence.snapshot, evidence.requested) = (Some(database(50)), Some(0));
+    (evidence.snapshot, evidence.requested_source) = (Some(database(50)), Some(0));
     assert_eq!(evidence.blocker(true).unwrap().id, RefusalId::MembersIntact);
 }
 
@@ -283,7 +283,7 @@ fn a_member_that_does_not_sync_proves_nothing() {
         ..Survey::default()
     };
     let evidence = Evidence {
-        doubt: survey.evidence().doubt,
+        uncertainty: survey.evidence().uncertainty,
         ..cluster([member(2, 50, Some(40))])
     };
     assert!(
@@ -298,7 +298,7 @@ fn the_sound_database_of_a_chosen_history_is_not_salvaged() {
     // Its log was deleted, and a new start wrote a short one.
     let mut evidence = cluster([member(2, 10, Some(600)), member(2, 600, Some(590))]);
     evidence.candidates[1].history = super::Lineage::Different;
-    evidence.requested = Some(0);
+    evidence.requested_source = Some(0);
     assert_eq!(evidence.source().unwrap().log, None);
     assert!(!evidence.may_gain_from_salvage());
 }

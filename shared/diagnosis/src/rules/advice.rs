@@ -14,7 +14,7 @@ use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 /// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
 const KUBELET_LOCAL_MODE: Version = Version::new(1, 33, 0);
 
-pub(super) const SSH_USER: &str = "To log in as another user, write USER@{address}.";
+pub(super) const SSH_USER_HINT: &str = "To log in as another user, write USER@{address}.";
 
 impl<'a> ClusterView<'a> {
     /// Adds the commands that replace the member, or says why it must not be replaced yet.
@@ -25,18 +25,18 @@ impl<'a> ClusterView<'a> {
     ) -> Finding {
         if member.listed().is_none()
             && !self.is_former_member(member)
-            && !self.runs_apart(member)
+            && !self.runs_separate_cluster(member)
             && self.reason_to_join(member).is_none()
         {
             return finding
-                .remedied("Do not replace it: nothing shows that it belonged to this cluster.");
+                .with_remedy("Do not replace it: nothing shows that it belonged to this cluster.");
         }
         if member.listed().is_some()
             && member.health.is_unknown()
             && !self.node_fails_with(member)
             && !self.logs_another_cluster(member)
         {
-            return finding.remedied(
+            return finding.with_remedy(
                 "Do not replace it yet: it is unreachable and may still be running. Check its \
                  node first.",
             );
@@ -52,7 +52,7 @@ impl<'a> ClusterView<'a> {
                 // The finding about the quorum says what to do.
                 _ if blocker.id == RefusalId::QuorumLost => {
                     return finding
-                        .remedied(format!("Do not replace it yet: {}.", blocker.sentence));
+                        .with_remedy(format!("Do not replace it yet: {}.", blocker.sentence));
                 }
                 _ => {
                     let Refusal {
@@ -62,20 +62,20 @@ impl<'a> ClusterView<'a> {
                         ..
                     } = &blocker;
                     let text = format!("Do not replace it yet: {sentence} ({id}). {remedy}");
-                    return finding.remedied(text).with_commands(blocker.commands);
+                    return finding.with_remedy(text).with_commands(blocker.commands);
                 }
             },
         };
-        if let Some(procedure) = candidate.procedure() {
+        if let Some(procedure) = candidate.distribution_procedure() {
             return finding
-                .remedied(procedure.text)
+                .with_remedy(procedure.text)
                 .with_commands(procedure.commands);
         }
         let mut finding = finding.with_commands(commands);
         let blockers = candidate.blockers();
         let blocked_by = |id| blockers.iter().find(|blocker| blocker.id == id);
         if self.may_be_restored(member) || blocked_by(RefusalId::MoreDataThanHere).is_some() {
-            finding = self.offer_own_data(finding, member);
+            finding = self.offer_recovery_from_member(finding, member);
         }
         if let Some(blocker) = blocked_by(RefusalId::VoterBesideOne) {
             finding.remedy.text += &format!(
@@ -88,21 +88,18 @@ impl<'a> ClusterView<'a> {
                 finding.remedy.text +=
                     " Its node is NotReady while this member is down, so ssh is required.";
             }
-            finding.remedy.text += &format!(" {SSH_USER}");
+            finding.remedy.text += &format!(" {SSH_USER_HINT}");
         }
         if member.listed().is_some() || !member.was_removed() {
             return finding;
         }
-        let remove = format!(
-            "kubectl etcd-replace remove {}",
-            quote(&member.name_to_replace())
-        );
+        let remove = format!("kubectl etcd-replace remove {}", quote(&member.cli_name()));
         let retire = Choice::new(
             "Retire the machine. This stops etcd and sets its data aside. Then leave the machine \
              out of your access flags.",
             [self.with_node_access(member, &remove)],
         );
-        finding.or_choice("Add it to the cluster again.", retire)
+        finding.with_alternative("Add it to the cluster again.", retire)
     }
 
     /// Only the operator knows whether a machine is gone, so this adds that case to the advice.
@@ -114,7 +111,7 @@ impl<'a> ClusterView<'a> {
         if !self.may_be_gone(member) {
             return finding;
         }
-        let (text, commands) = match self.removal(member) {
+        let (text, commands) = match self.try_remove_command(member) {
             Some(Ok(command)) => {
                 let mut text = "Only if the machine is permanently gone, remove its member before \
                      you add a new machine."
@@ -134,7 +131,7 @@ impl<'a> ClusterView<'a> {
             finding.remedy.text += &format!(" {text}");
             return finding.with_commands(commands);
         }
-        finding.or_choice(
+        finding.with_alternative(
             "Find out why it does not respond.",
             Choice::new(text, commands),
         )
@@ -143,23 +140,27 @@ impl<'a> ClusterView<'a> {
     /// Whether the member's machine may have been deleted or rebuilt.
     fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
         use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
-        let has_no_kubelet = match &member.seen.node {
+        let has_no_kubelet = match &member.observed.node {
             Some(node) => node.ready.is_none(),
-            None => self.listed().any(|(_, other)| other.seen.node.is_some()),
+            None => self
+                .listed()
+                .any(|(_, other)| other.observed.node.is_some()),
         };
         // A machine that was rebuilt at the same address refuses connections.
         let may_be_rebuilt = matches!(self.observation.access.via, Via::Ssh | Via::Docker)
-            && member.silent_with(&[Refused]).is_some();
-        let is_silent = member.silent_with(&[DialTimeout, NoRoute, Dns]).is_some();
+            && member.no_response_error(&[Refused]).is_some();
+        let is_silent = member
+            .no_response_error(&[DialTimeout, NoRoute, Dns])
+            .is_some();
         (is_silent || has_no_kubelet || may_be_rebuilt)
             && !member.is_seen_on_node()
-            && self.sign_of_life(member).is_none()
+            && self.running_evidence(member).is_none()
     }
 
     fn candidate(&self, member: &MemberView<'_>) -> Candidate<'a> {
-        let target = Target::of(member.listed(), member.seen.process.as_ref());
+        let target = Target::new(member.listed(), member.observed.process.as_ref());
         let mut candidate = Candidate::new(self.clone(), target);
-        if process_state(member.seen) == Some(ProcessState::Restarting) {
+        if process_state(member.observed) == Some(ProcessState::Restarting) {
             candidate.process = ProcessState::Restarting;
         }
         candidate
@@ -178,7 +179,7 @@ impl<'a> ClusterView<'a> {
         broken.sort_by_key(|m| (m.has_lost_its_data(), m.label()));
         let (first, rest) = broken.split_first()?;
         let mut candidate = self.candidate(first);
-        candidate.also_remove = rest.iter().map(|m| m.name_to_replace()).collect();
+        candidate.also_remove = rest.iter().map(|m| m.cli_name()).collect();
         let own_blocker = |m: &&MemberView<'_>| self.candidate(m).has_target_blocker();
         if first_blocker(&candidate).is_some() || rest.iter().any(own_blocker) {
             return None;
@@ -194,10 +195,7 @@ impl<'a> ClusterView<'a> {
     }
 
     fn replace_command(&self, member: &MemberView<'_>, also_remove: &[String]) -> String {
-        let mut command = format!(
-            "kubectl etcd-replace node {}",
-            quote(&member.name_to_replace())
-        );
+        let mut command = format!("kubectl etcd-replace node {}", quote(&member.cli_name()));
         for name in also_remove {
             command += &format!(" --also-remove {}", quote(name));
         }
@@ -209,22 +207,22 @@ impl<'a> ClusterView<'a> {
         if self.needs_ssh(member) {
             return self.commands().over_ssh(command);
         }
-        self.commands().ours(command)
+        self.commands().with_access_flags(command)
     }
 
     /// Whether the access in use cannot reach the member's node.
     pub(super) fn needs_ssh(&self, member: &MemberView<'_>) -> bool {
         match self.observation.access.via {
             Via::Ssh | Via::Docker => false,
-            Via::Local => member.seen.process.is_none(),
+            Via::Local => member.observed.process.is_none(),
             _ if self
                 .observation
                 .distribution()
-                .is_some_and(Distribution::joins_itself) =>
+                .is_some_and(Distribution::joins_automatically) =>
             {
                 true
             }
-            _ => member.seen.process.is_none() || self.node_fails_with(member),
+            _ => member.observed.process.is_none() || self.node_fails_with(member),
         }
     }
 
@@ -234,7 +232,7 @@ impl<'a> ClusterView<'a> {
         let version = kubernetes.and_then(|k| k.version.as_ref()?.parse().ok());
         self.observation.distribution() == Some(Distribution::Kubeadm)
             && version >= Some(KUBELET_LOCAL_MODE)
-            && member.seen.node.is_some()
+            && member.observed.node.is_some()
     }
 }
 
@@ -244,7 +242,7 @@ fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
     let has_hashes = candidate.view.observation.hash_revision.is_some();
     let is_outvoted = candidate
         .member()
-        .is_some_and(|m| candidate.view.outvoted(m).is_some());
+        .is_some_and(|m| candidate.view.majority_data_loss_evidence(m).is_some());
     let mut blockers = (candidate.blockers().into_iter())
         .filter(|blocker| is_outvoted || !blocker.id.asks_for_consent());
     blockers.find(|blocker| has_hashes || blocker.id != RefusalId::HashUnknown)

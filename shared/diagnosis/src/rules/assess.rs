@@ -7,7 +7,7 @@ use crate::model::{
     Severity, Subject, Verdict,
 };
 
-use super::explain::explain;
+use super::explain::merge_by_cause;
 use super::skipped::skipped_checks;
 use super::summary::summary;
 use super::{ClusterView, FAMILIES, member_health, outage};
@@ -15,7 +15,7 @@ use super::{ClusterView, FAMILIES, member_health, outage};
 /// Applies all rules to an observation.
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
-    let mut findings = explain(&view, view.check_all());
+    let mut findings = merge_by_cause(&view, view.check_all());
     for finding in &mut findings {
         add_caveats(&mut finding.remedy, &observation);
     }

@@ -7,7 +7,7 @@ use etcd_logs::{Finding as LogFinding, RESTART_LOOP};
 
 use super::{ClusterView, MemberView, rank};
 use crate::model::{Evidence, Finding, MemberId};
-use crate::view::log_reading::is_complaint;
+use crate::view::log_reading::concerns_other_members;
 
 /// The number of such lines in one finding. More would only repeat them.
 const MAX_LINES: usize = 2;
@@ -50,17 +50,17 @@ fn peer_complaints<'a>(
     let about = about.subject();
     view.members
         .iter()
-        .filter(|m| m.seen.answered() && m.subject() != about)
+        .filter(|m| m.observed.answered() && m.subject() != about)
         .filter_map(|m| m.log().map(|log| (m, log)))
-        .flat_map(|(m, log)| log.everything().map(move |f| (m, f)))
-        .filter(|(_, f)| is_complaint(f, true) && f.id != RESTART_LOOP)
+        .flat_map(|(m, log)| log.all_findings().map(move |f| (m, f)))
+        .filter(|(_, f)| concerns_other_members(f, true) && f.id != RESTART_LOOP)
         .collect()
 }
 
 /// Matches by the ids or addresses in the line. A line without any matches only if no other member can
 /// be meant.
 fn is_about(complaint: &LogFinding, member: &MemberView<'_>, is_only_unhealthy: bool) -> bool {
-    let id = member.seen.id().map(|id: MemberId| id.to_string());
+    let id = member.observed.id().map(|id: MemberId| id.to_string());
     let mentions_id = id
         .as_ref()
         .is_some_and(|id| complaint.peers.contains(id) || complaint.last.text.contains(id));

@@ -10,11 +10,11 @@ use super::latency::{Latency, age_seconds};
 use super::{ClusterView, MemberView, Rule, rank};
 use crate::model::{Evidence, Finding, Metrics, Severity};
 
-pub(super) const EARLIER: Rule = Rule {
+pub(super) const SLOW_EARLIER: Rule = Rule {
     id: "slow-earlier",
     title: "the member was slow earlier",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "its log or the metrics since the previous check show slowness, but nothing shows \
                 that it continues",
     authority: "kubectl-etcd",
@@ -70,8 +70,8 @@ pub(super) fn from_log(
     let is_current = match found.id.as_str() {
         // A measurement without writes says nothing about the disk.
         "slow-fsync" => {
-            Latency::of(member).is_none_or(|latency| latency.fsync.is_none())
-                && (!is_old || member.is_late())
+            Latency::from_member(member).is_none_or(|latency| latency.fsync.is_none())
+                && (!is_old || member.responds_slowly())
         }
         "overload" => !is_old,
         // These name no cause, and lead to a measurement while they continue.
@@ -81,24 +81,28 @@ pub(super) fn from_log(
         .last
         .time
         .map(|time| format!(", most recently at {}", human_time(time)));
-    let mut finding = EARLIER
+    let mut finding = SLOW_EARLIER
         .finding(
             member.subject(),
             format!("{what}{}", when.unwrap_or_default()),
         )
-        .shown_by(member.log()?.place(found), &found.last.text);
+        .with_evidence(member.log()?.evidence_source(found), &found.last.text);
     finding.echoes.push(found.into());
     (!is_current).then_some(finding)
 }
 
 /// Applies rules about rates to each period that a member's metrics cover.
-pub(super) fn by_period(
+pub(super) fn check_each_period(
     member: &MemberView<'_>,
     metrics: &Metrics,
     rules: impl Fn(&Metrics) -> Vec<Finding>,
 ) -> Vec<Finding> {
     let mut findings = rules(metrics);
-    let measured = member.seen.measurement.as_ref().filter(|it| it.has_metrics);
+    let measured = member
+        .observed
+        .measurement
+        .as_ref()
+        .filter(|it| it.has_metrics);
     let is_old =
         matches!(window(metrics), Window::Seconds(seconds) if seconds > CURRENT_SAMPLE_SECONDS);
     for finding in &mut findings {
@@ -106,9 +110,9 @@ pub(super) fn by_period(
             // The limits of these two are counts that one brief delay does not reach.
             Some(_) if finding.id == "leader-changes" || finding.id == "proposals-failed" => {}
             Some(it) if it.seconds < SHORTEST_RATE_SECONDS => {
-                (finding.severity, finding.rank) = (Severity::Info, rank::OWN);
+                (finding.severity, finding.rank) = (Severity::Info, rank::INDEPENDENT);
             }
-            None if is_old && member.health.is_healthy() && !member.is_late() => {
+            None if is_old && member.health.is_healthy() && !member.responds_slowly() => {
                 if let Some(past) = as_past_finding(finding, metrics) {
                     *finding = past;
                 }
@@ -146,6 +150,6 @@ fn as_past_finding(finding: &Finding, period: &Metrics) -> Option<Finding> {
             })
             .collect(),
         echoes: vec![finding.id.clone()],
-        ..EARLIER.finding(finding.subject.clone(), cause)
+        ..SLOW_EARLIER.finding(finding.subject.clone(), cause)
     })
 }

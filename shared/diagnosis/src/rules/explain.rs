@@ -20,56 +20,59 @@ const MAX_EVIDENCE: usize = 8;
 /// Pairs of a cause and its consequence, which apply regardless of the subject.
 const CONSEQUENCES: &[(&str, &str)] = &[
     (quorum_loss::LOST.id, consistency::NO_LEADER.id),
-    (quorum_loss::LOST.id, consistency::LEADERS.id),
-    (quorum_loss::LOST.id, consistency::TERMS.id),
+    (quorum_loss::LOST.id, consistency::LEADERS_DIFFER.id),
+    (quorum_loss::LOST.id, consistency::TERMS_DIFFER.id),
     (quorum_loss::LOST.id, health_pages::HEALTH.id),
     (quorum_loss::LOST.id, health_pages::READYZ.id),
     (quorum_loss::LOST.id, reachability::NO_QUORUM_READ.id),
     (quorum_loss::LOST.id, kubernetes::API_DOWN.id),
     (quorum_loss::LOST.id, consistency::APPLIED_LAG.id),
     (quorum_loss::LOST.id, load::SLOW_APPLIES.id),
-    (quorum_loss::LOST.id, load::HEARTBEATS.id),
-    (quorum_loss::LOST.id, load::FAILED.id),
-    (quorum_loss::LOST.id, load::PENDING.id),
+    (quorum_loss::LOST.id, load::HEARTBEATS_MISSED.id),
+    (quorum_loss::LOST.id, load::PROPOSALS_FAILED.id),
+    (quorum_loss::LOST.id, load::PROPOSALS_PENDING.id),
     (quorum_loss::SLOW.id, reachability::NO_QUORUM_READ.id),
     (quorum_loss::SLOW.id, health_pages::HEALTH.id),
     (quorum_loss::SLOW.id, health_pages::READYZ.id),
     (quorum_loss::SLOW.id, kubernetes::API_DOWN.id),
-    (consistency::NO_LEADER.id, consistency::LEADERS.id),
+    (consistency::NO_LEADER.id, consistency::LEADERS_DIFFER.id),
     (consistency::NO_LEADER.id, health_pages::HEALTH.id),
     (consistency::NO_LEADER.id, health_pages::READYZ.id),
-    (consistency::HASH.id, alarms::CORRUPT.id),
-    (consistency::HASH.id, health_pages::HEALTH.id),
-    (consistency::HASH.id, health_pages::READYZ.id),
+    (consistency::HASH_MISMATCH.id, alarms::CORRUPT.id),
+    (consistency::HASH_MISMATCH.id, health_pages::HEALTH.id),
+    (consistency::HASH_MISMATCH.id, health_pages::READYZ.id),
     (alarms::CORRUPT.id, health_pages::HEALTH.id),
     (alarms::CORRUPT.id, health_pages::READYZ.id),
     (alarms::NOSPACE.id, health_pages::HEALTH.id),
     (alarms::NOSPACE.id, health_pages::READYZ.id),
     (alarms::NOSPACE.id, space::QUOTA.id),
     (alarms::NOSPACE.id, space::FRAGMENTED.id),
-    (membership::UNSTARTED.id, membership::EVEN.id),
-    (MEMBER_REMOVED, membership::EVEN.id),
-    (learners::STALLED.id, membership::EVEN.id),
-    (learners::PRESENT.id, membership::EVEN.id),
-    (MEMBER_REMOVED, membership::NO_MEMBER.id),
-    (membership::NO_MEMBER.id, membership::EVEN.id),
+    (membership::UNSTARTED.id, membership::EVEN_VOTERS.id),
+    (MEMBER_REMOVED, membership::EVEN_VOTERS.id),
+    (learners::STALLED.id, membership::EVEN_VOTERS.id),
+    (learners::PRESENT.id, membership::EVEN_VOTERS.id),
+    (MEMBER_REMOVED, membership::NODE_WITHOUT_MEMBER.id),
+    (
+        membership::NODE_WITHOUT_MEMBER.id,
+        membership::EVEN_VOTERS.id,
+    ),
     (leftovers::FORCE_NEW.id, MEMBER_REMOVED),
     (disk::SLOW.id, disk::COMMIT_SLOW.id),
     (disk::SLOW.id, load::SLOW_APPLIES.id),
-    (disk::SLOW.id, load::HEARTBEATS.id),
+    (disk::SLOW.id, load::HEARTBEATS_MISSED.id),
     (disk::SLOW.id, load::LEADER_CHANGES.id),
-    (disk::SLOW.id, load::PENDING.id),
-    (disk::SLOW.id, load::FAILED.id),
+    (disk::SLOW.id, load::PROPOSALS_PENDING.id),
+    (disk::SLOW.id, load::PROPOSALS_FAILED.id),
 ];
 
 /// Groups the findings and sorts them by severity. The result does not depend on the order of the
 /// members.
-pub(super) fn explain(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
+pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
     let mut findings = merge_duplicates(findings);
     sort(&mut findings);
     let mut findings = fold_per_member(findings);
-    super::histories::fold(view, &mut findings);
-    outage::fold(view, &mut findings);
+    super::histories::merge_divergence_findings(view, &mut findings);
+    outage::merge_outage_findings(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
     fold_consequences(&mut findings);
     fold_nodes(view, &mut findings);
@@ -154,7 +157,7 @@ fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             .members
             .iter()
             .filter(|m| !m.health.is_healthy())
-            .find(|m| m.seen.node.as_ref().is_some_and(|n| n.name == *name))
+            .find(|m| m.observed.node.as_ref().is_some_and(|n| n.name == *name))
             .map(|m| m.subject());
         let target = member.and_then(|subject| {
             findings

@@ -43,7 +43,7 @@ pub(super) fn window(metrics: &Metrics) -> Window {
 }
 
 /// How much a counter grew in the window (all of it, over the lifetime). `None` if not exposed.
-pub(super) fn growth(metrics: &Metrics, name: &str) -> Option<f64> {
+pub(super) fn counter_increase(metrics: &Metrics, name: &str) -> Option<f64> {
     let now = metrics.now.values.get(name)?;
     match earlier_sample(metrics) {
         Some((before, _)) => Some((now - before.values.get(name).unwrap_or(&0.0)).max(0.0)),
@@ -52,7 +52,7 @@ pub(super) fn growth(metrics: &Metrics, name: &str) -> Option<f64> {
 }
 
 /// The same metrics without the earlier sample.
-pub(super) fn lifetime(metrics: &Metrics) -> Metrics {
+pub(super) fn since_process_start(metrics: &Metrics) -> Metrics {
     Metrics {
         now: metrics.now.clone(),
         ..Metrics::default()
@@ -77,8 +77,8 @@ impl Timing {
 /// Sums a histogram over the window. `labels` is empty, or a list such as `To="a"`.
 pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timing> {
     let total = |suffix: &str| match labels {
-        "" => growth(metrics, &format!("{name}_{suffix}")),
-        _ => growth(metrics, &format!("{name}_{suffix}{{{labels}}}")),
+        "" => counter_increase(metrics, &format!("{name}_{suffix}")),
+        _ => counter_increase(metrics, &format!("{name}_{suffix}{{{labels}}}")),
     };
     let (count, seconds) = (total("count").filter(|it| *it > 0.0)?, total("sum")?);
     let mut bounds = buckets(metrics, name).remove(labels).unwrap_or_default();

@@ -3,11 +3,11 @@
 //! Advice for members that hold different histories, which means that their data has diverged. Only
 //! the operator knows which one to keep, so each is a choice that says what it loses.
 
-use base::human::counted;
+use base::human::pluralize;
 use base::shell::quote;
 
 use super::family::{addresses, consistency, identity};
-use super::outage::{AFTER_SEPARATE_RESTORES, hide};
+use super::outage::{AFTER_SEPARATE_RESTORES, hide_consequences};
 use crate::model::{Choice, Finding, Remedy, Severity, Subject};
 use crate::view::{ClusterView, History, MemberView};
 
@@ -16,19 +16,19 @@ const DIVERGENCE_RULES: &[&str] = &[
     addresses::RESTORED.id,
     identity::SPLIT.id,
     identity::TWO_CLUSTERS.id,
-    identity::FOREIGN.id,
-    identity::MISMATCH.id,
-    consistency::HASH.id,
-    consistency::REVISION.id,
-    identity::OUTVOTED.id,
+    identity::FOREIGN_CLUSTER.id,
+    identity::CLUSTER_ID_MISMATCH.id,
+    consistency::HASH_MISMATCH.id,
+    consistency::REVISION_MISMATCH.id,
+    identity::MAJORITY_STARTED_OVER.id,
 ];
 
 const CHOOSE_DATA_TEXT: &str = "Keep clients from writing, and choose which data to keep, because writes \
                       cannot be merged. The other data is set aside, not deleted.";
 
 /// Without a majority, no member can be blamed. One finding about the cluster replaces the others.
-pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    if !view.is_divided() {
+pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    if !view.has_diverged() {
         return;
     }
     let position = DIVERGENCE_RULES
@@ -45,7 +45,9 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             only.names()
         );
     } else if finding.id != addresses::RESTORED.id {
-        consistency::HASH.title.clone_into(&mut finding.title);
+        consistency::HASH_MISMATCH
+            .title
+            .clone_into(&mut finding.title);
         let groups: Vec<_> = histories.iter().map(History::names).collect();
         finding.cause = format!(
             "no majority of one working cluster agrees on the data ({}), as after separate \
@@ -60,7 +62,7 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         .retain(|it| it.source.starts_with("HashKV"));
     for history in &histories {
         let revision = format!("revision {}", history.revision());
-        finding = finding.shown_by(format!("status of {}", history.names()), revision);
+        finding = finding.with_evidence(format!("status of {}", history.names()), revision);
     }
     // A repair of a single member would choose a history without saying so.
     for other in findings.iter_mut().filter(|f| {
@@ -78,7 +80,7 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         &[addresses::MOVED.id],
     ]
     .concat();
-    hide(
+    hide_consequences(
         findings,
         |f| *f == finding,
         |f| *f != finding && effects.contains(&f.id.as_str()),
@@ -89,55 +91,71 @@ impl ClusterView<'_> {
     /// Offers a recovery from each history.
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
         let histories = self.histories();
-        let answering = self.members.iter().filter(|m| m.seen.answered()).count();
-        if self.silent_relatives().next().is_some() || self.members_to_reunite().len() > answering {
+        let answering = self
+            .members
+            .iter()
+            .filter(|m| m.observed.answered())
+            .count();
+        if self.silent_related_members().next().is_some()
+            || self.members_to_reunite().len() > answering
+        {
             let text = format!(
                 "{CHOOSE_DATA_TEXT} A member that does not answer may have the newest data. The dry run reads \
                  the files of all members, and prints each choice with what it loses."
             );
-            finding.remedy = Remedy::new(text, [self.recover_command()]);
+            finding.remedy = Remedy::new(text, [self.recover_dry_run_command()]);
             return finding;
         }
         let choices = histories.iter().map(|history| self.recovery_from(history));
         finding
-            .remedied(self.choice_introduction())
+            .with_remedy(self.choice_introduction())
             .with_choices(choices)
     }
 
     /// Makes the replacement that `finding` advises one choice, and the member's own data the other.
-    pub(super) fn offer_own_data(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
+    pub(super) fn offer_recovery_from_member(
+        &self,
+        finding: Finding,
+        member: &MemberView<'_>,
+    ) -> Finding {
         let (histories, name) = (self.histories(), member.label());
         let label = format!("Keep the data of the running cluster, and replace {name}.");
         let replace = Choice::new(label, finding.remedy.commands.clone());
-        let own = histories.iter().find(|history| history.has(member));
-        let main = histories.iter().find(|history| history.source().is_own);
+        let own = histories.iter().find(|history| history.has_member(member));
+        let main = histories
+            .iter()
+            .find(|history| history.most_advanced().answers_as_listed);
         let (text, choices) = match own.zip(main) {
             Some((own, main)) => (
                 self.choice_introduction(),
                 [
-                    replace.losing(describe_loss(main, [own].into_iter())),
+                    replace.with_loss(describe_loss(main, [own].into_iter())),
                     self.recovery_from(own),
                 ],
             ),
             None => (
                 CHOOSE_DATA_TEXT.to_owned(),
                 [
-                    replace.losing(format!("any writes that only {name} has")),
+                    replace.with_loss(format!("any writes that only {name} has")),
                     self.recovery_choice(member, name)
-                        .losing("any writes that only the running cluster has"),
+                        .with_loss("any writes that only the running cluster has"),
                 ],
             ),
         };
-        finding.remedied(text).with_choices(choices)
+        finding.with_remedy(text).with_choices(choices)
     }
 
     fn choice_introduction(&self) -> String {
         match self.histories().split_first() {
-            Some((newest, others)) if others.iter().all(|other| newest.contains(other)) => format!(
-                "The data of {} includes every write to a key that the other running members have, \
+            Some((newest, others))
+                if others.iter().all(|other| newest.has_all_writes_of(other)) =>
+            {
+                format!(
+                    "The data of {} includes every write to a key that the other running members have, \
                  so use it as the source unless you want to go back to older data. {CHOOSE_DATA_TEXT}",
-                newest.names()
-            ),
+                    newest.names()
+                )
+            }
             _ => CHOOSE_DATA_TEXT.to_owned(),
         }
     }
@@ -146,25 +164,25 @@ impl ClusterView<'_> {
         let histories = self.histories();
         let others = histories
             .iter()
-            .filter(|other| !other.has(history.source()));
+            .filter(|other| !other.has_member(history.most_advanced()));
         let data = format!("{} (revision {})", history.names(), history.revision());
-        self.recovery_choice(history.source(), &data)
-            .losing(describe_loss(history, others))
+        self.recovery_choice(history.most_advanced(), &data)
+            .with_loss(describe_loss(history, others))
     }
 
     fn recovery_choice(&self, source: &MemberView<'_>, data: &str) -> Choice {
         Choice::new(
             format!("Put the data of {data} on every member, which restarts them all."),
-            [self.recover_with(&format!(" --source {}", quote(&source.target().name)))],
+            [self.recover_command_with(&format!(" --source {}", quote(&source.target().name)))],
         )
     }
 }
 
 /// Describes the writes of `others` that a recovery from `kept` would lose.
 fn describe_loss<'h>(kept: &History<'_>, others: impl Iterator<Item = &'h History<'h>>) -> String {
-    let describe = |other: &History<'_>| match other.contains(kept) {
+    let describe = |other: &History<'_>| match other.has_all_writes_of(kept) {
         true => {
-            let count = counted(other.revision().abs_diff(kept.revision()), "later revision");
+            let count = pluralize(other.revision().abs_diff(kept.revision()), "later revision");
             format!("{count} on {}", other.names())
         }
         false => format!(
@@ -174,7 +192,7 @@ fn describe_loss<'h>(kept: &History<'_>, others: impl Iterator<Item = &'h Histor
         ),
     };
     let lost: Vec<_> = others
-        .filter(|other| !kept.contains(other))
+        .filter(|other| !kept.has_all_writes_of(other))
         .map(describe)
         .collect();
     match lost.is_empty() {

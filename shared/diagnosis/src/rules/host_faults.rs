@@ -5,7 +5,7 @@
 use base::human::human_bytes;
 use base::shell::join;
 
-use super::family::disk::NO_ROOM;
+use super::family::disk::SPACE_LOW;
 use super::family::quorum_loss::LOST;
 use crate::model::{FileSystem, Finding, Ownership, ProcessState, Remedy, StorageFacts, Via};
 use crate::view::{ClusterView, MemberView, labels, process_state};
@@ -22,7 +22,13 @@ const SYSTEM_DIRECTORIES: &[&str] = &[
 
 impl<'a> MemberView<'a> {
     pub(crate) fn storage(&self) -> Option<&'a StorageFacts> {
-        self.seen.process.as_ref()?.host.as_ref()?.storage.as_ref()
+        self.observed
+            .process
+            .as_ref()?
+            .host
+            .as_ref()?
+            .storage
+            .as_ref()
     }
 }
 
@@ -40,7 +46,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
         ("perm" | "disk-full", ..)
             if !matches!(view.observation.access.via, Via::Ssh | Via::Local) =>
         {
-            return finding.shown_by(
+            return finding.with_evidence(
                 "node",
                 "the owner and the disk usage are only read with `--ssh`",
             );
@@ -52,7 +58,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
 
     // Without a quorum, only the next check can tell whether a start is safe.
     let process = member
-        .seen
+        .observed
         .process
         .as_ref()
         .filter(|_| view.may_start_members());
@@ -71,11 +77,11 @@ fn advise_ownership(
     let parent = ownership.closed_parent.as_ref();
     let Some(file) = parent.or(ownership.obstacle.as_ref()) else {
         return finding
-            .shown_by(
+            .with_evidence(
                 "node",
                 format!("etcd runs as user {user}, who owns {directory:?} and its data"),
             )
-            .remedied(
+            .with_remedy(
                 "The owner and the mode are correct now. If the member still fails, check the \
                  path in its log, ACLs, and the SELinux label.",
             );
@@ -84,9 +90,9 @@ fn advise_ownership(
         "etcd runs as user {user}, and {:?} has the owner {} and the mode {:04o}",
         file.path, file.owner, file.mode
     );
-    let finding = finding.shown_by("node", facts);
+    let finding = finding.with_evidence("node", facts);
     if let Some(shared) = parent.filter(|it| !it.path.contains("etcd")) {
-        return finding.remedied(format!(
+        return finding.with_remedy(format!(
             "Let user {user} enter {:?}, or move the data out of that directory.",
             shared.path
         ));
@@ -97,7 +103,7 @@ fn advise_ownership(
         .chain([&directory])
         .find(|it| SYSTEM_DIRECTORIES.contains(it))
     {
-        return finding.remedied(format!(
+        return finding.with_remedy(format!(
             "Other programs also use {shared}. Give etcd a directory of its own first."
         ));
     }
@@ -116,12 +122,12 @@ fn advise_ownership(
         .collect::<Vec<_>>()
         .join(" && ");
     finding
-        .remedied(format!(
+        .with_remedy(format!(
             "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
         ))
         .with_command(
             view.commands()
-                .on_member(member.seen, &join(["sh", "-c", &script])),
+                .on_member(member.observed, &join(["sh", "-c", &script])),
         )
 }
 
@@ -141,23 +147,23 @@ fn advise_freeing_space(
     if file_system.is_out_of_inodes {
         usage += ", and no free inodes";
     }
-    let mut finding = finding.shown_by("file system", usage);
+    let mut finding = finding.with_evidence("file system", usage);
     let list_largest = |unit| {
         let command = join(["du", "-xa", unit, &file_system.mount_point]);
         format!(
             "{} | sort -rh | head -n 20",
-            view.commands().on_member(member.seen, &command)
+            view.commands().on_member(member.observed, &command)
         )
     };
     if file_system.is_out_of_inodes {
         let text = "Find the directory with the most files, and move or delete those that you do not need. \
                     Do not delete anything in etcd's `member` directory.";
         return finding
-            .remedied(text)
+            .with_remedy(text)
             .with_command(list_largest("--inodes"));
     }
     if file_system.free_bytes >= STARTUP_BYTES {
-        return finding.remedied(
+        return finding.with_remedy(
             "The file system has free space now. If the member fails again, free more space.",
         );
     }
@@ -170,21 +176,24 @@ fn advise_freeing_space(
         (!file_system.is_fully_measured).then(|| "some entries were not measured".to_owned()),
     );
     if !entries.is_empty() {
-        finding = finding.shown_by("largest entries beside the data", entries.join(", "));
+        finding = finding.with_evidence("largest entries beside the data", entries.join(", "));
     }
     let text = format!(
         "Free at least {}: move or delete files that you do not need, or enlarge the file \
          system. Do not delete etcd's database, raft snapshots or write-ahead log.",
         size(STARTUP_BYTES - file_system.free_bytes)
     );
-    finding.remedied(text).with_command(list_largest("-h"))
+    finding.with_remedy(text).with_command(list_largest("-h"))
 }
 
 /// The warning for a working member whose log has reported a full disk, if it is still full.
-pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+pub(super) fn full_disk_warning(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+) -> Option<Finding> {
     let system = member.storage()?.file_system.as_ref()?;
     let is_full = system.is_out_of_inodes || system.free_bytes < GROWTH_BYTES;
-    let finding = NO_ROOM.finding(
+    let finding = SPACE_LOW.finding(
         member.subject(),
         "etcd fails as soon as its database or its log must grow",
     );
@@ -196,7 +205,7 @@ pub(super) fn about_to_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
 pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Finding]) {
     postpone_recovery(view, findings);
     for member in view.members.iter().filter(|it| it.is_down()) {
-        let Some(storage) = member.storage().filter(|it| it.is_closed()) else {
+        let Some(storage) = member.storage().filter(|it| it.is_unwritable()) else {
             continue;
         };
         let first = findings.iter_mut().find(|it| {
@@ -229,9 +238,9 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
 fn postpone_recovery(view: &ClusterView<'_>, findings: &mut [Finding]) {
     let names = labels(view.members.iter().filter(|member| {
         let is_denied = |it: &Finding| it.id == "perm" && it.subject == member.subject();
-        process_state(member.seen) == Some(ProcessState::Restarting)
+        process_state(member.observed) == Some(ProcessState::Restarting)
             && (findings.iter().any(is_denied)
-                || member.storage().is_some_and(StorageFacts::is_closed))
+                || member.storage().is_some_and(StorageFacts::is_unwritable))
     }));
     let lost = findings.iter_mut().find(|it| it.id == LOST.id);
     if let Some(lost) = lost.filter(|_| !names.is_empty()) {

@@ -25,8 +25,8 @@ impl MemberView<'_> {
 
     pub(super) fn has_failed_to_join(&self) -> bool {
         self.log().is_some_and(|log| {
-            log.troubles()
-                .any(|found| log.ended_in(found) && JOIN_ERRORS.contains(&found.id.as_str()))
+            log.problems()
+                .any(|found| log.is_crash_cause(found) && JOIN_ERRORS.contains(&found.id.as_str()))
         })
     }
 
@@ -47,17 +47,17 @@ impl ClusterView<'_> {
     ) -> Finding {
         let finding = match self.setting_to_correct(member) {
             Some(setting) => finding
-                .remedied(format!(
+                .with_remedy(format!(
                     "Set `--{setting}` in its configuration, then check it again."
                 ))
                 .with_command(self.commands().health_command()),
             None => {
                 let text = "The `node` command sets any old data aside, and starts the member with the current member list.";
-                self.advise_replacement(finding.remedied(text), member)
+                self.advise_replacement(finding.with_remedy(text), member)
             }
         };
         match self.remove_command(member) {
-            Some(remove) => finding.or_choice(
+            Some(remove) => finding.with_alternative(
                 "Finish the join.",
                 Choice::new("Cancel the join.", [remove]),
             ),
@@ -67,7 +67,7 @@ impl ClusterView<'_> {
 
     /// The setting that must be corrected first, because `node` identifies the process by it.
     fn setting_to_correct(&self, member: &MemberView<'_>) -> Option<String> {
-        let (entry, config) = (member.listed()?, &member.seen.process.as_ref()?.config);
+        let (entry, config) = (member.listed()?, &member.observed.process.as_ref()?.config);
         // The settings are in a file that was not read.
         config.get("advertise-client-urls")?;
         let advertised = config.urls("initial-advertise-peer-urls");
@@ -90,7 +90,7 @@ impl ClusterView<'_> {
     /// Why a stopped process that is not listed can join without hiding another cluster's data.
     pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
         let (config, cluster) = (
-            &member.seen.process.as_ref()?.config,
+            &member.observed.process.as_ref()?.config,
             self.observation.cluster_id?,
         );
         if !member.is_down() || !self.quorum_holds() {
@@ -118,7 +118,7 @@ impl ClusterView<'_> {
         for missing in self.missing_members() {
             let (name, host) = (&missing.name, &missing.host);
             finding.cause += &format!("; {name} was removed or never added");
-            finding = finding.shown_by(
+            finding = finding.with_evidence(
                 format!("--initial-cluster of {}", missing.named_by),
                 format!("names {name} at {host}, which is not in the member list"),
             );
@@ -127,7 +127,7 @@ impl ClusterView<'_> {
             );
             choices.push(Choice::new(
                 label,
-                self.command_naming(&missing, "kubectl etcd-health"),
+                self.command_including_node(&missing, "kubectl etcd-health"),
             ));
         }
         if choices.is_empty() {

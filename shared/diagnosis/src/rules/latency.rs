@@ -6,15 +6,15 @@
 use base::human::human_bytes;
 use etcd_logs::Finding as LogFinding;
 
-use super::histogram::{Timing, Window, growth, timing, window};
+use super::histogram::{Timing, Window, counter_increase, timing, window};
 use super::{ClusterView, MemberView};
 use crate::model::{Metrics, NodeLoad, ReadTimes};
 
-pub(super) const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
-pub(super) const COMMIT: &str = "etcd_disk_backend_commit_duration_seconds";
-pub(super) const ROUND_TRIP: &str = "etcd_network_peer_round_trip_time_seconds";
-pub(super) const ELECTIONS: &str = "etcd_server_leader_changes_seen_total";
-pub(super) const LATE_HEARTBEATS: &str = "etcd_server_heartbeat_send_failures_total";
+pub(super) const FSYNC_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds";
+pub(super) const COMMIT_METRIC: &str = "etcd_disk_backend_commit_duration_seconds";
+pub(super) const ROUND_TRIP_METRIC: &str = "etcd_network_peer_round_trip_time_seconds";
+pub(super) const ELECTIONS_METRIC: &str = "etcd_server_leader_changes_seen_total";
+pub(super) const LATE_HEARTBEATS_METRIC: &str = "etcd_server_heartbeat_send_failures_total";
 /// etcd's own limit for a slow request, and its default heartbeat interval.
 pub(super) const SLOW_SECONDS: f64 = 0.1;
 /// A write can wait for one sync to end and then for its own, so this mean makes it slow.
@@ -35,10 +35,10 @@ pub(super) struct Latency<'v, 'a> {
 }
 
 impl<'v, 'a> Latency<'v, 'a> {
-    pub fn of(member: &'v MemberView<'a>) -> Option<Self> {
-        let measurement = member.seen.measurement.as_ref()?;
+    pub fn from_member(member: &'v MemberView<'a>) -> Option<Self> {
+        let measurement = member.observed.measurement.as_ref()?;
         let metrics = member
-            .seen
+            .observed
             .metrics
             .value()
             .filter(|_| measurement.has_metrics);
@@ -51,22 +51,22 @@ impl<'v, 'a> Latency<'v, 'a> {
             node: measurement.node.as_ref(),
             metrics,
             seconds,
-            fsync: metrics.and_then(|it| timing(it, FSYNC, "")),
+            fsync: metrics.and_then(|it| timing(it, FSYNC_METRIC, "")),
             reads: &measurement.reads,
             read_seconds: measurement.seconds,
         })
     }
 
-    pub fn grown(&self, counter: &str) -> Option<f64> {
-        growth(self.metrics?, counter)
+    pub fn counter_increase(&self, counter: &str) -> Option<f64> {
+        counter_increase(self.metrics?, counter)
     }
 
     pub fn slow_requests(&self) -> Option<f64> {
-        self.grown("etcd_server_slow_apply_total")
+        self.counter_increase("etcd_server_slow_apply_total")
     }
 
     pub fn sent_bytes_per_second(&self) -> Option<f64> {
-        Some(self.grown("etcd_network_client_grpc_sent_bytes_total")? / self.seconds)
+        Some(self.counter_increase("etcd_network_client_grpc_sent_bytes_total")? / self.seconds)
     }
 
     /// The syncs, if they were slow throughout or stalled for a third of the time. A few seconds have
@@ -80,7 +80,7 @@ impl<'v, 'a> Latency<'v, 'a> {
 
     /// Returns the backend commits if they averaged at least 250 ms and took a second in total.
     pub fn slow_commit(&self) -> Option<Timing> {
-        timing(self.metrics?, COMMIT, "").filter(|it| it.mean() >= 0.25 && it.seconds >= 1.0)
+        timing(self.metrics?, COMMIT_METRIC, "").filter(|it| it.mean() >= 0.25 && it.seconds >= 1.0)
     }
 
     /// How long each read took, without the time that the fastest needed to reach the member.
@@ -121,22 +121,22 @@ impl<'v, 'a> Latency<'v, 'a> {
         self.slow_fsync().is_some()
             || self.slow_commit().is_some()
             || self.waits_for_raft()
-            || self.grown(LATE_HEARTBEATS) >= Some((self.seconds * 3.0).max(10.0))
+            || self.counter_increase(LATE_HEARTBEATS_METRIC) >= Some((self.seconds * 3.0).max(10.0))
     }
 
     /// Like `is_slow`, but includes delays that only the node's figures can attribute to it.
     pub fn may_be_slow(&self) -> bool {
         self.is_slow()
             || self.span_half_the_window(self.read_delays())
-            || !self.member.seen.answered()
+            || !self.member.observed.answered()
     }
 
     /// Whether the member showed any delay or election.
     pub fn is_delayed(&self) -> bool {
         let counters = [
             self.slow_requests(),
-            self.grown(LATE_HEARTBEATS),
-            self.grown(ELECTIONS),
+            self.counter_increase(LATE_HEARTBEATS_METRIC),
+            self.counter_increase(ELECTIONS_METRIC),
         ];
         self.may_be_slow()
             || self.read_delays().any(|it| it >= SLOW_SECONDS)
@@ -144,16 +144,16 @@ impl<'v, 'a> Latency<'v, 'a> {
     }
 
     /// Formats this member's line in the comparison of the members.
-    pub fn figures(&self) -> String {
+    pub fn summary_line(&self) -> String {
         let figures = [
             self.fsync
-                .map(|syncs| format!("mean fsync {}", duration(syncs.mean()))),
+                .map(|syncs| format!("mean fsync {}", format_duration(syncs.mean()))),
             self.read_delays()
                 .reduce(f64::max)
-                .map(|delay| format!("slowest read {}", duration(delay))),
+                .map(|delay| format!("slowest read {}", format_duration(delay))),
             self.node
                 .and_then(|node| node.cpu_wait_share)
-                .map(|share| format!("CPU wait {}", percent(share))),
+                .map(|share| format!("CPU wait {}", format_percent(share))),
             self.slow_requests()
                 .map(|count| format!("slow requests {count:.0}")),
         ];
@@ -174,7 +174,7 @@ pub(super) fn logged_within<'v>(
     let all = member
         .log()
         .into_iter()
-        .flat_map(|log| log.everything().chain(&log.diagnosis.noted));
+        .flat_map(|log| log.all_findings().chain(&log.diagnosis.noted));
     all.filter(|it| age_seconds(view, member, it).is_some_and(|age| age <= seconds))
         .collect()
 }
@@ -186,10 +186,10 @@ pub(super) fn age_seconds(
     found: &LogFinding,
 ) -> Option<f64> {
     let age = view.now().duration_since(found.last.time?).as_secs_f64();
-    Some(age + member.seen.clock_offset_seconds.unwrap_or(0.0))
+    Some(age + member.observed.clock_offset_seconds.unwrap_or(0.0))
 }
 
-pub(super) fn duration(seconds: f64) -> String {
+pub(super) fn format_duration(seconds: f64) -> String {
     match seconds {
         ..0.001 => format!("{:.2} ms", seconds * 1000.0),
         0.001..0.01 => format!("{:.1} ms", seconds * 1000.0),
@@ -198,10 +198,10 @@ pub(super) fn duration(seconds: f64) -> String {
     }
 }
 
-pub(super) fn percent(share: f64) -> String {
+pub(super) fn format_percent(share: f64) -> String {
     format!("{:.0}%", share * 100.0)
 }
 
-pub(super) fn throughput(bytes_per_second: f64) -> String {
+pub(super) fn format_throughput(bytes_per_second: f64) -> String {
     format!("{}/s", human_bytes(bytes_per_second as i64))
 }

@@ -13,7 +13,7 @@ use crate::model::{Finding, ProcessState, Severity, Subject};
 /// The causes after whose repair the quorum returns by itself, or whose remedy includes the recovery.
 const OUTAGE_CAUSES: &[&str] = &[
     expiry::EXPIRED.id,
-    certificates::EMPTY.id,
+    certificates::EMPTY_FILE.id,
     addresses::MOVED.id,
     kubelet::CGROUPS.id,
     kubelet::PROBE.id,
@@ -23,21 +23,21 @@ const OUTAGE_CAUSES: &[&str] = &[
 
 /// The findings that result from restoring each node as a cluster of its own.
 pub(super) const AFTER_SEPARATE_RESTORES: &[&str] = &[
-    identity::ANEW.id,
-    identity::FOREIGN.id,
+    identity::CLUSTER_REPLACED.id,
+    identity::FOREIGN_CLUSTER.id,
     identity::SPLIT.id,
     identity::TWO_CLUSTERS.id,
-    membership::NO_MEMBER.id,
-    membership::NO_NODE.id,
+    membership::NODE_WITHOUT_MEMBER.id,
+    membership::MEMBER_WITHOUT_NODE.id,
     membership::NOT_LISTED.id,
-    membership::SINGLE.id,
-    process::UNCLEAR.id,
+    membership::SINGLE_VOTER.id,
+    process::AMBIGUOUS.id,
     process::UNLISTED.id,
-    certificates::ADDRESS.id,
+    certificates::MISSING_ADDRESS.id,
 ];
 
 /// Raises the cause of an outage to critical, and hides its symptoms.
-pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     // The steps for a moved member include its certificates.
     let moved: Vec<_> = findings
         .iter()
@@ -47,10 +47,10 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         .iter()
         .map(|finding| finding.subject.clone())
         .collect();
-    hide(
+    hide_consequences(
         findings,
         |f| f.id == addresses::MOVED.id,
-        |f| f.id == certificates::ADDRESS.id && moved.contains(&f.subject),
+        |f| f.id == certificates::MISSING_ADDRESS.id && moved.contains(&f.subject),
     );
     if cause(view, findings).is_none() {
         return;
@@ -58,7 +58,7 @@ pub(super) fn fold(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for finding in findings.iter_mut().filter(|f| is_outage_cause(f)) {
         finding.severity = Severity::Critical;
     }
-    hide(findings, is_outage_cause, |finding| match finding.subject {
+    hide_consequences(findings, is_outage_cause, |finding| match finding.subject {
         Subject::Access => finding.severity > Severity::Info,
         Subject::Member { .. } => (rank::SYMPTOM..rank::STATE).contains(&finding.rank),
         _ => finding.id == quorum_loss::LOST.id || finding.id == kubernetes::API_DOWN.id,
@@ -74,7 +74,7 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
         let mut own = causes
             .clone()
             .filter(|cause| cause.subject == member.subject());
-        member.is_own
+        member.answers_as_listed
             || view.waits_for_quorum(member)
             || (own.any(|cause| cause.id != process::OOM.id || !stays_down)
                 && !member.has_lost_its_data())
@@ -94,7 +94,7 @@ fn is_outage_cause(finding: &Finding) -> bool {
 
 /// Removes the consequences, and lists their ids in the `echoes` of each cause. Does nothing if
 /// there is no cause.
-pub(super) fn hide(
+pub(super) fn hide_consequences(
     findings: &mut Vec<Finding>,
     is_cause: impl Fn(&Finding) -> bool,
     is_consequence: impl Fn(&Finding) -> bool,

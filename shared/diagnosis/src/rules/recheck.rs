@@ -5,14 +5,14 @@
 
 use super::ClusterView;
 use super::histogram::{Window, window};
-use super::latency::{ELECTIONS, Latency};
-use super::signs::is_explained;
+use super::latency::{ELECTIONS_METRIC, Latency};
+use super::signs::has_known_fault;
 use crate::model::{Metrics, Observation, Probe, ProbeErrorKind};
 
 /// Whether a member may have stopped, started or lost its leader during the measurement.
 pub fn is_needed(observation: &Observation) -> bool {
     let view = ClusterView::new(observation);
-    let measured = Vec::from_iter(view.own().filter_map(Latency::of));
+    let measured = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
     let has_stalled = view.quorum_holds() && measured.iter().all(Latency::is_still_waiting);
     measured
         .iter()
@@ -29,8 +29,8 @@ fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
         .keys()
         .filter(|it| it.starts_with("etcd_network_active_peers"));
     // Only its peers can show that a silent member has returned.
-    let has_silent_member = view.listed().any(|(_, it)| !it.seen.answered());
-    differs(ELECTIONS)
+    let has_silent_member = view.listed().any(|(_, it)| !it.observed.answered());
+    differs(ELECTIONS_METRIC)
         || differs("etcd_server_has_leader")
         || (has_silent_member && peers.any(|it| differs(it)))
 }
@@ -38,7 +38,7 @@ fn has_changed(view: &ClusterView<'_>, metrics: &Metrics) -> bool {
 /// Adds the measurement to a later observation, unless a stop or a restart has distorted it.
 pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let mut combined = later.clone();
-    let mut is_valid = !is_explained(&ClusterView::new(&later));
+    let mut is_valid = !has_known_fault(&ClusterView::new(&later));
     for member in &mut combined.members {
         let Some(old) = measured.members.iter().find(|it| it.id() == member.id()) else {
             continue;

@@ -13,7 +13,7 @@ use crate::model::{Choice, Evidence, Finding, FindingId, Remedy, Severity, Subje
 pub mod rank {
     /// An independent finding. For example, a certificate that expires soon does not explain a broken
     /// database.
-    pub const OWN: u8 = 10;
+    pub const INDEPENDENT: u8 = 10;
     /// An external symptom, such as a refused connection.
     pub(crate) const SYMPTOM: u8 = 20;
     /// The state of the process, such as a crash loop.
@@ -63,7 +63,11 @@ impl Rule {
 }
 
 impl Finding {
-    pub(crate) fn shown_by(mut self, source: impl Into<String>, text: impl Into<String>) -> Self {
+    pub(crate) fn with_evidence(
+        mut self,
+        source: impl Into<String>,
+        text: impl Into<String>,
+    ) -> Self {
         self.evidence.push(Evidence {
             source: source.into(),
             text: text.into(),
@@ -72,30 +76,30 @@ impl Finding {
     }
 
     /// Adds one piece of evidence for each group of members that report the same value.
-    pub(crate) fn shown_by_groups<K: Display>(
+    pub(crate) fn with_grouped_evidence<K: Display>(
         self,
         source: &str,
         groups: BTreeMap<K, Vec<&str>>,
     ) -> Self {
         groups.into_iter().fold(self, |finding, (value, members)| {
-            finding.shown_by(
+            finding.with_evidence(
                 format!("{source} of {}", members.join(", ")),
                 value.to_string(),
             )
         })
     }
 
-    pub(crate) fn rated(mut self, severity: Severity) -> Self {
+    pub(crate) fn with_severity(mut self, severity: Severity) -> Self {
         self.severity = severity;
         self
     }
 
-    pub(crate) fn titled(mut self, title: impl Into<String>) -> Self {
+    pub(crate) fn with_title(mut self, title: impl Into<String>) -> Self {
         self.title = title.into();
         self
     }
 
-    pub(crate) fn remedied(mut self, text: impl Into<String>) -> Self {
+    pub(crate) fn with_remedy(mut self, text: impl Into<String>) -> Self {
         self.remedy.text = text.into();
         self
     }
@@ -122,7 +126,7 @@ impl Finding {
     }
 
     /// Adds an alternative to the commands so far, which become the first choice under `label`.
-    pub(crate) fn or_choice(mut self, label: &str, other: Choice) -> Self {
+    pub(crate) fn with_alternative(mut self, label: &str, other: Choice) -> Self {
         let mut choices = std::mem::take(&mut self.remedy.choices);
         if choices.is_empty() {
             choices.push(Choice::new(label, self.remedy.commands.clone()));

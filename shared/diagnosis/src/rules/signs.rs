@@ -3,11 +3,12 @@
 //! Decides whether the initial observation justifies measuring the cluster for a few seconds. A
 //! *sign* suggests slowness or growth, but is too weak to be a finding.
 
-use super::explain::explain;
+use super::explain::merge_by_cause;
 use super::family::{consistency, disk, learners, links, load, quorum_loss};
-use super::histogram::{Window, growth, p99, timing, window};
+use super::histogram::{Window, counter_increase, p99, timing, window};
 use super::latency::{
-    FSYNC, Latency, ROUND_TRIP, SLOW_FSYNC_SECONDS, SLOW_SECONDS, age_seconds, logged_within,
+    FSYNC_METRIC, Latency, ROUND_TRIP_METRIC, SLOW_FSYNC_SECONDS, SLOW_SECONDS, age_seconds,
+    logged_within,
 };
 use super::{ClusterView, MemberView, rank};
 use crate::model::{MemberId, ProbeErrorKind, ProcessState, Severity, Via};
@@ -33,18 +34,18 @@ const RECENT_SECONDS: f64 = 15.0;
 /// etcd logs an unreachable peer every five seconds, and the initial observation takes some more.
 const PROBE_SECONDS: f64 = 8.0;
 
-pub fn needs_window(view: &ClusterView<'_>) -> bool {
-    SIGNS.iter().any(|sign| sign(view)) && !is_explained(view)
+pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
+    SIGNS.iter().any(|sign| sign(view)) && !has_known_fault(view)
 }
 
 /// Whether a member is cut off or lagging. Links are tested only then, because etcd logs it.
 pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
-    has_lagging_member(view) && !is_explained(view)
+    has_lagging_member(view) && !has_known_fault(view)
 }
 
 /// The members that may be in the middle of a long sync, which their metrics do not show yet.
 pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
-    let latencies = Vec::from_iter(view.own().filter_map(Latency::of));
+    let latencies = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
     let shows_cause = |latency: &Latency<'_, '_>| {
         latency.slow_fsync().is_some() || latency.member.leader().is_none()
     };
@@ -70,23 +71,23 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
 }
 
 /// Whether the cluster has a fault that no measurement would explain better, such as a stopped member.
-pub(super) fn is_explained(view: &ClusterView<'_>) -> bool {
+pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
     let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
     let can_measure = |member: &MemberView<'_>| {
         let hangs =
-            member.silent_with(&[ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout]);
-        match member.is_own {
+            member.no_response_error(&[ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout]);
+        match member.answers_as_listed {
             true => reads_nodes || member.health.is_healthy() || member.leader().is_some(),
             false => {
                 reads_nodes
                     && hangs.is_some()
-                    && process_state(member.seen) == Some(ProcessState::Running)
+                    && process_state(member.observed) == Some(ProcessState::Running)
             }
         }
     };
     if !view.listed().all(|(_, member)| can_measure(member))
         || !view.alarms().is_empty()
-        || view.is_divided()
+        || view.has_diverged()
     {
         return true;
     }
@@ -96,17 +97,20 @@ pub(super) fn is_explained(view: &ClusterView<'_>) -> bool {
         load::SLOW_APPLIES.id,
         learners::STALLED.id,
     ];
-    explain(view, view.check_all()).iter().any(|finding| {
-        let id = finding.id.as_str();
-        // Any client can cause a line about a rejected connection.
-        let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
-        finding.rank >= rank::CAUSE
-            && signature.is_none_or(|signature| signature.origin != etcd_logs::Origin::Connection)
-            && finding.severity >= Severity::Degraded
-            && id != quorum_loss::LOST.id
-            && !needs_measuring.contains(&id)
-            && !SLOW_SIGNATURES.contains(&id)
-    })
+    merge_by_cause(view, view.check_all())
+        .iter()
+        .any(|finding| {
+            let id = finding.id.as_str();
+            // Any client can cause a line about a rejected connection.
+            let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
+            finding.rank >= rank::CAUSE
+                && signature
+                    .is_none_or(|signature| signature.origin != etcd_logs::Origin::Connection)
+                && finding.severity >= Severity::Degraded
+                && id != quorum_loss::LOST.id
+                && !needs_measuring.contains(&id)
+                && !SLOW_SIGNATURES.contains(&id)
+        })
 }
 
 fn has_lagging_member(view: &ClusterView<'_>) -> bool {
@@ -120,8 +124,8 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
     let has_slow_round_trip = |member: &MemberView<'_>| {
         let mut trips = view.listed().filter_map(|(peer, _)| {
             timing(
-                member.seen.metrics.value()?,
-                ROUND_TRIP,
+                member.observed.metrics.value()?,
+                ROUND_TRIP_METRIC,
                 &format!("To=\"{}\"", peer.id),
             )
         });
@@ -135,7 +139,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
         consistency::RAFT_LAG.id,
         consistency::APPLIED_LAG.id,
         consistency::NO_LEADER.id,
-        load::PEER_CUT.id,
+        load::PEER_DISCONNECTED.id,
     ];
     // A link that fails in one direction keeps losing and regaining its connection.
     let is_flapping = |member: &MemberView<'_>| {
@@ -154,7 +158,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
         .any(|finding| lag_rules.contains(&finding.id.as_str()))
         || view.listed().any(|(_, member)| {
             !member.health.is_healthy()
-                || (member.is_late() && view.observation.access.via != Via::ApiExec)
+                || (member.responds_slowly() && view.observation.access.via != Via::ApiExec)
                 || has_waited(view, member)
                 || has_slow_round_trip(member)
                 || has_logged_slowness(member)
@@ -169,7 +173,7 @@ fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     if view.observation.access.via == Via::ApiExec {
         return false;
     }
-    let observed = member.seen;
+    let observed = member.observed;
     let Some(local_ms) = observed.serializable_read.took_ms() else {
         return false;
     };
@@ -179,8 +183,8 @@ fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         observed.http_readyz.took_ms(),
     ];
     let mut others = view
-        .own()
-        .filter_map(|other| other.seen.serializable_read.took_ms());
+        .responding_members()
+        .filter_map(|other| other.observed.serializable_read.took_ms());
     times
         .into_iter()
         .flatten()
@@ -189,29 +193,29 @@ fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
 }
 
 fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
-    view.own().any(|member| {
-        let Some(metrics) = member.seen.metrics.value() else {
+    view.responding_members().any(|member| {
+        let Some(metrics) = member.observed.metrics.value() else {
             return false;
         };
         let is_recent = window(metrics) != Window::Lifetime;
         let has_warning = || {
-            let found = disk::rates(member, metrics)
+            let found = disk::check_latencies(member, metrics)
                 .into_iter()
-                .chain(load::rates(view, member, metrics));
+                .chain(load::check_rates(view, member, metrics));
             found.map(|it| it.severity).max() >= Some(Severity::Warning)
         };
         // A log shows whether the slow requests of a lifetime are recent.
         let has_slow_share = || {
-            let slow = growth(metrics, "etcd_server_slow_apply_total").unwrap_or(0.0);
-            let all =
-                ["etcd_mvcc_range_total", "etcd_mvcc_put_total"].map(|it| growth(metrics, it));
-            p99(metrics, FSYNC)
+            let slow = counter_increase(metrics, "etcd_server_slow_apply_total").unwrap_or(0.0);
+            let all = ["etcd_mvcc_range_total", "etcd_mvcc_put_total"]
+                .map(|it| counter_increase(metrics, it));
+            p99(metrics, FSYNC_METRIC)
                 .iter()
                 .any(|(_, seconds)| *seconds > SLOW_SECONDS)
                 || slow >= (all.into_iter().flatten().sum::<f64>() / 100.0).max(5.0)
         };
         pending_proposals(member) >= Some(3.0)
-            || timing(metrics, FSYNC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
+            || timing(metrics, FSYNC_METRIC, "").is_some_and(|it| it.mean() >= SLOW_FSYNC_SECONDS)
             || (is_recent && has_warning())
             || (member.log().is_none() && has_slow_share())
     })
@@ -219,7 +223,7 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
 
 fn pending_proposals(member: &MemberView<'_>) -> Option<f64> {
     member
-        .seen
+        .observed
         .metrics
         .value()?
         .now

@@ -11,7 +11,10 @@ use crate::model::{Probe, SkippedChecks};
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     let mut all: Vec<SkippedChecks> = Vec::new();
     for (_, member) in view.listed() {
-        let own = member.seen.answered().then(|| skipped_for_member(member));
+        let own = member
+            .observed
+            .answered()
+            .then(|| skipped_for_member(member));
         for skipped in own.into_iter().flatten().chain(unknown_address(member)) {
             let is_same = |other: &&mut SkippedChecks| {
                 other.checks == skipped.checks && other.reason == skipped.reason
@@ -35,7 +38,7 @@ fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
 }
 
 fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
-    let seen = member.seen;
+    let seen = member.observed;
     let has_tls = member.endpoint().starts_with("https:");
     let mut peer_urls = seen.listed.iter().flat_map(|listed| &listed.peer_urls);
     let has_peer_tls = peer_urls.any(|url| url.starts_with("https:"));
@@ -100,19 +103,19 @@ fn skip_reason<T>(probe: &Probe<T>, source: &str) -> Option<String> {
 mod tests {
     use crate::model::{Probe, ProbeErrorKind};
     use crate::rules::assess;
-    use crate::testing::{at, cluster, silence};
+    use crate::testing::{cluster, fail_all_probes, member_mut};
 
     #[test]
     fn missing_input_is_listed_for_the_members_that_answered() {
         let mut observation = cluster(5);
         assert_eq!(assess(observation.clone()).skipped_checks, []);
         for index in [1, 2] {
-            let member = at(&mut observation, index);
+            let member = member_mut(&mut observation, index);
             member.metrics = Probe::failed(ProbeErrorKind::Other, format!("closed by {index}"));
             member.http_health = Probe::failed(ProbeErrorKind::Other, "closed");
         }
-        at(&mut observation, 3).process = None;
-        silence(at(&mut observation, 4), ProbeErrorKind::Refused);
+        member_mut(&mut observation, 3).process = None;
+        fail_all_probes(member_mut(&mut observation, 4), ProbeErrorKind::Refused);
         let skipped = assess(observation).skipped_checks.into_iter();
         let skipped =
             skipped.map(|one| format!("{}: {}", one.members.join(" "), one.checks.join(", ")));

@@ -12,7 +12,7 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
     if let Some(split) = findings.first().filter(|f| f.id == identity::SPLIT.id) {
         return format!("{}: {}", split.title, split.cause);
     }
-    if let Some(division) = findings.first().filter(|_| view.is_divided()) {
+    if let Some(division) = findings.first().filter(|_| view.has_diverged()) {
         return division.title.clone();
     }
     if let Some(cause) = outage::cause(view, findings).filter(|_| verdict == Verdict::Degraded) {
@@ -122,7 +122,7 @@ fn unknown_summary(view: &ClusterView<'_>) -> String {
     if view
         .members
         .iter()
-        .any(|m| m.seen.answered() || m.seen.cannot_serve_login())
+        .any(|m| m.observed.answered() || m.observed.cannot_serve_login())
     {
         return "too few members responded to determine whether the cluster has a quorum"
             .to_owned();

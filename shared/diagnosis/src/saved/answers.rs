@@ -77,7 +77,7 @@ fn strip_scheme(url: &str) -> &str {
 impl Roster {
     pub(super) fn add_member_list(&mut self, list: &[ListedMember]) {
         for listed in list {
-            let member = self.member(Some(listed.id), &listed.label());
+            let member = self.member_or_insert(Some(listed.id), &listed.label());
             member.is_voter = !listed.is_learner;
             member.listed = Some(listed.clone());
             member.client_urls.clone_from(&listed.client_urls);
@@ -109,7 +109,7 @@ impl Roster {
                 .status()
                 .map(|status| status.header.member_id)
                 .or_else(|| self.member_id_at(&answer.endpoint));
-            let position = self.position(id, &answer.endpoint);
+            let position = self.index_or_insert(id, &answer.endpoint);
             let member = &mut self.members[position];
             // An unidentified endpoint may be a member that the logs have already counted.
             member.is_voter &= id.is_some() || logged_states.is_empty();
@@ -125,17 +125,17 @@ impl Roster {
             }
             match logged_states.get(position) {
                 Some(SavedState::Down | SavedState::NoLeader) if state.shows_leader() => member
-                    .set(
+                    .set_state(
                         SavedState::Conflicting,
                         "has a leader according to etcdctl, but its log ends with a failure",
                     ),
-                Some(SavedState::Unreachable) if state.shows_leader() => member.set(
+                Some(SavedState::Unreachable) if state.shows_leader() => member.set_state(
                     SavedState::Conflicting,
                     "answered etcdctl, but is unreachable according to a peer's log",
                 ),
                 // Otherwise, a failure in the member's own log takes precedence.
                 Some(SavedState::Down | SavedState::NoLeader | SavedState::NotServing) => {}
-                _ => member.set(state, detail),
+                _ => member.set_state(state, detail),
             }
         }
         // etcdctl may have run earlier or on an isolated node, so it cannot disprove the logs' leader.

@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use base::human::counted;
+use base::human::pluralize;
 use etcd_logs::{MemberLog, Platform};
 use serde::Serialize;
 
 use super::answers::{Answer, EtcdctlOutput};
-use super::from_logs::name_of;
+use super::from_logs::member_name;
 use super::roster::{Roster, SavedMember, SavedState};
 use crate::model::{ClusterId, Finding, MemberId, Remedy, Severity, Verdict};
 use crate::view::ClusterView;
@@ -71,7 +71,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         (Some(finding), _) if !is_damaged => Some((Verdict::Warning, finding.title.clone())),
         _ => logs
             .iter()
-            .find_map(|log| Some((name_of(log), log.diagnosis.cause.as_ref()?)))
+            .find_map(|log| Some((member_name(log), log.diagnosis.cause.as_ref()?)))
             .map(|(name, cause)| {
                 (
                     if is_damaged {
@@ -103,7 +103,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
 
 /// Lists the members of the cluster that has the most in the input. Returns `None` for a tie.
 fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
-    let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_second_hand()));
+    let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_from_other_programs()));
     let usable = outputs
         .iter()
         .filter(|output| logs.is_empty() || output.reached_etcd());
@@ -134,7 +134,7 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     let is_foreign = |id: Option<ClusterId>| id.is_some_and(|id| !counts.contains_key(&id));
     let mut foreign = Vec::from_iter(
         logs.extract_if(.., |log| is_foreign(log_cluster_id(log)))
-            .map(|log| (log.id.map(MemberId), name_of(log))),
+            .map(|log| (log.id.map(MemberId), member_name(log))),
     );
     foreign.extend(
         answers
@@ -167,9 +167,9 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
             .push("some of the input comes from another cluster".to_owned());
     }
     for (id, name) in foreign {
-        let member = roster.member(id, name);
+        let member = roster.member_or_insert(id, name);
         if !member.state.shows_leader() {
-            member.set(SavedState::Down, "belongs to another cluster");
+            member.set_state(SavedState::Down, "belongs to another cluster");
         }
     }
     Some(roster)
@@ -220,7 +220,7 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
         );
     }
     let count = roster.voters().count();
-    let members = counted(count as u64, "working member");
+    let members = pluralize(count as u64, "working member");
     // `endpoint status` asks one member by default, and reports a failed member only on stderr.
     let seems_partial = !roster.is_complete && (count == 1 || count.is_multiple_of(2));
     let caveat = if roster.is_complete {

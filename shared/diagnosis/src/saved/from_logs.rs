@@ -39,7 +39,7 @@ fn is_after(time: Option<Timestamp>, other: Option<Timestamp>, margin: SignedDur
 fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
     let failures = log
         .diagnosis
-        .current()
+        .current_findings()
         .filter(|found| log.diagnosis.exit.is_none() && PEER_FAILURES.contains(&found.id.as_str()));
     failures.flat_map(|found| {
         found
@@ -53,7 +53,7 @@ fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
     lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
 }
 
-pub(super) fn name_of(log: &MemberLog) -> &str {
+pub(super) fn member_name(log: &MemberLog) -> &str {
     let name = log
         .diagnosis
         .identity
@@ -67,7 +67,7 @@ pub(super) fn name_of(log: &MemberLog) -> &str {
 
 impl SavedMember {
     pub fn is_writer_of(&self, log: &MemberLog) -> bool {
-        self.is(log.id.map(MemberId), name_of(log))
+        self.matches(log.id.map(MemberId), member_name(log))
     }
 }
 
@@ -78,14 +78,14 @@ impl Roster {
         let newest = listing.max_by_key(|log| (log.leader_seen_at.is_some(), end_time(log)));
         if let Some(log) = newest.filter(|_| !self.is_complete) {
             for id in log.voters.iter().copied().map(MemberId) {
-                self.position(Some(id), &id.to_string());
+                self.index_or_insert(Some(id), &id.to_string());
             }
             self.is_complete = true;
         }
         let mut latest = LatestLogs::new();
         for log in logs {
             let known = latest
-                .entry(self.position(log.id.map(MemberId), name_of(log)))
+                .entry(self.index_or_insert(log.id.map(MemberId), member_name(log)))
                 .or_insert(log);
             // RKE2's journal has the lines of a temporary etcd, and the pod's log has the real member.
             let preference = |log: &MemberLog| {
@@ -102,7 +102,7 @@ impl Roster {
         for (position, log) in &latest {
             let (state, detail) = state_from_own_log(log);
             let member = &mut self.members[*position];
-            member.set(state, detail);
+            member.set_state(state, detail);
             if let Some(list) = &log.diagnosis.identity.client_urls {
                 let urls = list.split(['"', ',']).filter(|url| url.contains("://"));
                 member.client_urls.extend(urls.map(str::to_owned));
@@ -121,11 +121,11 @@ impl Roster {
             let own = BTreeSet::from_iter(log.voters.iter().copied().map(MemberId));
             let member = &mut self.members[*position];
             if member.state == SavedState::Working && !own.is_empty() && own != voters {
-                member.set(
+                member.set_state(
                     SavedState::Conflicting,
                     "has a log that ends with a different member list",
                 );
-                names.push(name_of(log));
+                names.push(member_name(log));
             }
         }
         if !names.is_empty() {
@@ -143,7 +143,7 @@ impl Roster {
             let member = &self.members[*position];
             let since = match member.state {
                 _ if !member.is_voter && member.id.is_some() => return None,
-                SavedState::NoLeader => log.diagnosis.leaderless()?.first.time,
+                SavedState::NoLeader => log.diagnosis.no_leader_finding()?.first.time,
                 SavedState::Down if is_majority_down => end_time(log),
                 _ => return None,
             };
@@ -161,7 +161,7 @@ impl Roster {
             };
             let member = &mut self.members[*position];
             if member.state.shows_leader() && !losses.iter().all(outlasts) {
-                member.set(
+                member.set_state(
                     SavedState::Unknown,
                     "has a log that ends too early to show its current state",
                 );
@@ -177,14 +177,14 @@ impl Roster {
                 continue;
             }
             for (id, failure) in lost_peers(witness) {
-                let position = self.position(Some(id), &id.to_string());
+                let position = self.index_or_insert(Some(id), &id.to_string());
                 let log = latest.get(&position);
                 // A running peer would have logged the broken connection too.
                 let is_silent = |log: &MemberLog| {
                     !cannot_reach(log, witness)
                         && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
                 };
-                let is_witness_cut_off = witness.diagnosis.leaderless().is_some();
+                let is_witness_cut_off = witness.diagnosis.no_leader_finding().is_some();
                 let member = &mut self.members[position];
                 let may_be_gone = member.state == SavedState::Unknown
                     || member.state == SavedState::Working && !is_witness_cut_off;
@@ -196,11 +196,11 @@ impl Roster {
                     let ends = log
                         .and_then(|log| end_time(log))
                         .map(|time| format!(", and its own log ends at {time:.0}"));
-                    member.set(
+                    member.set_state(
                         SavedState::Unreachable,
                         format!(
                             "is unreachable from {}{}",
-                            name_of(witness),
+                            member_name(witness),
                             ends.unwrap_or_default()
                         ),
                     );
@@ -215,7 +215,7 @@ impl Roster {
                         && lost_peers(other).next().is_none()
                         && is_silent(other)
                     {
-                        member.set(
+                        member.set_state(
                             SavedState::Unknown,
                             format!("has a log without a member ID, and may be {id}"),
                         );
@@ -236,7 +236,7 @@ fn state_from_own_log(log: &MemberLog) -> (SavedState, String) {
     match diagnosis.state {
         MemberState::Crashed => (SavedState::Down, format!("has exited{cause}")),
         MemberState::Stopped => (SavedState::Down, "was stopped".to_owned()),
-        _ if diagnosis.leaderless().is_some() => (
+        _ if diagnosis.no_leader_finding().is_some() => (
             SavedState::NoLeader,
             format!("is not in contact with a leader{cause}"),
         ),

@@ -57,7 +57,7 @@ pub struct SavedMember {
 }
 
 impl SavedMember {
-    pub(super) fn is(&self, id: Option<MemberId>, name: &str) -> bool {
+    pub(super) fn matches(&self, id: Option<MemberId>, name: &str) -> bool {
         match id.zip(self.id) {
             Some((id, own)) => id == own,
             // A static pod is called etcd-NODE.
@@ -65,7 +65,7 @@ impl SavedMember {
         }
     }
 
-    pub(super) fn set(&mut self, state: SavedState, detail: impl Into<String>) {
+    pub(super) fn set_state(&mut self, state: SavedState, detail: impl Into<String>) {
         (self.state, self.detail) = (state, detail.into());
     }
 }
@@ -81,11 +81,11 @@ pub(super) struct Roster {
 
 impl Roster {
     /// Returns the position of the member with this ID, or else with this name. Adds it if it is new.
-    pub(super) fn position(&mut self, id: Option<MemberId>, name: &str) -> usize {
+    pub(super) fn index_or_insert(&mut self, id: Option<MemberId>, name: &str) -> usize {
         let position = self
             .members
             .iter()
-            .position(|member| member.is(id, name))
+            .position(|member| member.matches(id, name))
             .unwrap_or(self.members.len());
         match self.members.get_mut(position) {
             Some(member) if member.id.is_some_and(|id| id.to_string() == member.name) => {
@@ -103,8 +103,12 @@ impl Roster {
         position
     }
 
-    pub(super) fn member(&mut self, id: Option<MemberId>, name: &str) -> &mut SavedMember {
-        let position = self.position(id, name);
+    pub(super) fn member_or_insert(
+        &mut self,
+        id: Option<MemberId>,
+        name: &str,
+    ) -> &mut SavedMember {
+        let position = self.index_or_insert(id, name);
         &mut self.members[position]
     }
 

@@ -4,18 +4,18 @@
 
 use jiff::SignedDuration;
 
-use super::{at, certificate, cluster, now, silence};
+use super::{certificate, cluster, fail_all_probes, member_mut, now};
 use crate::model::{
     CertificateFile, CertificateRole, CgroupDriver, Distribution, HostAddress, HostFacts,
     KubeletFacts, Observation, ProbeErrorKind, ProcessKind, ProcessObservation, ProcessState,
     SigningFiles, Termination, Via,
 };
 
-pub const DAMAGE: &str =
+pub const CORRUPT_DB_PANIC: &str =
     "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
 
 /// A cluster that was reached over ssh, with one certificate on each node.
-pub fn on_nodes(size: usize, distribution: Option<Distribution>) -> Observation {
+pub fn cluster_over_ssh(size: usize, distribution: Option<Distribution>) -> Observation {
     let mut observation = cluster(size);
     observation.access.via = Via::Ssh;
     observation.access.flags = vec!["--ssh n1".to_owned()];
@@ -44,21 +44,21 @@ pub fn on_nodes(size: usize, distribution: Option<Distribution>) -> Observation 
             ..HostFacts::default()
         });
         let address = format!("10.0.0.{index}");
-        configure(&mut observation, index, &address, &address);
+        set_urls(&mut observation, index, &address, &address);
         set_addresses(&mut observation, index, &[&address]);
     }
     observation
 }
 
 pub fn process(observation: &mut Observation, index: usize) -> &mut ProcessObservation {
-    at(observation, index).process.as_mut().unwrap()
+    member_mut(observation, index).process.as_mut().unwrap()
 }
 
 pub fn host(observation: &mut Observation, index: usize) -> &mut HostFacts {
     process(observation, index).host.as_mut().unwrap()
 }
 
-pub fn configure(observation: &mut Observation, index: usize, advertised: &str, listening: &str) {
+pub fn set_urls(observation: &mut Observation, index: usize, advertised: &str, listening: &str) {
     let flags = &mut process(observation, index).config.flags;
     for (flag, address, port) in [
         ("initial-advertise-peer-urls", advertised, 2380),
@@ -90,34 +90,34 @@ pub fn expire(observation: &mut Observation, index: usize, days_left: i64) {
 }
 
 pub fn all_expired(distribution: Option<Distribution>) -> Observation {
-    let mut observation = on_nodes(3, distribution);
+    let mut observation = cluster_over_ssh(3, distribution);
     for index in 1..=3 {
         expire(&mut observation, index, -3);
-        silence(
-            at(&mut observation, index),
+        fail_all_probes(
+            member_mut(&mut observation, index),
             ProbeErrorKind::CertificateExpired,
         );
     }
     observation
 }
 
-pub fn moved(size: usize, members: &[usize]) -> Observation {
-    let mut observation = on_nodes(size, None);
+pub fn with_moved_members(size: usize, members: &[usize]) -> Observation {
+    let mut observation = cluster_over_ssh(size, None);
     for &index in members {
         set_addresses(
             &mut observation,
             index,
             &["172.17.0.1", &format!("192.168.0.{index}")],
         );
-        silence(at(&mut observation, index), ProbeErrorKind::NoRoute);
+        fail_all_probes(member_mut(&mut observation, index), ProbeErrorKind::NoRoute);
     }
     observation
 }
 
 /// The only member of a kubeadm cluster, which the kubelet has just stopped for the fifth time.
-pub fn stopped(change: impl FnOnce(&mut KubeletFacts)) -> Observation {
-    let mut observation = on_nodes(1, Some(Distribution::Kubeadm));
-    silence(at(&mut observation, 1), ProbeErrorKind::Refused);
+pub fn stopped_by_kubelet(change: impl FnOnce(&mut KubeletFacts)) -> Observation {
+    let mut observation = cluster_over_ssh(1, Some(Distribution::Kubeadm));
+    fail_all_probes(member_mut(&mut observation, 1), ProbeErrorKind::Refused);
     let mut facts = KubeletFacts {
         last_termination: Some(Termination {
             started_at: Some(now() - SignedDuration::from_mins(3)),

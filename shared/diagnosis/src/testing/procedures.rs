@@ -2,8 +2,11 @@
 
 //! Every procedure of a distribution, for the snapshots and the evidence test.
 
-use super::nodes::{DAMAGE, all_expired, expire, host, on_nodes, set_addresses, stopped};
-use super::{at, crash_loop, findings, listed, silence};
+use super::nodes::{
+    CORRUPT_DB_PANIC, all_expired, cluster_over_ssh, expire, host, set_addresses,
+    stopped_by_kubelet,
+};
+use super::{crash_loop, fail_all_probes, findings, listed, member_mut};
 use crate::blockers::quorum::RESTORE_STEPS;
 use crate::blockers::{Candidate, cluster_api_refusal};
 use crate::commands::Commands;
@@ -30,22 +33,22 @@ pub fn distributions() -> impl Iterator<Item = Option<Distribution>> {
 /// Returns the advice for each situation, with the situation's name.
 pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
     let with = |change: fn(&mut Observation)| {
-        let mut observation = on_nodes(3, distribution);
+        let mut observation = cluster_over_ssh(3, distribution);
         change(&mut observation);
         observation
     };
     let advice = |observation| findings(observation).remove(0).remedy;
     let text = |text: String| Remedy::new(text, []);
 
-    let damaged = with(|it| crash_loop(at(it, 2), &[DAMAGE]));
+    let damaged = with(|it| crash_loop(member_mut(it, 2), &[CORRUPT_DB_PANIC]));
     let gone = with(|it| {
-        silence(at(it, 2), ProbeErrorKind::NoRoute);
-        at(it, 2).process = None;
+        fail_all_probes(member_mut(it, 2), ProbeErrorKind::NoRoute);
+        member_mut(it, 2).process = None;
     });
     let removed = with(|it| drop(it.members.remove(1)));
     let removed = Candidate::new(
         ClusterView::new(&removed),
-        Target::of(Some(&listed(2)), None),
+        Target::new(Some(&listed(2)), None),
     );
     let old_ca = with(|it| {
         host(it, 2).certificates[0].role = CertificateRole::Ca;
@@ -55,10 +58,10 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
     });
     let moved = with(|it| {
         set_addresses(it, 2, &["192.168.0.2"]);
-        silence(at(it, 2), ProbeErrorKind::NoRoute);
+        fail_all_probes(member_mut(it, 2), ProbeErrorKind::NoRoute);
     });
     let full = with(|it| {
-        if let Probe::Answered { value, .. } = &mut at(it, 2).status {
+        if let Probe::Answered { value, .. } = &mut member_mut(it, 2).status {
             value.db_size_bytes = 2 << 30;
         }
     });
@@ -74,7 +77,11 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         ("changed address", advice(moved)),
         (
             "quota",
-            refusal_as_remedy(ClusterView::new(&full).over_quota(None, None).unwrap()),
+            refusal_as_remedy(
+                ClusterView::new(&full)
+                    .over_quota_refusal(None, None)
+                    .unwrap(),
+            ),
         ),
     ];
     if distribution == Some(Distribution::Kubespray) {
@@ -92,17 +99,18 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         crate::distributions::restore_snapshot(distribution, "/var/lib/FILE"),
     ));
     let procedures = full.procedures();
-    all.push(("backup", text(procedures.backup_also_needs().to_owned())));
+    all.push(("backup", text(procedures.extra_backup_items().to_owned())));
     if let Some((distribution, own)) = distribution.zip(procedures.recovery()) {
-        let mut refusal = Refusal::new(RefusalId::NotOursToChange, "", own.text).with(own.commands);
-        if distribution.joins_itself() {
+        let mut refusal =
+            Refusal::new(RefusalId::NotOursToChange, "", own.text).with_commands(own.commands);
+        if distribution.joins_automatically() {
             refusal.steps = restore_steps(distribution, "/var/snap shots/daily.zip");
         }
         all.push(("recovery", refusal_as_remedy(refusal)));
     }
     if distribution == Some(Distribution::Kubeadm) {
         all.push(("Cluster API", refusal_as_remedy(cluster_api_refusal(None))));
-        let mismatch = stopped(|it| it.runtime_driver = Some(CgroupDriver::Cgroupfs));
+        let mismatch = stopped_by_kubelet(|it| it.runtime_driver = Some(CgroupDriver::Cgroupfs));
         all.push(("cgroup driver", advice(mismatch)));
     }
     all
@@ -135,10 +143,10 @@ pub fn catalogue_remedies() -> Vec<(&'static str, Remedy)> {
 }
 
 /// Returns the commands that findings print to inspect, back up, start and unpause a member.
-pub fn about_process(observation: &Observation, member: &MemberObservation) -> Vec<String> {
+pub fn process_commands(observation: &Observation, member: &MemberObservation) -> Vec<String> {
     let (run, process) = (Commands(observation), member.process.as_ref().unwrap());
     let mut all = vec![run.log_command(process), run.inspect_command(process)];
-    all.extend(run.backup(member));
+    all.extend(run.backup_commands(member));
     all.extend(run.start_command(process));
     all.extend(run.unpause_command(process));
     if process.kind == crate::model::ProcessKind::DockerContainer {

@@ -25,7 +25,7 @@ const VIRTUAL_INTERFACES: &[&str] = &[
 
 /// A member whose address has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Move {
+pub struct AddressChange {
     pub old: String,
     /// `None` if the node has several addresses that could be meant.
     pub new: Option<String>,
@@ -37,7 +37,7 @@ pub struct Move {
 
 impl<'a> ClusterView<'a> {
     /// Returns the member's old and new address, or `None` if nothing shows a change.
-    pub(crate) fn move_of(&self, member: &MemberView<'_>) -> Option<Move> {
+    pub(crate) fn address_change(&self, member: &MemberView<'_>) -> Option<AddressChange> {
         let listed = hosts(&member.listed()?.peer_urls);
         let advertised = member.configured_hosts("initial-advertise-peer-urls");
         if let Some(old) = advertised
@@ -48,7 +48,7 @@ impl<'a> ClusterView<'a> {
             let listening = member.configured_hosts("listen-peer-urls");
             let mut changed = listed.iter().chain(&listening);
             let chosen = changed.find(|host| member.has_address(host) == Some(true));
-            return Some(Move {
+            return Some(AddressChange {
                 new: chosen.cloned().or_else(|| member.replacement_address(old)),
                 has_old_settings: true,
                 is_listed_at_old: listed.contains(old),
@@ -63,16 +63,16 @@ impl<'a> ClusterView<'a> {
         let is_outdated = |old: &String| match (member.has_address(old), member.has_address(new)) {
             _ if is_loopback(old) => true,
             // A listed address that works can be a public one behind NAT.
-            _ if member.health.is_healthy() && member.seen.peer_tls.value().is_some() => false,
+            _ if member.health.is_healthy() && member.observed.peer_tls.value().is_some() => false,
             (Some(has_old), Some(true)) => !has_old,
             _ => {
                 old.parse::<IpAddr>().is_ok()
                     && member.configured_hosts("listen-peer-urls") == [new.clone()]
-                    && member.seen.peer_tls.value().is_none()
+                    && member.observed.peer_tls.value().is_none()
                     && member.host().is_none()
             }
         };
-        listed.iter().all(is_outdated).then(|| Move {
+        listed.iter().all(is_outdated).then(|| AddressChange {
             old: old.clone(),
             new: Some(new.clone()),
             has_old_settings: false,
@@ -81,19 +81,22 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The members that have moved. Members that were restored separately need a recovery instead.
-    pub(crate) fn moves(&self) -> Vec<(&MemberView<'a>, Move)> {
+    pub(crate) fn moved_members(&self) -> Vec<(&MemberView<'a>, AddressChange)> {
         if !self.separately_restored().is_empty() {
             return Vec::new();
         }
         let members = self.members.iter();
         members
-            .filter_map(|member| Some((member, self.move_of(member)?)))
+            .filter_map(|member| Some((member, self.address_change(member)?)))
             .collect()
     }
 
     /// Whether no voter is at its listed address. Several of them can then never find each other.
     pub fn have_all_moved(&self) -> bool {
-        let has_moved = |member| self.move_of(member).is_some_and(|it| it.is_listed_at_old);
+        let has_moved = |member| {
+            self.address_change(member)
+                .is_some_and(|it| it.is_listed_at_old)
+        };
         self.quorum.voters > 0 && self.voters().all(has_moved)
     }
 
@@ -102,24 +105,24 @@ impl<'a> ClusterView<'a> {
         if member.has_address(address) != Some(false) {
             return false;
         }
-        let process = member.seen.process.as_ref();
+        let process = member.observed.process.as_ref();
         let uses_host_network = member.host().is_some_and(|host| !host.addresses.is_empty())
             && process.is_some_and(|p| p.kind != ProcessKind::DockerContainer);
         let listening = member.configured_hosts("listen-peer-urls");
         if uses_host_network && listening.iter().any(|host| host == address) {
             return true;
         }
-        if member.seen.answered() || member.seen.peer_tls.value().is_some() {
+        if member.observed.answered() || member.observed.peer_tls.value().is_some() {
             return false;
         }
         let mut others = self
-            .own()
+            .responding_members()
             .filter_map(|other| other.has_address(hosts(&other.listed()?.peer_urls).first()?));
         others.next().unwrap_or_else(|| {
             let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
             uses_host_network
                 && member.process_state() == ProcessState::Running
-                && member.silent_with(&unreachable).is_some()
+                && member.no_response_error(&unreachable).is_some()
                 && listening
                     .iter()
                     .any(|host| member.has_address(host) == Some(true))
@@ -129,12 +132,12 @@ impl<'a> ClusterView<'a> {
 
 impl<'a> MemberView<'a> {
     pub(crate) fn host(&self) -> Option<&'a HostFacts> {
-        self.seen.process.as_ref()?.host.as_ref()
+        self.observed.process.as_ref()?.host.as_ref()
     }
 
     /// Returns the hosts of the URLs in one of the member's flags.
     pub(crate) fn configured_hosts(&self, flag: &str) -> Vec<String> {
-        let process = self.seen.process.as_ref();
+        let process = self.observed.process.as_ref();
         process.map_or_else(Vec::new, |process| hosts(&process.config.urls(flag)))
     }
 
@@ -142,7 +145,7 @@ impl<'a> MemberView<'a> {
     pub(crate) fn node_addresses(&self) -> Vec<IpAddr> {
         let own = self.host().into_iter().flat_map(|host| &host.addresses);
         let own: Vec<_> = own.map(|own| own.address).collect();
-        let reported = self.seen.node.iter().flat_map(|node| &node.addresses);
+        let reported = self.observed.node.iter().flat_map(|node| &node.addresses);
         match own.is_empty() {
             true => reported.filter_map(|text| text.parse().ok()).collect(),
             false => own,
@@ -193,7 +196,7 @@ impl<'a> MemberView<'a> {
             candidates.retain(|address| share_network_prefix(*address, old));
         }
         // A second address in the same network is usually a virtual one, through which nobody logs in.
-        let login = host(&self.seen.process.as_ref()?.seen_on);
+        let login = host(&self.observed.process.as_ref()?.seen_on);
         let login = login.and_then(|login| login.rsplit('@').next()?.parse().ok());
         match candidates[..] {
             [only] => Some(only),

@@ -55,10 +55,13 @@ impl HashComparison<'_> {
 impl ClusterView<'_> {
     /// Compares the selected voters that answer. Learners do not serve HashKV.
     pub fn compare_hashes(&self, select: impl Fn(&MemberView<'_>) -> bool) -> HashComparison<'_> {
-        let members: Vec<_> = self.voters().filter(|m| m.is_own && select(m)).collect();
+        let members: Vec<_> = self
+            .voters()
+            .filter(|m| m.answers_as_listed && select(m))
+            .collect();
         let mut compactions: BTreeMap<i64, BTreeMap<u32, Group<'_>>> = BTreeMap::new();
         for member in &members {
-            if let Some(hash) = member.seen.hash_kv.value()
+            if let Some(hash) = member.observed.hash_kv.value()
                 && Some(hash.revision) == self.observation.hash_revision
                 && hash.header.member_id == member.id()
             {
@@ -88,7 +91,7 @@ impl ClusterView<'_> {
         let missing = members
             .into_iter()
             .filter(|member| compared.iter().all(|m| m.id() != member.id()))
-            .map(|member| (member, why_not_compared(&member.seen.hash_kv)))
+            .map(|member| (member, why_not_compared(&member.observed.hash_kv)))
             .collect();
         let agreeing = groups.first().map_or(0, |(_, group)| group.len());
         let minority = compared
@@ -115,7 +118,7 @@ impl ClusterView<'_> {
         let (minority, kind) = (self.compare_hashes(|_| true).minority, AlarmKind::Corrupt);
         minority.iter().any(|m| m.id() == member_id)
             || self
-                .own()
+                .responding_members()
                 .any(|m| m.id() == member_id && self.has_lost_writes(m))
             || self.alarms().contains(&Alarm { member_id, kind })
     }

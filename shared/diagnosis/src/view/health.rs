@@ -25,8 +25,10 @@ pub fn member_health(observation: &Observation, member: &MemberObservation) -> M
 /// The state of the member's process, corrected by its log: a runtime reports a crash loop as running
 /// during each start, and a NotReady node keeps reporting its last state.
 pub fn process_state(member: &MemberObservation) -> Option<ProcessState> {
-    let has_crashed =
-        || LogReading::of(member).is_some_and(|log| log.diagnosis.state == MemberState::Crashed);
+    let has_crashed = || {
+        LogReading::from_member(member)
+            .is_some_and(|log| log.diagnosis.state == MemberState::Crashed)
+    };
     Some(match member.process.as_ref()?.state {
         ProcessState::Running if !member.answered() && has_crashed() => ProcessState::Restarting,
         state => state,
@@ -126,7 +128,9 @@ fn health_after_error(
         // A busy machine may just be slow.
         ProbeErrorKind::HandshakeTimeout => unknown("does not complete the TLS handshake"),
         ProbeErrorKind::Dns => unknown("its name does not resolve here"),
-        ProbeErrorKind::Refused if listens_to_itself(member) => unknown("listens only on loopback"),
+        ProbeErrorKind::Refused if listens_only_on_loopback(member) => {
+            unknown("listens only on loopback")
+        }
         // If every member refuses connections, a firewall may be the cause.
         ProbeErrorKind::Refused if all_refuse(observation) => unknown("refuses connections"),
         ProbeErrorKind::Refused => unhealthy("nothing listens on its client port"),
@@ -189,7 +193,7 @@ fn all_refuse(observation: &Observation) -> bool {
 
 /// Whether a remote member is listed only with loopback client URLs, as k0s writes them (k0s
 /// pkg/component/controller/etcd.go).
-pub(crate) fn listens_to_itself(member: &MemberObservation) -> bool {
+pub(crate) fn listens_only_on_loopback(member: &MemberObservation) -> bool {
     let Some(listed) = &member.listed else {
         return false;
     };

@@ -28,12 +28,12 @@ impl<'v> History<'v> {
     }
 
     /// Returns the member with the highest revision.
-    pub(crate) fn source(&self) -> &'v MemberView<'v> {
+    pub(crate) fn most_advanced(&self) -> &'v MemberView<'v> {
         self.0[0]
     }
 
     pub fn revision(&self) -> i64 {
-        self.source().revision().unwrap_or(0)
+        self.most_advanced().revision().unwrap_or(0)
     }
 
     pub(crate) fn names(&self) -> String {
@@ -42,21 +42,28 @@ impl<'v> History<'v> {
         labels(members)
     }
 
-    pub(crate) fn has(&self, member: &MemberView<'_>) -> bool {
-        self.0.iter().any(|own| std::ptr::eq(own.seen, member.seen))
+    pub(crate) fn has_member(&self, member: &MemberView<'_>) -> bool {
+        self.0
+            .iter()
+            .any(|own| std::ptr::eq(own.observed, member.observed))
     }
 
     /// Whether this history has every write of `other`, judging by both hashes at the current
     /// revision of `other`.
-    pub fn contains(&self, other: &History<'_>) -> bool {
+    pub fn has_all_writes_of(&self, other: &History<'_>) -> bool {
         let hash = |history: &History<'_>| {
-            let mut hashes = history.source().seen.history_hashes.iter();
+            let mut hashes = history.most_advanced().observed.history_hashes.iter();
             hashes
                 .find(|hash| hash.revision == other.revision())
                 .copied()
         };
         // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
-        other.source().seen.linearizable_read.value().is_some()
+        other
+            .most_advanced()
+            .observed
+            .linearizable_read
+            .value()
+            .is_some()
             && hash(self).zip(hash(other)).is_some_and(|(own, theirs)| {
                 (own.hash, own.compact_revision) == (theirs.hash, theirs.compact_revision)
                     && theirs.header.revision == theirs.revision
@@ -66,7 +73,7 @@ impl<'v> History<'v> {
 
 /// Whether a member list that was found on a node was made for this cluster's nodes. It must name
 /// one of the `other` nodes, or only the node itself, which a restore lists at localhost by default.
-pub fn is_made_for(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
+pub fn list_matches_nodes(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
     list.iter()
         .flat_map(|entry| &entry.peer_urls)
@@ -78,7 +85,7 @@ impl<'a> ClusterView<'a> {
     /// The histories that hold any data, the highest revision first.
     pub fn histories(&self) -> Vec<History<'_>> {
         let mut members: Vec<_> = (self.members.iter())
-            .filter(|m| (m.is_own && m.is_voter()) || self.runs_apart(m))
+            .filter(|m| (m.answers_as_listed && m.is_voter()) || self.runs_separate_cluster(m))
             .filter(|m| m.revision() > Some(EMPTY_REVISION))
             .collect();
         members.sort_by_key(|m| (Reverse(m.revision()), m.label()));
@@ -99,37 +106,40 @@ impl<'a> ClusterView<'a> {
         let (histories, member) = (self.histories(), self.member_of(target));
         let own = histories
             .iter()
-            .find(|it| member.is_some_and(|m| it.has(m)));
-        let main = histories.iter().find(|it| it.source().is_own);
-        own.zip(main).is_some_and(|(own, main)| main.contains(own))
+            .find(|it| member.is_some_and(|m| it.has_member(m)));
+        let main = histories
+            .iter()
+            .find(|it| it.most_advanced().answers_as_listed);
+        own.zip(main)
+            .is_some_and(|(own, main)| main.has_all_writes_of(own))
     }
 
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
-        let is_one_cluster = (a.is_own && b.is_own)
-            || (a.is_own == b.is_own
+        let is_one_cluster = (a.answers_as_listed && b.answers_as_listed)
+            || (a.answers_as_listed == b.answers_as_listed
                 && a.reported_cluster_id() == b.reported_cluster_id()
-                && !lists_only_itself(a.seen)
-                && !lists_only_itself(b.seen));
+                && !lists_only_itself(a.observed)
+                && !lists_only_itself(b.observed));
         is_one_cluster && !self.data_differs(a, b)
     }
 
     /// Whether a node of this cluster answers as part of another cluster on the same nodes.
-    pub(crate) fn runs_apart(&self, member: &MemberView<'_>) -> bool {
+    pub(crate) fn runs_separate_cluster(&self, member: &MemberView<'_>) -> bool {
         let is_separate = member.reported_cluster_id() != self.observation.cluster_id
-            || lists_only_itself(member.seen)
+            || lists_only_itself(member.observed)
             || self.has_own_quorum(member);
-        member.seen.answered()
-            && !member.is_own
+        member.observed.answered()
+            && !member.answers_as_listed
             && is_separate
             && self.is_related(member)
-            && !self.serves_strangers(member)
+            && !self.serves_unrelated_cluster(member)
     }
 
     /// Whether the member has a quorum of its own, with a list that names none of the members. One
     /// that was added or removed a moment ago knows the others.
     pub(crate) fn has_own_quorum(&self, member: &MemberView<'_>) -> bool {
-        let list = member.seen.member_list.value();
-        member.seen.linearizable_read.value().is_some()
+        let list = member.observed.member_list.value();
+        member.observed.linearizable_read.value().is_some()
             && list.is_some_and(|list| {
                 !list.is_empty() && list.iter().all(|entry| self.member(entry.id).is_none())
             })
@@ -137,12 +147,15 @@ impl<'a> ClusterView<'a> {
 
     /// Whether the member is listed, or is configured as one cluster with a listed member.
     pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
-        member.listed().is_some() || self.listed().any(|(_, m)| self.belong_together(member, m))
+        member.listed().is_some()
+            || self
+                .listed()
+                .any(|(_, m)| self.are_configured_as_peers(member, m))
     }
 
     /// Whether the member answers with the member list of a cluster on other nodes.
-    pub(crate) fn serves_strangers(&self, member: &MemberView<'_>) -> bool {
-        let list = member.seen.member_list.value();
+    pub(crate) fn serves_unrelated_cluster(&self, member: &MemberView<'_>) -> bool {
+        let list = member.observed.member_list.value();
         member.reported_cluster_id() != self.observation.cluster_id
             && list.is_some_and(|list| !self.is_list_of_these_nodes(list, &member.target()))
     }
@@ -152,20 +165,20 @@ impl<'a> ClusterView<'a> {
         let related = self.members.iter().filter(|m| self.is_related(m));
         let mut others: Vec<_> = related.flat_map(|m| m.target().peer_urls).collect();
         others.retain(|url| !target.peer_urls.contains(url));
-        is_made_for(list, &target.peer_urls, &others)
+        list_matches_nodes(list, &target.peer_urls, &others)
     }
 
     /// Whether a member has data that may have been restored on purpose. A member that was restored
     /// with another token never answers, so only its log shows that.
     pub(crate) fn may_be_restored(&self, member: &MemberView<'_>) -> bool {
-        if member.seen.answered() {
-            return self.runs_apart(member) && member.revision() > Some(EMPTY_REVISION);
+        if member.observed.answered() {
+            return self.runs_separate_cluster(member) && member.revision() > Some(EMPTY_REVISION);
         }
         if member.storage().is_some_and(|storage| storage.is_empty) {
             return false;
         }
         let created = member
-            .seen
+            .observed
             .process
             .as_ref()
             .and_then(|p| bootstrap_ids(&p.config));
@@ -186,7 +199,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Whether the nodes hold several histories, and no working majority agrees on one of them.
-    pub fn is_divided(&self) -> bool {
+    pub fn has_diverged(&self) -> bool {
         let histories = self.histories();
         let is_majority = |history: &History<'_>| {
             let healthy = history.0.iter().filter(|m| m.health.is_healthy());
@@ -194,7 +207,7 @@ impl<'a> ClusterView<'a> {
         };
         match &histories[..] {
             [] => false,
-            [only] => self.is_restored_alone(only.source()),
+            [only] => self.is_restored_alone(only.most_advanced()),
             _ => !histories.iter().any(is_majority),
         }
     }
@@ -202,19 +215,19 @@ impl<'a> ClusterView<'a> {
     /// Whether the only running member was restored with the default URL, which no member can join.
     fn is_restored_alone(&self, member: &MemberView<'_>) -> bool {
         let is_local = |urls: &[String]| hosts(urls).iter().all(|host| is_loopback(host));
-        lists_only_itself(member.seen)
+        lists_only_itself(member.observed)
             && member
                 .listed()
                 .is_some_and(|entry| is_local(&entry.peer_urls))
             && !is_local(&member.target().peer_urls)
-            && self.silent_relatives().next().is_some()
+            && self.silent_related_members().next().is_some()
     }
 
     /// The nodes of this cluster whose data only their files can show.
-    pub(crate) fn silent_relatives(&self) -> impl Iterator<Item = &MemberView<'a>> {
+    pub(crate) fn silent_related_members(&self) -> impl Iterator<Item = &MemberView<'a>> {
         self.members
             .iter()
-            .filter(|m| !m.seen.answered() && self.is_related(m))
+            .filter(|m| !m.observed.answered() && self.is_related(m))
     }
 
     /// The endpoints and revisions whose hashes show whether one history contains another.
@@ -222,13 +235,13 @@ impl<'a> ClusterView<'a> {
         let mut histories = self.histories();
         // etcd keeps computing a hash after a timeout, and delays writes meanwhile.
         histories.retain(|history| {
-            let error = history.source().seen.hash_kv.error();
+            let error = history.most_advanced().observed.hash_kv.error();
             error.is_none_or(|error| error.kind != ProbeErrorKind::NoAnswer)
         });
         let mut requests = Vec::new();
         for (position, newer) in histories.iter().enumerate() {
             for older in &histories[position + 1..] {
-                let endpoints = [newer, older].map(|it| it.source().endpoint().to_owned());
+                let endpoints = [newer, older].map(|it| it.most_advanced().endpoint().to_owned());
                 requests.extend(endpoints.map(|endpoint| (endpoint, older.revision())));
             }
         }
@@ -240,7 +253,7 @@ impl<'a> ClusterView<'a> {
 
 impl MemberView<'_> {
     fn reported_cluster_id(&self) -> Option<ClusterId> {
-        Some(self.seen.header()?.cluster_id)
+        Some(self.observed.header()?.cluster_id)
     }
 
     fn logged_cluster(&self) -> Option<ClusterId> {
@@ -255,6 +268,6 @@ impl MemberView<'_> {
 
     /// Returns the name and URLs with which the member is started.
     pub fn target(&self) -> Target {
-        Target::of(self.listed(), self.seen.process.as_ref())
+        Target::new(self.listed(), self.observed.process.as_ref())
     }
 }

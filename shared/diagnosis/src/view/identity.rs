@@ -19,7 +19,7 @@ pub struct Target {
 impl Target {
     /// Combines both sources. The configuration of the process takes precedence over the member
     /// list.
-    pub fn of(listed: Option<&ListedMember>, process: Option<&ProcessObservation>) -> Self {
+    pub fn new(listed: Option<&ListedMember>, process: Option<&ProcessObservation>) -> Self {
         let listed = listed.cloned().unwrap_or_default();
         let config = process.map(|p| p.config.clone()).unwrap_or_default();
         let urls = |flag| Some(config.urls(flag)).filter(|urls| !urls.is_empty());
@@ -31,7 +31,7 @@ impl Target {
     }
 
     /// Whether one of these peer URLs is the target's.
-    pub fn is_at(&self, peer_urls: &[String]) -> bool {
+    pub fn has_any_peer_url(&self, peer_urls: &[String]) -> bool {
         peer_urls.iter().any(|url| self.peer_urls.contains(url))
     }
 }
@@ -58,7 +58,9 @@ impl<'a> ClusterView<'a> {
     /// The listed member at the target's peer URL, which etcd keeps unique, or else of its name. Failing
     /// both, the unlisted process at its address.
     pub fn member_of(&self, target: &Target) -> Option<&MemberView<'a>> {
-        let by_url = self.listed().find(|(l, _)| target.is_at(&l.peer_urls));
+        let by_url = self
+            .listed()
+            .find(|(l, _)| target.has_any_peer_url(&l.peer_urls));
         let by_name = self
             .listed()
             .find(|(l, _)| l.is_started() && l.name == target.name);
@@ -73,7 +75,7 @@ impl<'a> ClusterView<'a> {
 
     pub fn responder(&self, target: &Target) -> Responder {
         let member = self.member_of(target);
-        let Some((member, header)) = member.and_then(|m| Some((m, m.seen.header()?))) else {
+        let Some((member, header)) = member.and_then(|m| Some((m, m.observed.header()?))) else {
             return Responder::Nobody;
         };
         let port = |url: &str| {
@@ -83,7 +85,7 @@ impl<'a> ClusterView<'a> {
                 .map(str::to_owned)
         };
         let mut ports = target.client_urls.iter().map(|url| port(url));
-        if is_split_off(self.observation, member.seen) {
+        if is_split_off(self.observation, member.observed) {
             Responder::OtherCluster
         } else if Some(header.cluster_id) == self.observation.cluster_id {
             Responder::ThisCluster
@@ -112,7 +114,7 @@ impl<'a> ClusterView<'a> {
     /// Whether an unlisted process was a member of this cluster, by its answer or its configuration.
     pub(crate) fn is_former_member(&self, member: &MemberView<'_>) -> bool {
         member.listed().is_none()
-            && match (member.seen.header(), &member.seen.process) {
+            && match (member.observed.header(), &member.observed.process) {
                 (Some(header), _) => Some(header.cluster_id) == self.observation.cluster_id,
                 (None, Some(process)) => {
                     self.initial_peers(&process.config) == InitialPeers::Listed
@@ -123,7 +125,7 @@ impl<'a> ClusterView<'a> {
 
     /// The only voter, if it is also the member that bootstrapped the cluster alone. Such a cluster
     /// looks the same whether it was scaled down or this member lost its data and started over.
-    pub(crate) fn lone_founder(&self) -> Option<&MemberView<'a>> {
+    pub(crate) fn sole_bootstrap_member(&self) -> Option<&MemberView<'a>> {
         // A recovery also starts with one member, but never with empty data.
         if self.revision() >= Some(super::REVISION_BUMP) {
             return None;
@@ -136,7 +138,7 @@ impl<'a> ClusterView<'a> {
     pub fn revision(&self) -> Option<i64> {
         self.members
             .iter()
-            .filter(|m| m.is_own)
+            .filter(|m| m.answers_as_listed)
             .filter_map(MemberView::revision)
             .max()
     }
@@ -144,7 +146,7 @@ impl<'a> ClusterView<'a> {
 
 impl MemberView<'_> {
     pub fn revision(&self) -> Option<i64> {
-        Some(self.seen.header()?.revision)
+        Some(self.observed.header()?.revision)
     }
 
     /// Whether the member's log shows that the cluster removed it.

@@ -20,11 +20,11 @@ pub(crate) enum Stall {
 }
 
 /// Returns why the learner is stuck, or `None` if it may still be making progress.
-pub(crate) fn stall(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Stall> {
+pub(crate) fn stall_reason(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Stall> {
     if !member.health.is_healthy() {
         return Some(Stall::Unhealthy);
     }
-    let status = member.seen.status.value();
+    let status = member.observed.status.value();
     if status.is_some_and(|s| s.leader.0 == 0 || s.errors.iter().any(|e| e.contains("no leader"))) {
         return Some(Stall::NoLeader);
     }
@@ -43,12 +43,12 @@ pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
     member
         .listed()
         .is_some_and(|entry| entry.is_learner && entry.is_started())
-        && matches!(stall(view, member), None | Some(Stall::NotPromoted))
+        && matches!(stall_reason(view, member), None | Some(Stall::NotPromoted))
         && fraction_of_leader_index(view, member).is_some_and(|share| share >= READY_SHARE)
 }
 
 pub(crate) fn is_stalled_learner(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    member.seen.is_learner() && stall(view, member).is_some()
+    member.observed.is_learner() && stall_reason(view, member).is_some()
 }
 
 /// Returns the source and text of evidence that the leader cannot reach the learner.
@@ -56,16 +56,16 @@ fn disconnection_evidence(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
 ) -> Option<(String, String)> {
-    if let Some(error) = member.seen.peer_tls.error() {
+    if let Some(error) = member.observed.peer_tls.error() {
         return Some((
             format!("peer port of {}", member.label()),
             error.message.clone(),
         ));
     }
     // From 3.4 on, the leader's metrics count its connections to each peer.
-    let id = member.seen.id()?;
+    let id = member.observed.id()?;
     let leader = view.leader()?;
-    let metrics = leader.seen.metrics.value()?;
+    let metrics = leader.observed.metrics.value()?;
     let remote = format!("Remote=\"{id}\"");
     let (name, streams) = metrics.now.values.iter().find(|(name, _)| {
         name.starts_with("etcd_network_active_peers") && name.contains(&remote)
@@ -79,9 +79,9 @@ fn disconnection_evidence(
 }
 
 fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    let by_process = member.seen.process.as_ref().and_then(|p| p.started_at);
+    let by_process = member.observed.process.as_ref().and_then(|p| p.started_at);
     let started = by_process.map(|t| t.as_second()).or_else(|| {
-        let metrics = member.seen.metrics.value()?;
+        let metrics = member.observed.metrics.value()?;
         // Whole seconds are plenty here.
         #[allow(clippy::cast_possible_truncation)]
         let second = metrics.now.process_start_seconds as i64;
@@ -91,12 +91,12 @@ fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
 }
 
 fn fraction_of_leader_index(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<f64> {
-    let own = member.seen.status.value()?.raft_index;
+    let own = member.observed.status.value()?.raft_index;
     let leader = leader_index(view)?;
     #[allow(clippy::cast_precision_loss)]
     (leader > 0).then(|| own as f64 / leader as f64)
 }
 
 pub(crate) fn leader_index(view: &ClusterView<'_>) -> Option<u64> {
-    Some(view.leader()?.seen.status.value()?.raft_index)
+    Some(view.leader()?.observed.status.value()?.raft_index)
 }

@@ -27,7 +27,7 @@ pub struct LogReading {
 
 impl LogReading {
     /// Returns `None` if the process has no log, or the log is not etcd's.
-    pub(crate) fn of(member: &MemberObservation) -> Option<Self> {
+    pub(crate) fn from_member(member: &MemberObservation) -> Option<Self> {
         let tail = member.process.as_ref()?.log.value()?;
         let catalogue = etcd_logs::catalogue().ok()?;
         let lines = tail.lines.iter().map(String::as_str);
@@ -39,17 +39,17 @@ impl LogReading {
     }
 
     /// Returns the problems in the log, starting with the cause and omitting its consequences.
-    pub(crate) fn troubles(&self) -> impl Iterator<Item = &LogFinding> {
+    pub(crate) fn problems(&self) -> impl Iterator<Item = &LogFinding> {
         self.diagnosis.cause.iter().chain(&self.diagnosis.others)
     }
 
     /// Returns all current findings, including those about other members.
-    pub(crate) fn everything(&self) -> impl Iterator<Item = &LogFinding> {
-        self.troubles().chain(&self.diagnosis.echoes)
+    pub(crate) fn all_findings(&self) -> impl Iterator<Item = &LogFinding> {
+        self.problems().chain(&self.diagnosis.echoes)
     }
 
     /// Whether this finding made the process exit.
-    pub(crate) fn ended_in(&self, finding: &LogFinding) -> bool {
+    pub(crate) fn is_crash_cause(&self, finding: &LogFinding) -> bool {
         self.diagnosis.state == MemberState::Crashed
             && self
                 .diagnosis
@@ -59,7 +59,7 @@ impl LogReading {
     }
 
     /// Returns the location of a line for use as evidence.
-    pub(crate) fn place(&self, finding: &LogFinding) -> String {
+    pub(crate) fn evidence_source(&self, finding: &LogFinding) -> String {
         if finding.count > 1 {
             format!("{}, {} times", self.source, finding.count)
         } else {
@@ -74,7 +74,7 @@ pub(crate) fn signature(finding: &LogFinding) -> Option<&'static Signature> {
 }
 
 /// Whether the finding concerns other members, or only results from their problems.
-pub(crate) fn is_complaint(finding: &LogFinding, member_is_healthy: bool) -> bool {
+pub(crate) fn concerns_other_members(finding: &LogFinding, member_is_healthy: bool) -> bool {
     let Some(signature) = signature(finding) else {
         return false;
     };

@@ -36,11 +36,12 @@ impl<'a> MemberView<'a> {
     /// The error with which the member rejected the user or the password.
     pub(crate) fn login_error(&self) -> Option<&'a ProbeError> {
         let errors = [
-            self.seen.status.error(),
-            self.seen.linearizable_read.error(),
+            self.observed.status.error(),
+            self.observed.linearizable_read.error(),
         ];
         let mut errors = errors.into_iter().flatten();
-        let accepts_login = !self.seen.cannot_serve_login() && self.seen.learner_error().is_none();
+        let accepts_login =
+            !self.observed.cannot_serve_login() && self.observed.learner_error().is_none();
         errors.find(|error| error.kind == ProbeErrorKind::Auth && accepts_login)
     }
 }
@@ -48,7 +49,7 @@ impl<'a> MemberView<'a> {
 impl<'a> ClusterView<'a> {
     /// Whether the members that accept no login report that they have no leader.
     pub(super) fn has_no_leader_for_login(&self) -> bool {
-        let members = self.members.iter().map(|member| member.seen);
+        let members = self.members.iter().map(|member| member.observed);
         members.clone().all(|seen| seen.has_leader() != Some(true))
             && members
                 .filter(|seen| seen.cannot_serve_login())
@@ -59,7 +60,7 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn quorum_shortfall(&self) -> String {
         let responding = self
             .voters()
-            .filter(|m| m.is_own || m.seen.cannot_serve_login());
+            .filter(|m| m.answers_as_listed || m.observed.cannot_serve_login());
         match self.quorum.voters {
             0 => "the responding members have no leader, and a quorum needs a majority".to_owned(),
             voters => format!(
@@ -72,17 +73,19 @@ impl<'a> ClusterView<'a> {
 
     /// The first rejection of the user, unless some member accepts that user.
     pub(crate) fn login_error(&self) -> Option<&'a ProbeError> {
-        let is_accepted = self.own().any(|member| member.health.is_healthy());
+        let is_accepted = self
+            .responding_members()
+            .any(|member| member.health.is_healthy());
         let error = self.members.iter().find_map(MemberView::login_error);
         error.filter(|_| !is_accepted)
     }
 
     /// The error of a learner, if no voter is known. A learner does not list the members.
     pub(crate) fn learner_only_error(&self) -> Option<&'a ProbeError> {
-        let error = self.members.iter().find_map(|m| m.seen.learner_error());
+        let error = self.members.iter().find_map(|m| m.observed.learner_error());
         let has_voter = self.quorum.voters > 0
             || self.login_error().is_some()
-            || self.members.iter().any(|m| m.seen.cannot_serve_login());
+            || self.members.iter().any(|m| m.observed.cannot_serve_login());
         error.filter(|_| !has_voter)
     }
 

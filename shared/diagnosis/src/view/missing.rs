@@ -22,17 +22,22 @@ impl ClusterView<'_> {
     /// Returns the configured members that are not listed, and whose nodes were not examined.
     pub fn missing_members(&self) -> Vec<MissingMember> {
         let mut found: Vec<MissingMember> = Vec::new();
-        for member in self.own().filter(|_| self.observation.has_current_list()) {
+        for member in self
+            .responding_members()
+            .filter(|_| self.observation.has_current_list())
+        {
             let list = member
-                .seen
+                .observed
                 .process
                 .as_ref()
                 .and_then(|it| it.config.get("initial-cluster"));
             for (name, urls) in parse_initial_cluster(list.unwrap_or_default()) {
                 let is_seen = self.members.iter().any(|other| {
-                    let targets = [None, other.seen.process.as_ref()]
-                        .map(|it| Target::of(other.listed(), it));
-                    targets.iter().any(|it| it.name == name || it.is_at(&urls))
+                    let targets = [None, other.observed.process.as_ref()]
+                        .map(|it| Target::new(other.listed(), it));
+                    targets
+                        .iter()
+                        .any(|it| it.name == name || it.has_any_peer_url(&urls))
                 });
                 if let Some(host) = urls.first().and_then(|url| host(url))
                     && !is_seen
@@ -52,11 +57,11 @@ impl ClusterView<'_> {
 
     /// Returns a plugin command with access flags that also name the node of `missing`. `None` if
     /// they already do, or if the flag cannot be derived.
-    pub fn command_naming(&self, missing: &MissingMember, command: &str) -> Option<String> {
+    pub fn command_including_node(&self, missing: &MissingMember, command: &str) -> Option<String> {
         let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
         let command = self
             .commands()
-            .ours(command)
+            .with_access_flags(command)
             .replace(&format!(" --via {via}"), "");
         let mut unlisted = self.members.iter().filter(|it| it.listed().is_none());
         let is_named = unlisted.any(|it| {
@@ -74,7 +79,7 @@ impl ClusterView<'_> {
         name: &str,
         address: &str,
     ) -> Option<String> {
-        let location = &known_member.seen.process.as_ref()?.seen_on;
+        let location = &known_member.observed.process.as_ref()?.seen_on;
         let (flag, login) = match self.observation.access.via {
             Via::Docker if location.starts_with("unix:") => return None,
             Via::Docker => ("--docker-host", location.as_str()),

@@ -22,17 +22,17 @@ mod started_over;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-pub(crate) use addresses::{Move, hosts, is_loopback};
+pub(crate) use addresses::{AddressChange, hosts, is_loopback};
 pub use etcd_ids::{bootstrap_ids, cluster_id, parse_initial_cluster};
 pub use hashes::HashComparison;
 pub use health::{member_health, process_state};
 pub(crate) use histories::EMPTY_REVISION;
-pub use histories::{History, REVISION_BUMP, is_made_for};
+pub use histories::{History, REVISION_BUMP, list_matches_nodes};
 pub use identity::{InitialPeers, Responder, Target};
 use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};
 pub use missing::MissingMember;
-pub use quorum::{followed_leader, quorum_size, tolerance};
+pub use quorum::{majority_leader, quorum_size, tolerance};
 
 use crate::commands::Commands;
 use crate::model::{
@@ -52,11 +52,11 @@ pub struct ClusterView<'a> {
 /// One member with its health.
 #[derive(Clone, Debug)]
 pub struct MemberView<'a> {
-    pub seen: &'a MemberObservation,
+    pub observed: &'a MemberObservation,
     pub health: MemberHealth,
     /// Whether the member responds with the ids in the member list, and has not split off into a
     /// cluster of its own.
-    pub is_own: bool,
+    pub answers_as_listed: bool,
     /// Scanned on first use, because a replacement builds many views and rarely needs it.
     log: OnceCell<Option<LogReading>>,
 }
@@ -68,14 +68,14 @@ impl<'a> ClusterView<'a> {
             .members
             .iter()
             .map(|member| MemberView {
-                seen: member,
+                observed: member,
                 health: member_health(observation, member),
-                is_own: health::answers_as_listed(observation, member),
+                answers_as_listed: health::answers_as_listed(observation, member),
                 log: OnceCell::new(),
             })
             .collect();
         members.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
-        let quorum = quorum::quorum_facts(members.iter().map(|m| (m.seen, &m.health)));
+        let quorum = quorum::quorum_facts(members.iter().map(|m| (m.observed, &m.health)));
         let mut view = Self {
             observation,
             members,
@@ -99,14 +99,14 @@ impl<'a> ClusterView<'a> {
     pub fn listed(&self) -> impl Iterator<Item = (&'a ListedMember, &MemberView<'a>)> {
         self.members
             .iter()
-            .filter_map(|m| m.seen.listed.as_ref().map(|l| (l, m)))
+            .filter_map(|m| m.observed.listed.as_ref().map(|l| (l, m)))
     }
 
     /// Returns the members that report their status under the listed identity.
-    pub fn own(&self) -> impl Iterator<Item = &MemberView<'a>> + Clone {
+    pub fn responding_members(&self) -> impl Iterator<Item = &MemberView<'a>> + Clone {
         self.members
             .iter()
-            .filter(|m| m.is_own && m.seen.status.value().is_some())
+            .filter(|m| m.answers_as_listed && m.observed.status.value().is_some())
     }
 
     pub fn voters(&self) -> impl Iterator<Item = &MemberView<'a>> + Clone {
@@ -120,16 +120,16 @@ impl<'a> ClusterView<'a> {
 
     /// The member that reports itself as the leader.
     pub(crate) fn leader(&self) -> Option<&MemberView<'a>> {
-        self.own()
+        self.responding_members()
             .filter(|m| m.leader() == Some(m.id()))
             .max_by_key(|m| m.health.is_healthy())
     }
 
     /// Returns the active alarms without duplicates.
     pub fn alarms(&self) -> Vec<Alarm> {
-        let members = self.members.iter().filter(|m| m.is_own);
+        let members = self.members.iter().filter(|m| m.answers_as_listed);
         let mut alarms: Vec<Alarm> = members
-            .filter_map(|m| m.seen.alarms.value())
+            .filter_map(|m| m.observed.alarms.value())
             .flatten()
             .copied()
             .collect();
@@ -145,7 +145,7 @@ impl<'a> ClusterView<'a> {
         !self.quorum_holds()
             && !self.is_slow()
             && (quorum.unknown_voters < quorum.quorum
-                || self.own().any(says_no_leader)
+                || self.responding_members().any(says_no_leader)
                 || self.has_no_leader_for_login())
     }
 
@@ -154,7 +154,7 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn waits_for_quorum(&self, member: &MemberView<'_>) -> bool {
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
         self.quorum_is_lost()
-            && (member.silent_with(&hangs).is_some() || member.seen.cannot_serve_login())
+            && (member.no_response_error(&hangs).is_some() || member.observed.cannot_serve_login())
             && matches!(
                 member.process_state(),
                 ProcessState::Running | ProcessState::Unknown
@@ -170,45 +170,47 @@ impl<'a> ClusterView<'a> {
     /// Whether nobody confirms a read, although a majority follows a leader: the cluster answers too
     /// late, and has not lost its quorum.
     pub(crate) fn is_slow(&self) -> bool {
-        !self.quorum_holds() && followed_leader(self.observation).is_some()
+        !self.quorum_holds() && majority_leader(self.observation).is_some()
     }
 }
 
 impl<'a> MemberView<'a> {
     pub fn listed(&self) -> Option<&'a ListedMember> {
-        self.seen.listed.as_ref()
+        self.observed.listed.as_ref()
     }
 
     /// Returns the member's id, or etcd's "no member" (0) for a process that is not listed and does
     /// not answer.
     pub fn id(&self) -> MemberId {
-        self.seen.id().unwrap_or_default()
+        self.observed.id().unwrap_or_default()
     }
 
     /// Returns the leader that this member follows.
     pub fn leader(&self) -> Option<MemberId> {
-        Some(self.seen.status.value()?.leader).filter(|id| id.0 != 0)
+        Some(self.observed.status.value()?.leader).filter(|id| id.0 != 0)
     }
 
     /// Returns the size of the database file, or 0 if the member did not report one.
     pub fn database_bytes(&self) -> u64 {
-        let status = self.seen.status.value();
+        let status = self.observed.status.value();
         status.map_or(0, |status| status.db_size_bytes.unsigned_abs())
     }
 
     pub(crate) fn log(&self) -> Option<&LogReading> {
-        self.log.get_or_init(|| LogReading::of(self.seen)).as_ref()
+        self.log
+            .get_or_init(|| LogReading::from_member(self.observed))
+            .as_ref()
     }
 
     pub(crate) fn process_state(&self) -> ProcessState {
-        self.seen
+        self.observed
             .process
             .as_ref()
             .map_or(ProcessState::Unknown, |p| p.state)
     }
 
     pub(crate) fn has_force_new_cluster(&self) -> bool {
-        let process = self.seen.process.as_ref();
+        let process = self.observed.process.as_ref();
         process.is_some_and(|p| p.config.is_true("force-new-cluster"))
     }
 
@@ -216,17 +218,18 @@ impl<'a> MemberView<'a> {
     /// cluster.
     pub(crate) fn has_lost_its_data(&self) -> bool {
         let cause = || self.log()?.diagnosis.cause.as_ref();
-        !self.is_own && (health::lists_only_itself(self.seen) || cause().is_some_and(damages_data))
+        !self.answers_as_listed
+            && (health::lists_only_itself(self.observed) || cause().is_some_and(damages_data))
     }
 
     pub fn label(&self) -> &'a str {
-        &self.seen.label
+        &self.observed.label
     }
 
     /// Returns the name for `kubectl etcd-replace node`, or the id if the name is not unique. An
     /// unstarted entry has no name, so that of its process or node, or its address, is used.
-    pub(crate) fn name_to_replace(&self) -> String {
-        let seen = self.seen;
+    pub(crate) fn cli_name(&self) -> String {
+        let seen = self.observed;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {
             return if seen.label == listed.name {
                 listed.name.clone()
@@ -246,8 +249,8 @@ impl<'a> MemberView<'a> {
 
     pub fn subject(&self) -> Subject {
         Subject::Member {
-            id: self.seen.id(),
-            name: self.seen.label.clone(),
+            id: self.observed.id(),
+            name: self.observed.label.clone(),
         }
     }
 
@@ -257,23 +260,23 @@ impl<'a> MemberView<'a> {
 
     /// Returns the endpoint that was queried, or a placeholder.
     pub fn endpoint(&self) -> &'a str {
-        self.seen.endpoint.as_deref().unwrap_or("its endpoint")
+        self.observed.endpoint.as_deref().unwrap_or("its endpoint")
     }
 
     /// Returns the first API error, which best explains an access problem.
     pub(crate) fn api_error(&self) -> Option<&'a ProbeError> {
-        self.seen
+        self.observed
             .status
             .error()
-            .or_else(|| self.seen.linearizable_read.error())
-            .or_else(|| self.seen.serializable_read.error())
+            .or_else(|| self.observed.linearizable_read.error())
+            .or_else(|| self.observed.serializable_read.error())
     }
 
     /// Whether the member responds so slowly that clients time out, judging by its read or by a health
     /// page that fails without an alarm.
-    pub fn is_late(&self) -> bool {
+    pub fn responds_slowly(&self) -> bool {
         const LATE_MS: f64 = 1500.0;
-        let seen = self.seen;
+        let seen = self.observed;
         let pages = [&seen.http_health, &seen.http_readyz].map(Probe::value);
         let page_fails = pages.iter().flatten().any(|page| {
             !page.healthy && page.status_code != 404 // There is no /readyz before 3.4.29 and 3.5.11.
@@ -284,8 +287,8 @@ impl<'a> MemberView<'a> {
     }
 
     /// Returns the first API error if no request was answered and that error is one of `kinds`.
-    pub(crate) fn silent_with(&self, kinds: &[ProbeErrorKind]) -> Option<&'a ProbeError> {
-        if self.seen.answered() {
+    pub(crate) fn no_response_error(&self, kinds: &[ProbeErrorKind]) -> Option<&'a ProbeError> {
+        if self.observed.answered() {
             return None;
         }
         self.api_error().filter(|e| kinds.contains(&e.kind))
@@ -293,21 +296,21 @@ impl<'a> MemberView<'a> {
 
     /// Returns a sort key that does not depend on the order of observation.
     fn sort_key(&self) -> impl Ord + use<'a> {
-        let process = self.seen.process.as_ref();
+        let process = self.observed.process.as_ref();
         (
-            self.seen.listed.is_none(),
-            &self.seen.label,
-            self.seen.id(),
-            &self.seen.endpoint,
+            self.observed.listed.is_none(),
+            &self.observed.label,
+            self.observed.id(),
+            &self.observed.endpoint,
             process.map(|p| (&p.seen_on, &p.name)),
         )
     }
 }
 
 fn says_no_leader(member: &MemberView<'_>) -> bool {
-    let status = member.seen.status.value();
+    let status = member.observed.status.value();
     let no_leader_in_status = status.is_some_and(|s| s.leader.0 == 0);
-    let read = member.seen.linearizable_read.error();
+    let read = member.observed.linearizable_read.error();
     let no_leader_on_read = read.is_some_and(|e| {
         // A timeout inside etcd does not show that the reported leader is gone.
         let is_late = e.message.contains("request timed out") && status.is_some();
@@ -331,7 +334,7 @@ pub(crate) fn host(url: &str) -> Option<&str> {
 }
 
 /// Formats a member list for comparison, with sorted ids and URLs.
-pub fn list_text(list: &[ListedMember]) -> String {
+pub fn format_member_list(list: &[ListedMember]) -> String {
     let mut list: Vec<_> = list.iter().collect();
     list.sort_by_key(|m| m.id);
     let texts: Vec<_> = list
@@ -353,13 +356,13 @@ pub fn labels<'v, 'a: 'v>(members: impl IntoIterator<Item = &'v MemberView<'a>>)
 }
 
 /// Groups the members' names by the value that `key` returns for each.
-pub(crate) fn group_by<'v, 'a: 'v, K: Ord>(
+pub(crate) fn group_labels_by<'v, 'a: 'v, K: Ord>(
     members: impl Iterator<Item = &'v MemberView<'a>>,
     key: impl Fn(&'a MemberObservation) -> Option<K>,
 ) -> BTreeMap<K, Vec<&'a str>> {
     let mut groups: BTreeMap<K, Vec<_>> = BTreeMap::new();
     for member in members {
-        if let Some(key) = key(member.seen) {
+        if let Some(key) = key(member.observed) {
             groups.entry(key).or_default().push(member.label());
         }
     }

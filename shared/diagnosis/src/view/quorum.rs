@@ -54,7 +54,7 @@ pub(crate) fn quorum_facts<'a>(
 /// leader after an election timeout without contact, and a leader steps down without a majority (raft's
 /// CheckQuorum). After failed reads, the status is requested again, so an unchanged term has outlasted
 /// that timeout.
-pub fn followed_leader(observation: &Observation) -> Option<MemberId> {
+pub fn majority_leader(observation: &Observation) -> Option<MemberId> {
     let voters = observation.listed().filter(|(l, _)| !l.is_learner);
     let mut followers: BTreeMap<(MemberId, u64), usize> = BTreeMap::new();
     let mut voter_count = 0;

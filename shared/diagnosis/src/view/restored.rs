@@ -13,7 +13,7 @@ impl<'a> ClusterView<'a> {
         let mut lists = self
             .members
             .iter()
-            .filter_map(|m| m.seen.member_list.value());
+            .filter_map(|m| m.observed.member_list.value());
         if lists.any(|list| list.len() > 1) {
             return Vec::new();
         }
@@ -21,11 +21,11 @@ impl<'a> ClusterView<'a> {
         let alone = self
             .members
             .iter()
-            .filter(|member| lists_only_itself(member.seen) && member.revision() > Some(1));
+            .filter(|member| lists_only_itself(member.observed) && member.revision() > Some(1));
         let has_partner = |member: &&MemberView<'_>| {
             alone
                 .clone()
-                .any(|other| self.belong_together(member, other))
+                .any(|other| self.are_configured_as_peers(member, other))
         };
         let mut restored: Vec<_> = alone.clone().filter(has_partner).collect();
         restored.sort_by_key(|member| member.label());
@@ -37,9 +37,9 @@ impl<'a> ClusterView<'a> {
         let restored = self.separately_restored();
         let related = self.members.iter().filter(|member| {
             let mut restored = restored.iter();
-            restored.any(|other| self.belong_together(member, other))
+            restored.any(|other| self.are_configured_as_peers(member, other))
         });
-        let configs = related.filter_map(|member| Some(&member.seen.process.as_ref()?.config));
+        let configs = related.filter_map(|member| Some(&member.observed.process.as_ref()?.config));
         let mut entries: Vec<_> = configs
             .clone()
             .map(|config| ListedMember {
@@ -66,11 +66,10 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The nodes that are configured for this cluster but not listed in it.
-    pub fn unlisted_relatives(&self) -> Vec<ListedMember> {
-        let unlisted = self
-            .members
-            .iter()
-            .filter(|m| m.listed().is_none() && self.is_related(m) && !self.serves_strangers(m));
+    pub fn unlisted_related_members(&self) -> Vec<ListedMember> {
+        let unlisted = self.members.iter().filter(|m| {
+            m.listed().is_none() && self.is_related(m) && !self.serves_unrelated_cluster(m)
+        });
         unlisted
             .map(MemberView::target)
             .map(|target| ListedMember {
@@ -84,12 +83,21 @@ impl<'a> ClusterView<'a> {
 
     /// Whether two processes are configured as one cluster: one lists the other as a peer, or both
     /// are kubeadm nodes that accept the same client certificate.
-    pub(super) fn belong_together(&self, one: &MemberView<'_>, other: &MemberView<'_>) -> bool {
-        let Some((a, b)) = one.seen.process.as_ref().zip(other.seen.process.as_ref()) else {
+    pub(super) fn are_configured_as_peers(
+        &self,
+        one: &MemberView<'_>,
+        other: &MemberView<'_>,
+    ) -> bool {
+        let Some((a, b)) = one
+            .observed
+            .process
+            .as_ref()
+            .zip(other.observed.process.as_ref())
+        else {
             return false;
         };
         let is_kubeadm = self.observation.distribution() == Some(Distribution::Kubeadm)
-            && [one, other].iter().all(|member| member.seen.answered())
+            && [one, other].iter().all(|member| member.observed.answered())
             && [a, b].iter().all(|process| process.is_kubelet_managed());
         peer_urls(a) != peer_urls(b) && (is_kubeadm || lists_as_peer(a, b) || lists_as_peer(b, a))
     }

@@ -9,7 +9,9 @@ use crate::model::{Probe, ProbeErrorKind};
 impl ClusterView<'_> {
     /// The voters whose revision `member` cannot reach by applying the entries that they have.
     pub(crate) fn voters_ahead_of(&self, member: &MemberView<'_>) -> Vec<&MemberView<'_>> {
-        let others = self.voters().filter(|other| other.is_own && member.is_own);
+        let others = self
+            .voters()
+            .filter(|other| other.answers_as_listed && member.answers_as_listed);
         others
             .filter(|other| is_behind(member, other) == Some(true))
             .collect()
@@ -37,7 +39,7 @@ impl ClusterView<'_> {
 }
 
 pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
-    let hashes = a.seen.hash_kv.value().zip(b.seen.hash_kv.value());
+    let hashes = a.observed.hash_kv.value().zip(b.observed.hash_kv.value());
     hashes.is_some_and(|(a, b)| {
         (a.revision, a.compact_revision) == (b.revision, b.compact_revision) && a.hash != b.hash
     })
@@ -47,8 +49,11 @@ pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
 /// this compares bounds. An entry raises the revision by at most one, and etcd reads a status's
 /// revision before its raft indexes.
 fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
-    let (own, theirs) = (member.seen.status.value()?, other.seen.status.value()?);
-    let revision = match &member.seen.hash_kv {
+    let (own, theirs) = (
+        member.observed.status.value()?,
+        other.observed.status.value()?,
+    );
+    let revision = match &member.observed.hash_kv {
         // The hash is requested after the status, so its header includes every applied entry.
         Probe::Answered { value, .. } => value.header.revision.max(own.header.revision),
         // A member that lost everything after a compaction restarts at the compact revision.

@@ -15,7 +15,7 @@ const REVISION_MARGIN: i64 = 10;
 
 impl ClusterView<'_> {
     /// Returns evidence that this member may have data that the quorum has lost.
-    pub fn outvoted(&self, member: &MemberView<'_>) -> Option<String> {
+    pub fn majority_data_loss_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         if !self.quorum_holds() || !member.is_voter() {
             return None;
         }
@@ -25,7 +25,9 @@ impl ClusterView<'_> {
 
     /// Whether any member may have data that the quorum has lost.
     pub fn may_have_started_over(&self) -> bool {
-        self.voters().any(|member| self.outvoted(member).is_some()) || self.is_divided()
+        self.voters()
+            .any(|member| self.majority_data_loss_evidence(member).is_some())
+            || self.has_diverged()
     }
 
     /// Whether a stopped member can be started without a look at its files. While others have a
@@ -36,7 +38,7 @@ impl ClusterView<'_> {
 
     /// The highest revision that a quorum has reached.
     pub(crate) fn majority_revision(&self) -> Option<i64> {
-        let voters = self.own().filter(|member| member.is_voter());
+        let voters = self.responding_members().filter(|member| member.is_voter());
         let mut revisions: Vec<_> = voters.filter_map(MemberView::revision).collect();
         revisions.sort_unstable_by(|a, b| b.cmp(a));
         revisions.into_iter().take(self.quorum.quorum).next_back()
@@ -45,7 +47,8 @@ impl ClusterView<'_> {
     /// Reports a member that has a name from the bootstrap, but no client URL from its own start.
     fn never_joined_evidence(&self, member: &MemberView<'_>) -> Option<String> {
         let listed = member.listed()?;
-        let has_not_joined = listed.is_started() && listed.client_urls.is_empty() && !member.is_own;
+        let has_not_joined =
+            listed.is_started() && listed.client_urls.is_empty() && !member.answers_as_listed;
         let has_no_data = member.process_state() == ProcessState::Created
             || member.storage().is_some_and(|storage| storage.is_empty)
             || member.has_never_opened_its_data();

@@ -98,7 +98,7 @@ impl Connector {
         })))
     }
 
-    pub(crate) fn through(name: String, tunnel: Tunnel, connect_timeout: Duration) -> Self {
+    pub(crate) fn with_tunnel(name: String, tunnel: Tunnel, connect_timeout: Duration) -> Self {
         Self(Arc::new(Inner {
             name,
             transport: Transport::Tunnel(tunnel),

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use base::retry::PAUSE;
+use base::retry::RETRY_PAUSE;
 use diagnosis::model::Observation;
 use diagnosis::view::ClusterView;
 
@@ -35,7 +35,7 @@ impl Context {
                 return Ok(observation);
             }
             progress.get_or_insert_with(|| self.progress("waiting for an election", None));
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -50,6 +50,7 @@ impl Context {
 /// Whether enough voters are running to elect a leader, and access to them is not refused.
 fn may_elect(view: &ClusterView<'_>) -> bool {
     let members = view.members.iter();
-    let running = members.filter(|m| (m.is_voter() && m.is_own) || m.seen.cannot_serve_login());
+    let running = members
+        .filter(|m| (m.is_voter() && m.answers_as_listed) || m.observed.cannot_serve_login());
     running.count() >= view.quorum.quorum.max(1) && view.access_refusal().is_none()
 }

@@ -15,10 +15,10 @@ impl Context {
             return Ok(());
         }
         let name = format!("cluster-{}.lock", self.run().cluster);
-        let path = self.options.runs.with_file_name(name);
+        let path = self.options.runs_dir.with_file_name(name);
         let file = private_file().append(true).create(true).open(&path);
         self.local_lock = file
-            .and_then(|file| Lock::take(&path, &file))
+            .and_then(|file| Lock::try_acquire(&path, &file))
             .map_err(|error| {
                 ShownError::failed(format!("cannot lock \"{}\"", path.display())).caused_by(error)
             })?;
@@ -29,7 +29,7 @@ impl Context {
                 sentence,
                 "Wait for it to finish.",
             );
-            return refuse(refusal.with([self.options.command("status")]));
+            return refuse(refusal.with_commands([self.options.command("status")]));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use base::retry::{PAUSE, Retry};
+use base::retry::{RETRY_PAUSE, Retry};
 use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
 use node::NodeError;
 use node::view::LockHolder;
@@ -54,7 +54,7 @@ impl Context {
 
     /// Shows that etcd accepts writes, by writing the lock's key again.
     pub async fn test_write(&mut self) -> Result<(), Failure> {
-        self.may_change().await?;
+        self.check_before_change().await?;
         self.lease.id.set(None);
         self.acquire_etcd_lock().await?;
         let lease = self.lease.id.get().map(drop);
@@ -80,7 +80,7 @@ impl Context {
         let mut progress = None;
         loop {
             let attempt = match self.cluster.client(self.survivor_endpoint()?).await {
-                Ok(client) => lock::take(&client, &self.holder, &exited_tokens).await,
+                Ok(client) => lock::take(&client, &self.lock_holder, &exited_tokens).await,
                 Err(error) => Err(error),
             };
             match attempt {
@@ -88,7 +88,7 @@ impl Context {
                     self.lease.id.set(Some(lease));
                     return Ok(());
                 }
-                Ok(Attempt::HeldBy(other)) if other.run != self.holder.run => {
+                Ok(Attempt::HeldBy(other)) if other.run != self.lock_holder.run => {
                     return refuse(other.refusal());
                 }
                 Ok(Attempt::HeldBy(other)) if began.elapsed() > MAX_EXPIRY_WAIT => {
@@ -103,10 +103,10 @@ impl Context {
                     self.warn_no_etcd_lock(&format!("etcd rejects writes ({error})"));
                     return Ok(());
                 }
-                Err(error) if error.class() == ProbeErrorKind::Auth => {
+                Err(error) if error.probe_error_kind() == ProbeErrorKind::Auth => {
                     return refuse(Refusal::not_permitted(&error.to_string()));
                 }
-                Err(_) if retry.again() => self.wait_for_election().await,
+                Err(_) if retry.next_attempt() => self.wait_for_election().await,
                 Err(error) => return Err(error.into()),
             }
             self.pause().await?;
@@ -117,8 +117,8 @@ impl Context {
         // Without a lease, nothing shows whether the process that wrote the file is still running.
         if self.lease.id.get().is_none()
             && let Some(file_holder) = self.read_lock_file().await?
-            && file_holder.run == self.holder.run
-            && file_holder.token != self.holder.token
+            && file_holder.run == self.lock_holder.run
+            && file_holder.token != self.lock_holder.token
             && !self.run().tokens.contains(&file_holder.token)
         {
             let error = ShownError::failed(format!(
@@ -126,14 +126,14 @@ impl Context {
                 file_holder.who,
                 self.run().operation.noun()
             ));
-            return Err(Failure::LockLost(Box::new(error.hinted(format!(
+            return Err(Failure::LockLost(Box::new(error.with_hint(format!(
                 "Resume on the machine where it was started. If you are sure that the process has \
                  ended, delete `{}` in the member's data directory.",
                 node::LOCK_FILE
             )))));
         }
         if let Some(node) = &self.node {
-            self.allow_full_disk(node.lock(&self.holder).await)?;
+            self.allow_full_disk(node.lock(&self.lock_holder).await)?;
         }
         self.is_locked = true;
         Ok(())
@@ -155,12 +155,12 @@ impl Context {
     /// Reads the holder of the lock file. A run that has no place for one counts as its holder.
     async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
-            return Ok(Some(self.holder.clone()));
+            return Ok(Some(self.lock_holder.clone()));
         };
         node.clear_cache();
         let view = node.observe().await?;
         if view.data.in_container_layer {
-            return Ok(Some(self.holder.clone()));
+            return Ok(Some(self.lock_holder.clone()));
         }
         // A file that could not be read must not be taken for a missing one.
         let unreadable = [RefusalId::HelperFailed, RefusalId::NoHelper];
@@ -173,7 +173,7 @@ impl Context {
 
     /// Fails after Ctrl-C, or if this process no longer holds the lock. Call this before every
     /// change.
-    pub async fn may_change(&self) -> Result<(), Failure> {
+    pub async fn check_before_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
         self.has_changed.set(true);
         self.check_lock(true).await
@@ -185,17 +185,18 @@ impl Context {
         }
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
         loop {
-            let holder = async { Ok::<_, Failure>(lock::holder(&self.survivor().await?).await?) };
+            let holder =
+                async { Ok::<_, Failure>(lock::holder(&self.survivor_client().await?).await?) };
             match holder.await {
                 Ok(holder) => {
                     return self
                         .check_holder(holder, "the lock in etcd has expired or was deleted");
                 }
-                Err(failure) if !retry.again() => return Err(failure),
+                Err(failure) if !retry.next_attempt() => return Err(failure),
                 Err(_) if is_interruptible => self.pause().await?,
                 Err(_) => {
                     self.peers.rotate();
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_PAUSE).await;
                 }
             }
             self.wait_for_election().await;
@@ -213,7 +214,7 @@ impl Context {
         message_if_missing: &str,
     ) -> Result<(), Failure> {
         match holder {
-            Some(holder) if holder.token == self.holder.token => Ok(()),
+            Some(holder) if holder.token == self.lock_holder.token => Ok(()),
             Some(other) => Err(self.lock_taken_error(&other)),
             None => Err(self.lock_lost_error(message_if_missing)),
         }
@@ -237,13 +238,13 @@ impl Context {
         if !self.is_locked && !has_lease {
             return Ok(());
         }
-        let mut released = self.release_key().await;
+        let mut released = self.release_etcd_lock().await;
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
-        while released.is_err() && retry.again() {
+        while released.is_err() && retry.next_attempt() {
             // A member that was just restarted may be needed for the quorum.
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
             self.observe(false).await?;
-            released = self.release_key().await;
+            released = self.release_etcd_lock().await;
         }
         // Any other key belongs to an earlier process of this run, and expires.
         if has_lease {
@@ -257,10 +258,11 @@ impl Context {
     }
 
     /// Releases the key in etcd, and leaves the lock file.
-    pub(crate) async fn release_key(&self) -> Result<(), Failure> {
-        let (client, tokens) = (self.survivor().await?, self.run().tokens);
-        let is_ours =
-            |holder: &LockHolder| holder.run == self.holder.run && tokens.contains(&holder.token);
+    pub(crate) async fn release_etcd_lock(&self) -> Result<(), Failure> {
+        let (client, tokens) = (self.survivor_client().await?, self.run().tokens);
+        let is_ours = |holder: &LockHolder| {
+            holder.run == self.lock_holder.run && tokens.contains(&holder.token)
+        };
         match lock::release(&client, is_ours).await {
             Err(error) if !lock::writes_are_forbidden(&error) => return Err(error.into()),
             _ => {}
@@ -276,7 +278,7 @@ impl Context {
         let LockHolder {
             run, who, since, ..
         } = other;
-        self.lock_lost_error(&match *run == self.holder.run {
+        self.lock_lost_error(&match *run == self.lock_holder.run {
             true => format!(
                 "another process is running this {}, which {who} started at {since}",
                 self.run().operation.noun()
@@ -286,7 +288,7 @@ impl Context {
     }
 
     fn lock_lost_error(&self, reason: &str) -> Failure {
-        Failure::LockLost(Box::new(ShownError::failed(reason).hinted(format!(
+        Failure::LockLost(Box::new(ShownError::failed(reason).with_hint(format!(
             "Nothing more was changed. Check who holds the lock:\n  {}\nIf nobody does, \
              resume:\n  {}",
             self.options.command("status"),

@@ -7,10 +7,10 @@
 use std::cell::Cell;
 
 use base::error::ShownError;
-use base::retry::{PAUSE, Retry};
+use base::retry::{RETRY_PAUSE, Retry};
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{ClusterId, ListedMember, MemberId, Observation};
-use diagnosis::view::{ClusterView, MemberView, Target, followed_leader, labels};
+use diagnosis::view::{ClusterView, MemberView, Target, labels, majority_leader};
 use etcd_api::EtcdClient;
 
 use crate::{Context, Failure};
@@ -47,19 +47,20 @@ impl Context {
     /// Selects the members to talk to: the healthy voters other than `target`.
     pub fn set_peers(&mut self, observation: &Observation, target: &Target) {
         let candidate = Candidate::new(ClusterView::new(observation), target.clone());
-        let endpoint = |member: &MemberView<'_>| member.seen.endpoint.clone();
+        let endpoint = |member: &MemberView<'_>| member.observed.endpoint.clone();
         let mut survivors: Vec<_> = candidate.survivors().collect();
         survivors.sort_by_key(|member| {
-            std::cmp::Reverse(member.seen.status.value().map(|s| s.raft_applied_index))
+            std::cmp::Reverse(member.observed.status.value().map(|s| s.raft_applied_index))
         });
         // An election makes all members look unhealthy, so the lease is renewed through any of them.
-        *self.lease.endpoints.borrow_mut() = candidate.others().filter_map(endpoint).collect();
+        *self.lease.endpoints.borrow_mut() =
+            candidate.remaining_members().filter_map(endpoint).collect();
         self.peers = Peers {
             target: target.clone(),
             cluster: observation.cluster_id,
             healthy: survivors.into_iter().filter_map(endpoint).collect(),
-            has_leader: followed_leader(observation).is_some(),
-            others: labels(candidate.others()),
+            has_leader: majority_leader(observation).is_some(),
+            others: labels(candidate.remaining_members()),
             down: labels(candidate.voters_to_bring_back()),
             rotation: self.peers.rotation.clone(),
         };
@@ -73,7 +74,7 @@ impl Context {
     }
 
     /// A client of a healthy member. Each [`pause`](Self::pause) selects the next one.
-    pub async fn survivor(&self) -> Result<EtcdClient, ShownError> {
+    pub async fn survivor_client(&self) -> Result<EtcdClient, ShownError> {
         Ok(self.cluster.client(self.survivor_endpoint()?).await?)
     }
 
@@ -82,17 +83,17 @@ impl Context {
             healthy, rotation, ..
         } = &self.peers;
         let endpoint = healthy.get(rotation.get() % healthy.len().max(1));
-        Ok(endpoint.ok_or_else(|| self.no_survivor())?)
+        Ok(endpoint.ok_or_else(|| self.no_survivor_error())?)
     }
 
     /// Returns an error that names the members to bring back. If none is known to be down, the network
     /// may be at fault, and restarting a running member would cost the quorum.
-    pub fn no_survivor(&self) -> ShownError {
+    pub fn no_survivor_error(&self) -> ShownError {
         match self.peers.down.as_str() {
             "" => ShownError::failed(
                 "no member confirms a read; the connection from this machine may have failed",
             )
-            .hinted(format!(
+            .with_hint(format!(
                 "Check {} on their nodes. Start only members that are not running, then resume.",
                 match self.peers.others.as_str() {
                     "" => "the members",
@@ -100,12 +101,12 @@ impl Context {
                 }
             )),
             down => ShownError::failed(format!("the cluster has no quorum without {down}"))
-                .hinted(format!("Bring back {down}, then resume.")),
+                .with_hint(format!("Bring back {down}, then resume.")),
         }
     }
 
     /// If a step failed because the quorum was lost, reports that instead of the symptom.
-    pub(crate) async fn find_cause(&mut self, failure: Failure) -> Failure {
+    pub(crate) async fn attribute_to_quorum_loss(&mut self, failure: Failure) -> Failure {
         let error = match failure {
             Failure::Failed(error) if self.peers.cluster.is_some() => error,
             other => return other,
@@ -116,23 +117,27 @@ impl Context {
             if !self.peers.has_leader && !self.peers.has_survivor() {
                 break;
             }
-            if self.stop.is_set() || !retry.again() {
+            if self.stop.is_set() || !retry.next_attempt() {
                 return Failure::Failed(error);
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
-        let cause = self.no_survivor();
+        let cause = self.no_survivor_error();
         if cause.message() == error.message() {
             return cause.into();
         }
         let cause = cause.caused_by(error.message());
         let cause = error.causes().iter().fold(cause, ShownError::caused_by);
-        error.hints().iter().fold(cause, ShownError::hinted).into()
+        error
+            .hints()
+            .iter()
+            .fold(cause, ShownError::with_hint)
+            .into()
     }
 
     /// The member list on which all healthy members agree. A failure is returned only after any
     /// election has ended, so that the caller's next attempt can succeed.
-    pub async fn current_list(&self) -> Result<Vec<ListedMember>, ShownError> {
+    pub async fn agreed_member_list(&self) -> Result<Vec<ListedMember>, ShownError> {
         let list = self.read_lists().await;
         if list.is_err() {
             self.wait_for_election().await;
@@ -164,7 +169,7 @@ impl Context {
                 )));
             }
         }
-        let (_, list) = agreed.ok_or_else(|| self.no_survivor())?;
+        let (_, list) = agreed.ok_or_else(|| self.no_survivor_error())?;
         Ok(list)
     }
 }

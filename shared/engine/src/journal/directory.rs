@@ -16,7 +16,7 @@ use super::event::{Entry, Event};
 use node::MemberDefinition;
 use node::{RESCUE_AFTER, RESCUE_BEFORE};
 
-pub const JOURNAL: &str = "journal.jsonl";
+pub const JOURNAL_FILE: &str = "journal.jsonl";
 pub(crate) const DEFINITION: &str = "definition.json";
 /// [`is_in_use`] holds a journal's lock for less than this time.
 const PROBE_TIME: Duration = Duration::from_millis(100);
@@ -86,18 +86,18 @@ impl Journal {
     pub fn open(runs: &Path, run: &str) -> Result<Self, JournalError> {
         let directory = runs.join(run);
         create_private_dir(&directory).map_err(io_error(&directory, "written"))?;
-        let path = directory.join(JOURNAL);
+        let path = directory.join(JOURNAL_FILE);
         let file = private_file()
             .append(true)
             .create(true)
             .read(true)
             .open(&path)
             .map_err(io_error(&path, "written"))?;
-        let mut lock = Lock::take(&path, &file).map_err(io_error(&path, "written"))?;
+        let mut lock = Lock::try_acquire(&path, &file).map_err(io_error(&path, "written"))?;
         if lock.is_none() {
             // Another process may only be checking whether the journal is in use.
             thread::sleep(PROBE_TIME);
-            lock = Lock::take(&path, &file).map_err(io_error(&path, "written"))?;
+            lock = Lock::try_acquire(&path, &file).map_err(io_error(&path, "written"))?;
         }
         let Some(lock) = lock else {
             return Err(JournalError::Busy {
@@ -125,7 +125,7 @@ impl Journal {
             at: Timestamp::now(),
             event,
         };
-        let path = self.directory.join(JOURNAL);
+        let path = self.directory.join(JOURNAL_FILE);
         let mut line = serde_json::to_vec(&entry).map_err(|error| JournalError::Content {
             path: path.display().to_string(),
             why: error.to_string(),
@@ -139,8 +139,8 @@ impl Journal {
     }
 
     /// Saves the member's definition, and the two rescue scripts that re-create its process.
-    pub fn keep_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
-        self.keep_json(DEFINITION, saved)?;
+    pub fn save_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
+        self.save_json(DEFINITION, saved)?;
         self.write_atomically(
             RESCUE_BEFORE,
             saved.rescue_before.as_bytes(),
@@ -155,7 +155,7 @@ impl Journal {
     }
 
     /// Renames the saved definition, so that the definition of a successor can be saved.
-    pub fn keep_earlier_definition(&self, stamp: &str) -> Result<(), JournalError> {
+    pub fn archive_definition(&self, stamp: &str) -> Result<(), JournalError> {
         for name in [DEFINITION, RESCUE_BEFORE, RESCUE_AFTER] {
             let path = self.directory.join(name);
             match fs::rename(&path, self.directory.join(format!("{name}.before-{stamp}"))) {
@@ -169,7 +169,7 @@ impl Journal {
     }
 
     /// Stores an operation's own record beside the journal, atomically and durably.
-    pub fn keep_json(
+    pub fn save_json(
         &self,
         name: &str,
         record: &impl serde::Serialize,
@@ -205,7 +205,7 @@ impl Journal {
 
     /// Ends a line that a killed process left incomplete, so that the next line can be parsed.
     fn end_torn_line(&self) -> Result<(), JournalError> {
-        let path = self.directory.join(JOURNAL);
+        let path = self.directory.join(JOURNAL_FILE);
         let text = fs::read(&path).map_err(io_error(&path, "read"))?;
         if text.last().is_some_and(|byte| *byte != b'\n') {
             let mut file = &self.file;
@@ -217,18 +217,18 @@ impl Journal {
 
 /// Whether a process works on a run right now.
 pub fn is_in_use(runs: &Path, run: &str) -> Result<bool, JournalError> {
-    let path = runs.join(run).join(JOURNAL);
+    let path = runs.join(run).join(JOURNAL_FILE);
     // NFS locks only what is open for writing (flock(2)).
     let lock = match File::options().read(true).append(true).open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         Err(error) => Err(error),
-        Ok(file) => Lock::take(&path, &file),
+        Ok(file) => Lock::try_acquire(&path, &file),
     };
     Ok(lock.map_err(io_error(&path, "read"))?.is_none())
 }
 
 /// The member's definition in the directory of a run, if it was saved.
-pub fn definition_in(directory: &Path) -> Result<Option<MemberDefinition>, JournalError> {
+pub fn load_definition(directory: &Path) -> Result<Option<MemberDefinition>, JournalError> {
     match read_json(&directory.join(DEFINITION)) {
         Err(JournalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
             Ok(None)

@@ -12,7 +12,7 @@ use diagnosis::view::ClusterView;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::directory::{JOURNAL, JournalError, read_json};
+use super::directory::{JOURNAL_FILE, JournalError, read_json};
 use super::event::{Entry, Event, Outcome};
 use crate::{Choices, Kind, StepId};
 
@@ -86,7 +86,7 @@ impl Run {
 
     /// Reads a run. Returns `None` if the directory has no journal, or the journal has no beginning.
     pub(crate) fn load(directory: &Path) -> Option<Self> {
-        let text = fs::read(directory.join(JOURNAL)).ok()?;
+        let text = fs::read(directory.join(JOURNAL_FILE)).ok()?;
         let mut run = Self {
             folder: directory.to_owned(),
             ..Self::default()
@@ -191,7 +191,7 @@ impl Run {
     }
 
     /// Whether the run is unfinished, and `name` is its id or a name of its member.
-    pub fn is_called(&self, name: &str) -> bool {
+    pub fn is_unfinished_with_name(&self, name: &str) -> bool {
         let names = [&self.member, &self.named, &self.run];
         self.is_unfinished() && names.iter().any(|known| *known == name)
     }
@@ -223,7 +223,7 @@ impl Run {
                 self.title(),
                 self.cluster
             ))
-            .hinted("pass the access flags with which the run was started")),
+            .with_hint("pass the access flags with which the run was started")),
             None => Ok(()),
         }
     }
@@ -238,7 +238,7 @@ impl Run {
 }
 
 /// All runs, newest first.
-pub fn load_all(runs: &Path) -> Result<Vec<Run>, JournalError> {
+pub fn load_runs(runs: &Path) -> Result<Vec<Run>, JournalError> {
     let unreadable = |source| JournalError::Io {
         path: runs.display().to_string(),
         what: "read",
@@ -301,14 +301,14 @@ mod tests {
                 member: None,
             })
             .unwrap();
-        let path = journal.directory().join(JOURNAL);
+        let path = journal.directory().join(JOURNAL_FILE);
         drop(journal);
         let text = fs::read(&path).unwrap();
         fs::write(&path, &text[..text.len() - 9]).unwrap();
 
         let journal = Journal::open(runs.path(), "r").unwrap();
         journal.write(resumed(None)).unwrap();
-        let all = load_all(runs.path()).unwrap();
+        let all = load_runs(runs.path()).unwrap();
         assert_eq!(all.len(), 1);
         assert_eq!(all[0].step, None, "the torn entry is not believed");
         assert_eq!(all[0].old_id, Some(MemberId(0xa1)));
@@ -320,7 +320,7 @@ mod tests {
                 outcome: Outcome::Replaced,
             })
             .unwrap();
-        assert!(!load_all(runs.path()).unwrap()[0].is_unfinished());
+        assert!(!load_runs(runs.path()).unwrap()[0].is_unfinished());
     }
 
     /// Otherwise data that the other machine has set aside would count as untouched.
@@ -332,7 +332,7 @@ mod tests {
             for event in events {
                 journal.write(event.clone()).unwrap();
             }
-            load_all(runs.path()).unwrap().remove(0).furthest
+            load_runs(runs.path()).unwrap().remove(0).furthest
         };
         let mut taken_over = begun();
         if let Event::Begun { furthest, .. } = &mut taken_over {
@@ -379,7 +379,7 @@ mod tests {
         for event in events {
             journal.write(event).unwrap();
         }
-        let run = load_all(runs.path()).unwrap().remove(0);
+        let run = load_runs(runs.path()).unwrap().remove(0);
         assert_eq!(run.old_id, Some(MemberId(0xa9)));
         assert_eq!(
             (run.furthest, run.added, run.restart_policy.clone()),
@@ -418,7 +418,7 @@ mod tests {
         let journal = Journal::open(runs.path(), "r").unwrap();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!(mode(journal.directory()), 0o700);
-        assert_eq!(mode(&journal.directory().join(JOURNAL)), 0o600);
+        assert_eq!(mode(&journal.directory().join(JOURNAL_FILE)), 0o600);
         assert!(matches!(
             Journal::open(runs.path(), "r"),
             Err(JournalError::Busy { .. })

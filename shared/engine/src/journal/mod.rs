@@ -6,6 +6,8 @@ mod directory;
 mod event;
 mod history;
 
-pub use directory::{JOURNAL, Journal, JournalError, definition_in, is_in_use, runs_directory};
+pub use directory::{
+    JOURNAL_FILE, Journal, JournalError, is_in_use, load_definition, runs_directory,
+};
 pub use event::{Entry, Event, Outcome};
-pub use history::{Run, load_all, parse};
+pub use history::{Run, load_runs, parse};

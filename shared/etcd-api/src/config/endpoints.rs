@@ -8,7 +8,7 @@ use crate::Endpoint;
 
 /// Returns a server's client endpoint, followed by those of the other hosts in its `--initial-cluster`,
 /// which are assumed to use the same client port.
-pub fn endpoints_of(config: &EtcdConfig) -> Vec<Endpoint> {
+pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
     let urls = |flag: &str| -> Vec<Endpoint> {
         let list = config.get(flag).unwrap_or_default();
         list.split(',')
@@ -66,7 +66,7 @@ mod tests {
             ],
             [],
         );
-        let got: Vec<String> = endpoints_of(&config)
+        let got: Vec<String> = endpoints_from_config(&config)
             .iter()
             .map(ToString::to_string)
             .collect();

@@ -2,13 +2,13 @@
 
 //! Lists the top-level buckets, and splits each into units: subtrees that one thread walks.
 
-use super::context::{LostRange, WalkContext, format_key, place};
+use super::context::{LostRange, WalkContext, fault_location, format_key};
 use super::leaf::Sink;
 use super::unit::{Unit, UnitTally};
 use super::walker::{Mode, Walker};
-use crate::fault::{Fault, FaultKind, FaultLog, Step};
+use crate::fault::{Fault, FaultKind, FaultLog, TreePathStep};
 use crate::layout::{BranchElement, BucketHeader, Meta, PAGE_HEADER_BYTES, PageHeader, PageKind};
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// Limits the memory used by a bucket's list of units.
 const MAX_UNITS: usize = 100_000;
@@ -31,11 +31,11 @@ pub(crate) struct BucketTree {
     /// The bucket's position in etcd's walk, starting at 1.
     pub(crate) order: u32,
     /// The path from the file's root page to the bucket.
-    pub(crate) path: Vec<Step>,
+    pub(crate) path: Vec<TreePathStep>,
     /// The root page, 0 when inline.
     pub(crate) root: u64,
     /// The page of an inline bucket.
-    pub(crate) inline: Vec<u8>,
+    pub(crate) inline_page: Vec<u8>,
 }
 
 /// The top-level buckets, and the faults found in the root bucket that lists them.
@@ -66,16 +66,16 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
     };
     walker.walk("", 0, &root, &mut OnlyBuckets);
     let mut root_bucket = RootBucket {
-        lost: walker.lost,
+        lost: walker.lost_ranges,
         ..RootBucket::default()
     };
     root_bucket.faults.merge(walker.faults);
-    for (index, (raw_name, value, path)) in walker.nested.into_iter().enumerate() {
+    for (index, (raw_name, value, path)) in walker.nested_buckets.into_iter().enumerate() {
         let name = format_key("", &raw_name);
         let order = u32::try_from(index).unwrap_or(u32::MAX).saturating_add(1);
         match BucketHeader::parse(&value) {
             Some(header) => root_bucket.buckets.push(BucketTree {
-                inline: value
+                inline_page: value
                     .get(BucketHeader::BYTES..)
                     .unwrap_or_default()
                     .to_vec(),
@@ -90,10 +90,10 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
                 let kind = FaultKind::BucketTooShort {
                     bytes: value.len() as u64,
                 };
-                let fault = Fault::new(kind, Some(page), context.offset(page));
-                root_bucket
-                    .faults
-                    .push(fault.at(place(&name, &path, None, None), vec![order]));
+                let fault = Fault::new(kind, Some(page), context.page_offset(page));
+                root_bucket.faults.push(
+                    fault.with_location(fault_location(&name, &path, None, None), vec![order]),
+                );
                 root_bucket.lost.push(LostRange {
                     bucket: name,
                     page,
@@ -121,7 +121,7 @@ impl BucketTree {
     /// Walks the whole bucket on this thread.
     pub(crate) fn walk(&self, walker: &mut Walker<'_, '_>, sink: &mut dyn Sink) -> UnitTally {
         if self.root == 0 {
-            walker.inline(&self.name, self.order, &self.path, &self.inline, sink)
+            walker.walk_inline(&self.name, self.order, &self.path, &self.inline_page, sink)
         } else {
             walker.walk(&self.name, self.order, &self.root_unit(), sink)
         }
@@ -129,7 +129,7 @@ impl BucketTree {
 
     /// Chooses the depth at which to split the bucket into a suitable number of units.
     pub(crate) fn split_depth(&self, context: &WalkContext<'_>) -> usize {
-        let mut window = Window::new(context.source);
+        let mut window = ReadAheadBuffer::new(context.source);
         let mut level = vec![self.root];
         for depth in 0..MAX_SPLIT_DEPTH {
             if level.len() >= ENOUGH_UNITS {
@@ -165,14 +165,14 @@ impl BucketTree {
 /// Returns the key length and page id of each child, or `None` for a leaf or a damaged page.
 fn children(
     context: &WalkContext<'_>,
-    window: &mut Window<'_>,
+    window: &mut ReadAheadBuffer<'_>,
     page: u64,
 ) -> Option<Vec<(u64, u64)>> {
     if page >= context.file_pages.min(context.high_water) {
         return None;
     }
     let bytes = usize::try_from(context.page_bytes).ok()?;
-    let offset = context.offset(page);
+    let offset = context.page_offset(page);
     let header = PageHeader::parse(window.read(offset, PAGE_HEADER_BYTES).ok()?)?;
     if header.kind() != PageKind::Branch || header.overflow != 0 {
         return None;

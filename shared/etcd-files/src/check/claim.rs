@@ -5,7 +5,7 @@
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, FaultKind, panic_messages};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind};
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// Limits the search for a page that an oversized overflow overlaps to 1 GB.
 const MAX_SCANNED_PAGES: u64 = 262_144;
@@ -30,9 +30,9 @@ pub(crate) struct PageFault {
 /// Validates the header of page `id`, marks the page as visited, and appends to `faults`. Returns
 /// `None` if the content cannot be read. `stack` returns the pages from the bucket's root to this
 /// one, and is called only for a fault.
-pub(crate) fn claim(
+pub(crate) fn claim_page(
     context: &WalkContext<'_>,
-    window: &mut Window<'_>,
+    window: &mut ReadAheadBuffer<'_>,
     id: u64,
     stack: &impl Fn() -> Vec<u64>,
     faults: &mut Vec<PageFault>,
@@ -45,16 +45,22 @@ pub(crate) fn claim(
         });
         None
     };
-    let offset = context.offset(id);
+    let offset = context.page_offset(id);
     if id >= context.high_water || id >= context.file_pages {
         let is_beyond_file = id >= context.file_pages;
         let messages = if is_beyond_file {
-            EtcdMessage::far_page(id, context.page_bytes)
+            EtcdMessage::page_beyond_file(id, context.page_bytes)
         } else {
             read_header(window, offset)
                 .map(|h| {
                     let is_id_in_use = context.visited.get(h.id);
-                    panic_messages::of_header(id, h, context.high_water, is_id_in_use, &stack())
+                    panic_messages::for_page_header(
+                        id,
+                        h,
+                        context.high_water,
+                        is_id_in_use,
+                        &stack(),
+                    )
                 })
                 .unwrap_or_default()
         };
@@ -88,7 +94,7 @@ pub(crate) fn claim(
     };
     let head = head?;
     let messages = || {
-        panic_messages::of_header(
+        panic_messages::for_page_header(
             id,
             head,
             context.high_water,
@@ -130,7 +136,7 @@ pub(crate) fn claim(
         let scan_end = end.min(id + MAX_SCANNED_PAGES);
         let used_page = context.visited.first_set(id + 1, scan_end);
         let messages = used_page.map_or_else(
-            || EtcdMessage::both("multiple references"),
+            || EtcdMessage::for_all_versions("multiple references"),
             |page| panic_messages::multiple_references(page, &stack()),
         );
         let kind = FaultKind::OverflowOutOfBounds {
@@ -159,12 +165,12 @@ pub(crate) fn claim(
 
 /// Opens a page that an earlier walk has checked. Each page opens only once per walk, because a
 /// damaged tree may have a cycle.
-pub(crate) fn reopen(
+pub(crate) fn reopen_page(
     context: &WalkContext<'_>,
-    window: &mut Window<'_>,
+    window: &mut ReadAheadBuffer<'_>,
     id: u64,
 ) -> Option<OpenPage> {
-    let offset = context.offset(id);
+    let offset = context.page_offset(id);
     let page_bytes = usize::try_from(context.page_bytes).ok()?;
     let head = PageHeader::parse(window.read(offset, page_bytes).ok()?)?;
     let end = id.checked_add(u64::from(head.overflow) + 1)?;
@@ -183,6 +189,6 @@ pub(crate) fn reopen(
     })
 }
 
-fn read_header(window: &mut Window<'_>, offset: u64) -> Option<PageHeader> {
+fn read_header(window: &mut ReadAheadBuffer<'_>, offset: u64) -> Option<PageHeader> {
     PageHeader::parse(window.read(offset, PAGE_HEADER_BYTES).ok()?)
 }

@@ -4,7 +4,7 @@
 
 use super::bitmap::Bitmap;
 use crate::Progress;
-use crate::fault::{Place, Step};
+use crate::fault::{FaultLocation, TreePathStep};
 use crate::layout::{Meta, NO_FREELIST, Revision};
 use crate::source::Source;
 
@@ -59,7 +59,7 @@ impl<'a> WalkContext<'a> {
         }
     }
 
-    pub(crate) fn offset(&self, page: u64) -> u64 {
+    pub(crate) fn page_offset(&self, page: u64) -> u64 {
         page.saturating_mul(self.page_bytes)
     }
 
@@ -70,8 +70,13 @@ impl<'a> WalkContext<'a> {
 }
 
 /// Describes a page's location for a report.
-pub(crate) fn place(bucket: &str, path: &[Step], from: Option<&[u8]>, to: Option<&[u8]>) -> Place {
-    Place {
+pub(crate) fn fault_location(
+    bucket: &str,
+    path: &[TreePathStep],
+    from: Option<&[u8]>,
+    to: Option<&[u8]>,
+) -> FaultLocation {
+    FaultLocation {
         bucket: (!bucket.is_empty()).then(|| bucket.to_owned()),
         path: path.to_vec(),
         from_key: from.map(|key| format_key(bucket, key)),

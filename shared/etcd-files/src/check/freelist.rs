@@ -5,8 +5,8 @@
 use super::bitmap::Bitmap;
 use super::context::WalkContext;
 use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog};
-use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, type_text, u64_at};
-use crate::window::Window;
+use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind, page_type_name, u64_at};
+use crate::window::ReadAheadBuffer;
 
 /// This header count means that the first entry holds the real count.
 const COUNT_FOLLOWS: u16 = 0xFFFF;
@@ -16,13 +16,13 @@ const BATCH_ENTRIES: u64 = 8192;
 /// one on Linux.
 pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -> Option<u64> {
     let page = context.freelist?;
-    let offset = context.offset(page);
+    let offset = context.page_offset(page);
     let mut report_broken = |why: String, messages| {
         let fault = Fault::new(FaultKind::FreelistBroken { why }, Some(page), offset);
         faults.push(fault.with_messages(messages));
         None
     };
-    let mut window = Window::new(context.source);
+    let mut window = ReadAheadBuffer::new(context.source);
     if page < 2 || page >= context.high_water.min(context.file_pages) {
         return report_broken(
             "its page lies outside the file".to_owned(),
@@ -38,11 +38,11 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         Err(error) => return report_broken(error.to_string(), EtcdMessage::beyond_file()),
     };
     if header.kind() != PageKind::Freelist {
-        let kind = type_text(header.flags);
+        let kind = page_type_name(header.flags);
         let text = format!("invalid freelist page: {}, page type is {kind}", header.id);
         return report_broken(
             format!("its page is of type {kind}"),
-            EtcdMessage::both(&text),
+            EtcdMessage::for_all_versions(&text),
         );
     }
     let pages = u64::from(header.overflow) + 1;
@@ -73,7 +73,11 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
             if faults.is_full() {
                 faults.count(&kind);
             } else {
-                faults.push(Fault::new(kind, Some(list_page), context.offset(list_page)));
+                faults.push(Fault::new(
+                    kind,
+                    Some(list_page),
+                    context.page_offset(list_page),
+                ));
             }
         }
     }
@@ -101,7 +105,7 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
             match fault {
                 // The number of faults is limited only by the file's size.
                 Some(kind) if faults.is_full() => faults.count(&kind),
-                Some(kind) => faults.push(Fault::new(kind, Some(id), context.offset(id))),
+                Some(kind) => faults.push(Fault::new(kind, Some(id), context.page_offset(id))),
                 None => {}
             }
         }

@@ -21,17 +21,17 @@ pub(crate) const MAX_BUCKETS: usize = 1000;
 /// Receives a bucket's keys and values in order.
 pub(crate) trait Sink: Send {
     /// Called at the start of each unit, which is a subtree that one thread walks.
-    fn unit(&mut self, _index: usize) {}
+    fn begin_unit(&mut self, _index: usize) {}
 
     /// Receives a record, and returns its fault if it has one. For a very large value, `head` is
     /// only the start, and [`Sink::continue_value`] receives the remainder.
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind>;
 
     /// Receives the next piece of the current value.
-    fn rest(&mut self, _piece: &[u8]) {}
+    fn continue_value(&mut self, _piece: &[u8]) {}
 
     /// Called after each record, with the unit's running CRC-32C and byte count.
-    fn done(&mut self, _crc: u32, _bytes: u64) {}
+    fn end_record(&mut self, _crc: u32, _bytes: u64) {}
 }
 
 /// Ignores the records, for callers that need only the walker's tally.
@@ -97,7 +97,7 @@ impl LeafFindings {
 }
 
 /// Passes the first `count` records of a leaf page to `sink`.
-pub(crate) fn leaf_records(
+pub(crate) fn visit_leaf_records(
     (id, page): (u64, &[u8]),
     count: u16,
     (from, to): (Option<&[u8]>, Option<&[u8]>),
@@ -114,7 +114,7 @@ pub(crate) fn leaf_records(
         let Some(element) = LeafElement::parse(page, index) else {
             break;
         };
-        let is_key_valid = element.key_at >= table_end && element.key_bytes <= MAX_KEY_BYTES;
+        let is_key_valid = element.key_offset >= table_end && element.key_bytes <= MAX_KEY_BYTES;
         let record = element.record(page).filter(|_| is_key_valid);
         let Some(record) = record else {
             findings.add_fault(
@@ -125,7 +125,7 @@ pub(crate) fn leaf_records(
             continue;
         };
         // Reject overlapping records, with which a small page could cause unbounded work.
-        let Some(left) = bytes_left.checked_sub(element.bytes()) else {
+        let Some(left) = bytes_left.checked_sub(element.record_bytes()) else {
             let kind = out_of_bounds(index, element, page_bytes);
             findings.add_fault(index, kind, |_| Vec::new());
             continue;
@@ -154,7 +154,7 @@ pub(crate) fn leaf_records(
             if let Some(kind) = sink.record(key, value, u64::from(element.value_bytes)) {
                 findings.add_fault(index, kind, element_messages);
             }
-            sink.done(tally.crc, tally.key_bytes + tally.value_bytes);
+            sink.end_record(tally.crc, tally.key_bytes + tally.value_bytes);
         }
     }
     // Any other fault describes the damage more precisely.
@@ -175,7 +175,7 @@ pub(crate) fn leaf_records(
 pub(crate) fn out_of_bounds(index: u16, element: LeafElement, page_bytes: u64) -> FaultKind {
     FaultKind::ElementOutOfBounds {
         index,
-        end: element.end(),
+        end: element.end_offset(),
         page_bytes,
     }
 }
@@ -194,9 +194,9 @@ pub(crate) fn element_messages(kind: &FaultKind) -> Vec<EtcdMessage> {
             "failed to unmarshal mvccpb.KeyValue",
             "cannot unmarshal event",
         ]),
-        FaultKind::NotABucket => EtcdMessage::both("incompatible value"),
+        FaultKind::NotABucket => EtcdMessage::for_all_versions("incompatible value"),
         FaultKind::BadMetaValue { bytes, .. } if *bytes < 8 => {
-            EtcdMessage::both(&format!("index out of range [7] with length {bytes}"))
+            EtcdMessage::for_all_versions(&format!("index out of range [7] with length {bytes}"))
         }
         _ => Vec::new(),
     }

@@ -20,10 +20,10 @@ mod unit;
 mod walker;
 
 pub(crate) use bucket::{BucketTree, RootBucket, walk_root_bucket};
-pub(crate) use context::{LostRange, WalkContext, format_key, place};
+pub(crate) use context::{LostRange, WalkContext, fault_location, format_key};
 pub(crate) use crc::append_crc;
 pub(crate) use freelist::check_freelist;
 pub(crate) use leaf::{DiscardSink, Sink};
-pub(crate) use parallel::run_units;
+pub(crate) use parallel::walk_units;
 pub(crate) use unit::{Unit, UnitTally};
 pub(crate) use walker::{Mode, Walker};

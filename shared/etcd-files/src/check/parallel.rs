@@ -26,7 +26,7 @@ pub(crate) struct WalkResults<K> {
 }
 
 /// Walks the units that `is_wanted` selects. Each thread gets its own sink from `make_sink`.
-pub(crate) fn run_units<K: Sink>(
+pub(crate) fn walk_units<K: Sink>(
     context: &WalkContext<'_>,
     mode: Mode,
     (name, order): (&str, u32),
@@ -52,7 +52,7 @@ pub(crate) fn run_units<K: Sink>(
             }
             for (index, unit) in units.iter().enumerate().skip(first).take(batch_size) {
                 if is_wanted(index) {
-                    sink.unit(index);
+                    sink.begin_unit(index);
                     tallies.push((index, walker.walk(name, order, unit, &mut sink)));
                 }
             }
@@ -87,10 +87,10 @@ pub(crate) fn run_units<K: Sink>(
             }
         }
         merged.faults.merge(walker.faults);
-        merged.lost.extend(walker.lost);
+        merged.lost.extend(walker.lost_ranges);
         merged
             .nested
-            .extend(walker.nested.into_iter().map(|(name, ..)| name));
+            .extend(walker.nested_buckets.into_iter().map(|(name, ..)| name));
         merged.sinks.push(sink);
     }
     merged

@@ -3,7 +3,7 @@
 //! Predicts how etcd fails on a database that ends in the middle of a page.
 
 use super::context::WalkContext;
-use super::leaf::{DiscardSink, leaf_records, order_fault};
+use super::leaf::{DiscardSink, order_fault, visit_leaf_records};
 use super::unit::UnitTally;
 use crate::fault::{EtcdMessage, panic_messages};
 use crate::layout::{BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind};
@@ -30,7 +30,7 @@ pub(crate) fn truncated_page_messages(
     };
     let is_id_in_use = context.visited.get(header.id);
     let mut predictions =
-        panic_messages::of_header(id, header, context.high_water, is_id_in_use, stack);
+        panic_messages::for_page_header(id, header, context.high_water, is_id_in_use, stack);
     if header.overflow > 0 {
         predictions.extend(EtcdMessage::beyond_file());
     }
@@ -39,7 +39,8 @@ pub(crate) fn truncated_page_messages(
             let count = elements_that_fit(&page, header.count, LeafElement::BYTES);
             let mut tally = UnitTally::default();
             let sink = &mut DiscardSink;
-            let findings = leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
+            let findings =
+                visit_leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
             let messages = findings
                 .faults
                 .into_iter()
@@ -93,7 +94,7 @@ const ZEROED_RECORD_MESSAGES: &[&str] = &[
 /// Returns the page padded with zeros, as a memory map shows it.
 fn read_padded_page(context: &WalkContext<'_>, id: u64) -> Option<Vec<u8>> {
     let page_bytes = Some(context.page_bytes).filter(|bytes| *bytes <= MAX_PAGE_BYTES)?;
-    let offset = context.offset(id);
+    let offset = context.page_offset(id);
     let present_bytes = context.source.len().checked_sub(offset)?.min(page_bytes);
     let mut page = vec![0; usize::try_from(page_bytes).ok()?];
     let part = page.get_mut(..usize::try_from(present_bytes).ok()?)?;

@@ -3,7 +3,7 @@
 //! The unit of work of a parallel walk, which is one subtree of a bucket, and its totals.
 
 use super::crc::append_crc;
-use crate::fault::Step;
+use crate::fault::TreePathStep;
 
 /// A subtree that one thread walks.
 #[derive(Clone, Debug)]
@@ -13,7 +13,7 @@ pub(crate) struct Unit {
     /// The subtree's keys must be in `from..to`. `None` leaves that end open.
     pub(crate) from: Option<Box<[u8]>>,
     pub(crate) to: Option<Box<[u8]>>,
-    pub(crate) path: Box<[Step]>,
+    pub(crate) path: Box<[TreePathStep]>,
     /// The number of leading steps of `path` that are in the root bucket.
     pub(crate) root_steps: usize,
 }

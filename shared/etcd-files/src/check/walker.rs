@@ -6,21 +6,21 @@
 //! unreachable, and continues with the next page.
 
 use super::branch::{MAX_BRANCH_BYTES, branch_keys};
-use super::claim::{OpenPage, PageFault, claim, reopen};
-use super::context::{LostRange, WalkContext, place};
+use super::claim::{OpenPage, PageFault, claim_page, reopen_page};
+use super::context::{LostRange, WalkContext, fault_location};
 use super::leaf::{
     DiscardSink, HEAD_BYTES, MAX_BUCKETS, MAX_BUFFERED_BYTES, MAX_KEY_BYTES, PIECE_BYTES, Sink,
-    element_messages, leaf_records, order_fault, out_of_bounds,
+    element_messages, order_fault, out_of_bounds, visit_leaf_records,
 };
 use super::truncated_page::truncated_page_messages;
 use super::unit::{Unit, UnitTally};
 use crate::Progress;
-use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog, Step, panic_messages};
+use crate::fault::{EtcdMessage, Fault, FaultKind, FaultLog, TreePathStep, panic_messages};
 use crate::layout::{
-    BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind, is_blank,
-    misplaced_element, packed_end, type_text,
+    BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind, is_all_zeros,
+    misplaced_element, packed_end, page_type_name,
 };
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// A full tree of this depth would not fit on any disk.
 const MAX_DEPTH: usize = 48;
@@ -38,12 +38,12 @@ pub(crate) enum Mode {
 /// Walks subtrees on one thread.
 pub(crate) struct Walker<'g, 'a> {
     context: &'g WalkContext<'a>,
-    window: Window<'a>,
+    window: ReadAheadBuffer<'a>,
     mode: Mode,
     pub(crate) faults: FaultLog,
-    pub(crate) lost: Vec<LostRange>,
+    pub(crate) lost_ranges: Vec<LostRange>,
     /// The name, value and path of each bucket within the walked bucket.
-    pub(crate) nested: Vec<(Vec<u8>, Vec<u8>, Vec<Step>)>,
+    pub(crate) nested_buckets: Vec<(Vec<u8>, Vec<u8>, Vec<TreePathStep>)>,
     bucket: String,
     bucket_order: u32,
     /// The number of leading steps of the current path that are in the root bucket.
@@ -69,11 +69,11 @@ impl<'g, 'a> Walker<'g, 'a> {
     pub(crate) fn new(context: &'g WalkContext<'a>, mode: Mode) -> Self {
         Self {
             context,
-            window: Window::new(context.source),
+            window: ReadAheadBuffer::new(context.source),
             mode,
             faults: FaultLog::default(),
-            lost: Vec::new(),
-            nested: Vec::new(),
+            lost_ranges: Vec::new(),
+            nested_buckets: Vec::new(),
             bucket: String::new(),
             bucket_order: 0,
             root_steps: 0,
@@ -83,7 +83,7 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Walks the pages above `depth`, and returns those at `depth` as units.
-    pub(crate) fn split(
+    pub(crate) fn split_into_units(
         &mut self,
         name: &str,
         order: u32,
@@ -133,7 +133,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         &mut self,
         id: u64,
         range: KeyRange<'_>,
-        path: &mut Vec<Step>,
+        path: &mut Vec<TreePathStep>,
         depth: usize,
         sink: &mut dyn Sink,
     ) {
@@ -168,9 +168,9 @@ impl<'g, 'a> Walker<'g, 'a> {
     }
 
     /// Opens a page and reports the faults of its header.
-    fn open(&mut self, id: u64, range: KeyRange<'_>, path: &[Step]) -> Option<OpenPage> {
+    fn open(&mut self, id: u64, range: KeyRange<'_>, path: &[TreePathStep]) -> Option<OpenPage> {
         if self.mode == Mode::Reread {
-            return reopen(self.context, &mut self.window, id);
+            return reopen_page(self.context, &mut self.window, id);
         }
         let mut page_faults = Vec::new();
         let root_steps = self.root_steps;
@@ -178,7 +178,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             let pages = path.iter().skip(root_steps).map(|step| step.page);
             pages.chain(std::iter::once(id)).collect()
         };
-        let open_page = claim(self.context, &mut self.window, id, &stack, &mut page_faults);
+        let open_page = claim_page(self.context, &mut self.window, id, &stack, &mut page_faults);
         for PageFault {
             kind,
             page,
@@ -200,7 +200,7 @@ impl<'g, 'a> Walker<'g, 'a> {
     /// Whether the file ends within this page.
     fn is_truncated(&self, id: u64) -> bool {
         let context = self.context;
-        id == context.file_pages && context.source.len() > context.offset(id)
+        id == context.file_pages && context.source.len() > context.page_offset(id)
     }
 
     fn walk_branch(
@@ -208,7 +208,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         id: u64,
         open_page: OpenPage,
         range: KeyRange<'_>,
-        path: &mut Vec<Step>,
+        path: &mut Vec<TreePathStep>,
         depth: usize,
         sink: &mut dyn Sink,
     ) {
@@ -230,7 +230,9 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.elements_that_fit(id, open_page, BranchElement::BYTES, range, path);
         if element_count == 0 {
             // Newer bbolt versions treat this as an empty tree.
-            let messages = vec![EtcdMessage::old("index out of range [0] with length 0")];
+            let messages = vec![EtcdMessage::for_old_bbolt(
+                "index out of range [0] with length 0",
+            )];
             self.report_fault(FaultKind::EmptyBranch, id, messages, range, path, None);
             self.mark_lost(id, range);
         }
@@ -254,7 +256,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 let fault = match key {
                     None => Some(FaultKind::ElementOutOfBounds {
                         index,
-                        end: element.key_at + u64::from(element.key_bytes),
+                        end: element.key_offset + u64::from(element.key_bytes),
                         page_bytes: open_page.bytes,
                     }),
                     Some(key) => order_fault(index, key, previous, range.from, range.to),
@@ -276,7 +278,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             }
             previous = key.or(previous);
             let next = keys.get(usize::from(index) + 1);
-            path.push(Step {
+            path.push(TreePathStep {
                 page: id,
                 element: u32::from(index),
             });
@@ -299,7 +301,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         id: u64,
         open_page: OpenPage,
         range: KeyRange<'_>,
-        path: &[Step],
+        path: &[TreePathStep],
         sink: &mut dyn Sink,
     ) {
         let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
@@ -309,7 +311,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             Err(error) => return self.report_unreadable(id, &error, range, path),
         };
         let verify = self.mode == Mode::Verify;
-        let findings = leaf_records(
+        let findings = visit_leaf_records(
             (id, page),
             element_count,
             (range.from, range.to),
@@ -333,29 +335,29 @@ impl<'g, 'a> Walker<'g, 'a> {
         (name, value): (Vec<u8>, Vec<u8>),
         id: u64,
         range: KeyRange<'_>,
-        path: &[Step],
+        path: &[TreePathStep],
         index: u16,
     ) -> bool {
-        if self.nested.len() >= MAX_BUCKETS {
+        if self.nested_buckets.len() >= MAX_BUCKETS {
             let kind = FaultKind::TooManyBuckets;
             self.report_element_fault(kind, Vec::new(), id, range, path, index);
             return false;
         }
-        let step = Step {
+        let step = TreePathStep {
             page: id,
             element: u32::from(index),
         };
         let bucket_path = path.iter().copied().chain(std::iter::once(step)).collect();
-        self.nested.push((name, value, bucket_path));
+        self.nested_buckets.push((name, value, bucket_path));
         true
     }
 
     /// Walks an inline bucket, whose page is stored in the bucket's value.
-    pub(crate) fn inline(
+    pub(crate) fn walk_inline(
         &mut self,
         name: &str,
         order: u32,
-        bucket_path: &[Step],
+        bucket_path: &[TreePathStep],
         page: &[u8],
         sink: &mut dyn Sink,
     ) -> UnitTally {
@@ -382,18 +384,18 @@ impl<'g, 'a> Walker<'g, 'a> {
         if header.kind() != PageKind::Leaf || header.overflow != 0 {
             report_broken(&format!(
                 "its page is of type {}, not leaf",
-                type_text(header.flags)
+                page_type_name(header.flags)
             ));
             return self.tally;
         }
         let open_page = OpenPage {
             header,
-            offset: self.context.offset(id),
+            offset: self.context.page_offset(id),
             bytes: page.len() as u64,
         };
         let element_count =
             self.elements_that_fit(id, open_page, LeafElement::BYTES, unbounded, bucket_path);
-        let findings = leaf_records(
+        let findings = visit_leaf_records(
             (id, page),
             element_count,
             (None, None),
@@ -413,7 +415,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         id: u64,
         open_page: OpenPage,
         range: KeyRange<'_>,
-        path: &[Step],
+        path: &[TreePathStep],
         sink: &mut dyn Sink,
     ) {
         let element_count = self.elements_that_fit(id, open_page, LeafElement::BYTES, range, path);
@@ -428,8 +430,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             let Some(element) = LeafElement::parse(&table, index) else {
                 break;
             };
-            let outside = element.end() > open_page.bytes
-                || element.key_at < table_bytes as u64
+            let outside = element.end_offset() > open_page.bytes
+                || element.key_offset < table_bytes as u64
                 || element.key_bytes > MAX_KEY_BYTES;
             if outside {
                 let kind = out_of_bounds(index, element, open_page.bytes);
@@ -443,13 +445,13 @@ impl<'g, 'a> Walker<'g, 'a> {
                 );
                 continue;
             }
-            let Some(left) = unclaimed_bytes.checked_sub(element.bytes()) else {
+            let Some(left) = unclaimed_bytes.checked_sub(element.record_bytes()) else {
                 let kind = out_of_bounds(index, element, open_page.bytes);
                 self.report_element_fault(kind, Vec::new(), id, range, path, index);
                 continue;
             };
             unclaimed_bytes = left;
-            let key_offset = open_page.offset + element.key_at;
+            let key_offset = open_page.offset + element.key_offset;
             let key = match self.window.read(key_offset, element.key_bytes as usize) {
                 Ok(bytes) => bytes.to_vec(),
                 Err(error) => return self.report_unreadable(id, &error, range, path),
@@ -466,7 +468,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.tally.records += 1;
             self.tally.key_bytes += u64::from(element.key_bytes);
             self.tally.value_bytes += u64::from(element.value_bytes);
-            let mut piece_offset = open_page.offset + element.value_at();
+            let mut piece_offset = open_page.offset + element.value_offset();
             let mut left = element.value_bytes as usize;
             let mut piece_bytes = HEAD_BYTES.min(left);
             if element.is_bucket {
@@ -494,7 +496,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 if is_head {
                     fault = sink.record(&key, piece, u64::from(element.value_bytes));
                 } else {
-                    sink.rest(piece);
+                    sink.continue_value(piece);
                 }
                 if let Some(kind) = fault {
                     let messages = element_messages(&kind);
@@ -505,7 +507,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 left -= piece_bytes;
                 piece_bytes = PIECE_BYTES.min(left);
             }
-            sink.done(
+            sink.end_record(
                 self.tally.crc,
                 self.tally.key_bytes + self.tally.value_bytes,
             );
@@ -514,7 +516,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         let misplaced = packed_end(&table, element_count).map_or_else(Some, |end| {
             let bytes = open_page.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
             let padding = self.window.read(open_page.offset + end, bytes).ok()?;
-            (!is_blank(padding)).then_some(element_count)
+            (!is_all_zeros(padding)).then_some(element_count)
         });
         if let Some(index) = misplaced {
             let kind = FaultKind::PageLayout {
@@ -532,7 +534,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         open_page: OpenPage,
         element_bytes: usize,
         range: KeyRange<'_>,
-        path: &[Step],
+        path: &[TreePathStep],
     ) -> u16 {
         let capacity =
             open_page.bytes.saturating_sub(PAGE_HEADER_BYTES as u64) / element_bytes as u64;
@@ -557,7 +559,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         messages: Vec<EtcdMessage>,
         id: u64,
         range: KeyRange<'_>,
-        path: &[Step],
+        path: &[TreePathStep],
         index: u16,
     ) {
         if matches!(
@@ -574,7 +576,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         id: u64,
         error: &std::io::Error,
         range: KeyRange<'_>,
-        path: &[Step],
+        path: &[TreePathStep],
     ) {
         let kind = FaultKind::Unreadable {
             error: error.to_string(),
@@ -585,12 +587,12 @@ impl<'g, 'a> Walker<'g, 'a> {
 
     fn mark_lost(&mut self, page: u64, range: KeyRange<'_>) {
         // Record a page only once, even if many of its elements are damaged.
-        let is_reported = self.lost.last().is_some_and(|lost| {
+        let is_reported = self.lost_ranges.last().is_some_and(|lost| {
             let lost_range = (lost.from.as_deref(), lost.to.as_deref());
             lost.page == page && lost.bucket == self.bucket && lost_range == (range.from, range.to)
         });
-        if self.mode == Mode::Verify && !is_reported && self.lost.len() < MAX_LOST_RANGES {
-            self.lost.push(LostRange {
+        if self.mode == Mode::Verify && !is_reported && self.lost_ranges.len() < MAX_LOST_RANGES {
+            self.lost_ranges.push(LostRange {
                 bucket: self.bucket.clone(),
                 page,
                 from: range.from.map(Box::from),
@@ -605,7 +607,7 @@ impl<'g, 'a> Walker<'g, 'a> {
         page: u64,
         messages: Vec<EtcdMessage>,
         range: KeyRange<'_>,
-        path: &[Step],
+        path: &[TreePathStep],
         element: Option<u16>,
     ) {
         if self.mode != Mode::Verify {
@@ -618,9 +620,9 @@ impl<'g, 'a> Walker<'g, 'a> {
         let mut order = vec![self.bucket_order];
         order.extend(path.iter().skip(self.root_steps).map(|step| step.element));
         order.extend(element.map(u32::from));
-        let place = place(&self.bucket, path, range.from, range.to);
-        let fault = Fault::new(kind, Some(page), self.context.offset(page));
+        let place = fault_location(&self.bucket, path, range.from, range.to);
+        let fault = Fault::new(kind, Some(page), self.context.page_offset(page));
         self.faults
-            .push(fault.at(place, order).with_messages(messages));
+            .push(fault.with_location(place, order).with_messages(messages));
     }
 }

@@ -280,13 +280,13 @@ impl FileFault {
     }
 
     #[must_use]
-    pub(crate) fn of(mut self, file: &str) -> Self {
+    pub(crate) fn in_file(mut self, file: &str) -> Self {
         self.file = Some(file.to_owned());
         self
     }
 
     #[must_use]
-    pub(crate) fn at(mut self, offset: u64) -> Self {
+    pub(crate) fn at_offset(mut self, offset: u64) -> Self {
         self.offset = Some(offset);
         self
     }

@@ -4,7 +4,7 @@
 
 use serde::Serialize;
 
-use crate::layout::{MetaFault, type_text};
+use crate::layout::{MetaFault, page_type_name};
 
 /// What a fault means for the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -260,7 +260,7 @@ impl FaultKind {
     }
 
     /// Describes the fault in one sentence, without its location.
-    pub fn words(&self) -> String {
+    pub fn description(&self) -> String {
         match self {
             Self::EmptyFile => "the file is empty: etcd would start without any data".to_owned(),
             Self::MetaInvalid {
@@ -287,7 +287,7 @@ impl FaultKind {
             }
             Self::WrongPageType { flags } => format!(
                 "the page is neither branch nor leaf but {} (type bits 0x{flags:02x})",
-                type_text(*flags)
+                page_type_name(*flags)
             ),
             Self::AboveHighWater { high_water } => {
                 format!(

@@ -14,20 +14,20 @@ pub(crate) const MAX_LISTED: usize = 1000;
 
 /// One step of a path through the tree: a page, and the index of the element that was followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Step {
+pub struct TreePathStep {
     pub page: u64,
     pub element: u32,
 }
 
 /// The location of a fault in the tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Place {
+pub struct FaultLocation {
     /// `None` for a fault outside any named bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bucket: Option<String>,
     /// The path from the file's root page.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub path: Vec<Step>,
+    pub path: Vec<TreePathStep>,
     /// The inclusive start of the page's key range, formatted for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from_key: Option<String>,
@@ -49,7 +49,7 @@ pub struct Fault {
     pub page: Option<u64>,
     pub offset: u64,
     #[serde(flatten)]
-    pub place: Place,
+    pub place: FaultLocation,
     /// etcd's predicted messages for each bbolt version. Empty if etcd does not notice the fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub etcd_says: Vec<EtcdMessage>,
@@ -62,11 +62,11 @@ impl Fault {
     pub(crate) fn new(kind: FaultKind, page: Option<u64>, offset: u64) -> Self {
         Self {
             severity: kind.severity(),
-            words: kind.words(),
+            words: kind.description(),
             kind,
             page,
             offset,
-            place: Place::default(),
+            place: FaultLocation::default(),
             etcd_says: Vec::new(),
             order: Vec::new(),
         }
@@ -78,7 +78,7 @@ impl Fault {
     }
 
     #[must_use]
-    pub(crate) fn at(mut self, place: Place, order: Vec<u32>) -> Self {
+    pub(crate) fn with_location(mut self, place: FaultLocation, order: Vec<u32>) -> Self {
         self.place = place;
         self.order = order;
         self
@@ -128,7 +128,7 @@ impl FaultLog {
         self.listed.truncate(MAX_LISTED);
     }
 
-    pub(crate) fn has(&self, name: &str) -> bool {
+    pub(crate) fn has_kind(&self, name: &str) -> bool {
         self.counts.contains_key(name)
     }
 

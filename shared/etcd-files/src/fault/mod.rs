@@ -10,7 +10,7 @@ mod verdict;
 
 pub use file::{FileFault, FileFaultKind};
 pub use kind::{FaultKind, Severity};
-pub use log::{Fault, Place, Step};
+pub use log::{Fault, FaultLocation, TreePathStep};
 pub(crate) use log::{FaultLog, MAX_LISTED};
 pub use panic_messages::{BboltVersions, EtcdMessage};
 pub use verdict::Verdict;

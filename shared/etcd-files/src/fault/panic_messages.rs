@@ -7,7 +7,7 @@
 use serde::Serialize;
 
 use super::kind::FaultKind;
-use crate::layout::{PageHeader, PageKind, type_text};
+use crate::layout::{PageHeader, PageKind, page_type_name};
 
 /// A range of bbolt versions. They perform different checks when they open a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -51,7 +51,7 @@ const MAX_KEY_SHOWN: usize = 64;
 const MAX_MAP_BYTES: u64 = 0xFFFF_FFFF_FFFF;
 
 impl EtcdMessage {
-    pub(crate) fn old(text: impl Into<String>) -> Self {
+    pub(crate) fn for_old_bbolt(text: impl Into<String>) -> Self {
         Self {
             age: BboltVersions::Before137,
             text: text.into(),
@@ -68,27 +68,30 @@ impl EtcdMessage {
     }
 
     /// Predicts the same message for all bbolt versions.
-    pub(crate) fn both(text: &str) -> Vec<Self> {
-        vec![Self::old(text), Self::for_new_bbolt(text)]
+    pub(crate) fn for_all_versions(text: &str) -> Vec<Self> {
+        vec![Self::for_old_bbolt(text), Self::for_new_bbolt(text)]
     }
 
     /// Predicts any of several messages for all bbolt versions, because reading garbage can fail in
     /// several ways.
     pub(crate) fn any_of(texts: &[&str]) -> Vec<Self> {
-        texts.iter().flat_map(|text| Self::both(text)).collect()
+        texts
+            .iter()
+            .flat_map(|text| Self::for_all_versions(text))
+            .collect()
     }
 
     /// Predicts the crash on reading the memory map beyond the end of the file.
     pub(crate) fn beyond_file() -> Vec<Self> {
-        Self::both(FAULT_ADDRESS)
+        Self::for_all_versions(FAULT_ADDRESS)
     }
 
     /// Predicts the crash for a page beyond the end of the file. bbolt indexes an array of the
     /// maximum map size, so a still larger offset fails Go's bounds check instead.
-    pub(crate) fn far_page(id: u64, page_bytes: u64) -> Vec<Self> {
+    pub(crate) fn page_beyond_file(id: u64, page_bytes: u64) -> Vec<Self> {
         let offset = id.wrapping_mul(page_bytes);
         if offset >= MAX_MAP_BYTES {
-            Self::both(&format!(
+            Self::for_all_versions(&format!(
                 "index out of range [{offset}] with length {MAX_MAP_BYTES}"
             ))
         } else {
@@ -100,7 +103,7 @@ impl EtcdMessage {
 /// Predicts the messages of etcd's start-up walk (`db.freepages`) when it finds `header` at page
 /// `id`. `is_id_in_use` is whether another page uses the id in the header. `stack` lists the pages from
 /// the bucket's root to this one.
-pub(crate) fn of_header(
+pub(crate) fn for_page_header(
     id: u64,
     header: PageHeader,
     high_water: u64,
@@ -110,27 +113,27 @@ pub(crate) fn of_header(
     let mut messages = Vec::new();
     // Old bbolt versions trust the id in the header.
     if header.id > high_water {
-        messages.push(EtcdMessage::old(freepages_message(
+        messages.push(EtcdMessage::for_old_bbolt(freepages_message(
             &format!("page {}: out of bounds: {high_water}", as_go_int(header.id)),
             None,
         )));
     } else if is_id_in_use {
-        messages.push(EtcdMessage::old(freepages_message(
+        messages.push(EtcdMessage::for_old_bbolt(freepages_message(
             &format!("page {}: multiple references", as_go_int(header.id)),
             None,
         )));
     } else if !header.has_tree_bit() {
-        messages.push(EtcdMessage::old(freepages_message(
+        messages.push(EtcdMessage::for_old_bbolt(freepages_message(
             &format!(
                 "page {}: invalid type: {}",
                 as_go_int(header.id),
-                type_text(header.flags)
+                page_type_name(header.flags)
             ),
             None,
         )));
         messages.extend(crash_before_report());
     } else if header.kind() == PageKind::Unknown {
-        messages.extend(READ_AS_BRANCH.map(EtcdMessage::old));
+        messages.extend(READ_AS_BRANCH.map(EtcdMessage::for_old_bbolt));
     }
     // Newer versions first compare that id with the page's position.
     if header.id != id {
@@ -150,7 +153,7 @@ pub(crate) fn of_header(
         )));
     } else if !header.has_tree_bit() {
         messages.push(EtcdMessage::for_new_bbolt(freepages_message(
-            &format!("page {id}: invalid type: {}", type_text(header.flags)),
+            &format!("page {id}: invalid type: {}", page_type_name(header.flags)),
             Some(stack),
         )));
     }
@@ -161,7 +164,7 @@ pub(crate) fn of_header(
 pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
     let text = format!("page {}: multiple references", as_go_int(id));
     vec![
-        EtcdMessage::old(freepages_message(&text, None)),
+        EtcdMessage::for_old_bbolt(freepages_message(&text, None)),
         EtcdMessage::for_new_bbolt(freepages_message(&text, Some(stack))),
     ]
 }
@@ -169,7 +172,7 @@ pub(crate) fn multiple_references(id: u64, stack: &[u64]) -> Vec<EtcdMessage> {
 /// Predicts the messages for a reference to page 0, which is a meta page.
 pub(crate) fn child_on_meta_page() -> Vec<EtcdMessage> {
     let text = "freepages: failed to get all reachable pages (page 0: invalid type: meta";
-    let mut texts = EtcdMessage::both(text);
+    let mut texts = EtcdMessage::for_all_versions(text);
     texts.extend(crash_before_report());
     texts
 }
@@ -179,7 +182,7 @@ pub(crate) fn child_on_meta_page() -> Vec<EtcdMessage> {
 fn crash_before_report() -> [EtcdMessage; 2] {
     READ_AS_BRANCH.map(|text| EtcdMessage {
         is_uncertain: true,
-        ..EtcdMessage::old(text)
+        ..EtcdMessage::for_old_bbolt(text)
     })
 }
 

@@ -20,7 +20,7 @@ pub enum Verdict {
 
 impl Verdict {
     /// Returns the verdict for the highest severity among the faults.
-    pub(crate) fn of_worst(worst: Option<Severity>) -> Self {
+    pub(crate) fn from_worst_severity(worst: Option<Severity>) -> Self {
         match worst {
             Some(Severity::Damage) => Self::Damaged,
             Some(Severity::Warning) => Self::Warning,
@@ -28,7 +28,7 @@ impl Verdict {
         }
     }
 
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Sound => "sound",
             Self::Warning => "warning",

@@ -12,7 +12,7 @@ pub(crate) struct CheckedFiles<'a> {
     pub(crate) database: Option<&'a DbReport>,
     pub(crate) wal: Option<&'a WalReport>,
     /// The index of the snapshot that the member starts from.
-    pub(crate) start: Option<u64>,
+    pub(crate) start_index: Option<u64>,
     /// The snapshot files that etcd reads.
     pub(crate) snapshots: &'a [RaftSnapshot],
     /// The indexes of the existing `.snap.db` files.
@@ -20,9 +20,9 @@ pub(crate) struct CheckedFiles<'a> {
 }
 
 /// Compares database, log and raft snapshots as etcd does when it starts.
-pub(crate) fn disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
+pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     let mut faults = Vec::new();
-    let newest = newest_usable(files.snapshots);
+    let newest = newest_usable_snapshot(files.snapshots);
     let Some(database) = files.database else {
         if files.wal.is_some_and(|wal| !wal.segments.is_empty()) {
             let fault = FileFault::new(FileFaultKind::DatabaseMissing);
@@ -45,7 +45,7 @@ pub(crate) fn disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     let Some(consistent_index) = index else {
         return faults;
     };
-    if let Some(snapshot) = files.start
+    if let Some(snapshot) = files.start_index
         && snapshot > consistent_index
         && !files.snapshot_databases.contains(&snapshot)
     {
@@ -62,7 +62,7 @@ pub(crate) fn disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     }
     if let Some(wal) = files.wal {
         faults.extend(check_database_against_wal(consistent_index, wal));
-        if let Some(snapshot) = newest.filter(|_| !wal.is_damaged_from_start()) {
+        if let Some(snapshot) = newest.filter(|_| !wal.has_damage_in_needed_segments()) {
             faults.extend(check_snapshot_is_in_wal(snapshot, files.snapshots, wal));
         }
     }
@@ -70,12 +70,12 @@ pub(crate) fn disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
 }
 
 /// The snapshot etcd starts from: the newest one that can be read.
-pub(crate) fn newest_usable(snapshots: &[RaftSnapshot]) -> Option<&RaftSnapshot> {
+pub(crate) fn newest_usable_snapshot(snapshots: &[RaftSnapshot]) -> Option<&RaftSnapshot> {
     snapshots.iter().rfind(|snapshot| snapshot.index.is_some())
 }
 
 fn check_database_against_wal(consistent_index: u64, wal: &WalReport) -> Option<FileFault> {
-    if wal.is_damaged_from_start() || wal.segments.is_empty() {
+    if wal.has_damage_in_needed_segments() || wal.segments.is_empty() {
         return None;
     }
     let last = wal.last_entry.map_or(0, |last| last.index);
@@ -110,7 +110,7 @@ fn check_snapshot_is_in_wal(
         index: newest.index.unwrap_or(0),
         is_passed_over,
     };
-    let fault = FileFault::new(kind).of(&newest.name);
+    let fault = FileFault::new(kind).in_file(&newest.name);
     Some(if is_passed_over {
         fault
     } else {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::SystemTime;
 
-use super::layout::{Files, names_in};
+use super::layout::{Files, sorted_file_names};
 
 /// A file's size and modification time.
 type FileVersion = (u64, Option<SystemTime>);
@@ -17,11 +17,11 @@ type FileVersion = (u64, Option<SystemTime>);
 pub(super) struct FileVersions(BTreeMap<String, FileVersion>);
 
 impl FileVersions {
-    pub(super) fn of(files: &Files) -> Self {
+    pub(super) fn read(files: &Files) -> Self {
         let mut versions = Self::default();
         for dir in [&files.snap_dir, &files.wal_dir].into_iter().flatten() {
             // The check itself reports a directory that cannot be listed.
-            for name in names_in(dir).unwrap_or_default() {
+            for name in sorted_file_names(dir).unwrap_or_default() {
                 // Ignore files that the check does not read, such as preallocated `.tmp` segments.
                 let is_read = name == "db" || name.ends_with(".snap.db");
                 if is_read || name.ends_with(".snap") || name.ends_with(".wal") {
@@ -39,7 +39,7 @@ impl FileVersions {
     }
 
     /// Returns the names of the files that were added, removed or changed.
-    pub(super) fn changes_to(&self, now: &Self) -> Vec<String> {
+    pub(super) fn changed_files(&self, now: &Self) -> Vec<String> {
         let names: std::collections::BTreeSet<_> = self.0.keys().chain(now.0.keys()).collect();
         names
             .into_iter()

@@ -4,9 +4,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::agreement::{CheckedFiles, disagreements, newest_usable};
+use super::agreement::{CheckedFiles, find_disagreements, newest_usable_snapshot};
 use super::file_versions::FileVersions;
-use super::layout::{Files, find_files, names_in, snapshot_database_index};
+use super::layout::{Files, find_files, snapshot_database_index, sorted_file_names};
 use super::snapshot_database::check_snapshot_database;
 use crate::database::CheckOptions;
 use crate::error::DbError;
@@ -17,8 +17,8 @@ use crate::meta_pages::looks_like_bbolt;
 use crate::raft_snapshot::{RaftSnapshot, read_snapshot};
 use crate::report::{FilesKind, FilesReport};
 use crate::source::{FileSource, Source as _};
-use crate::wal::{WalChecker, check_wal, segment_name};
-use crate::{Part, Progress};
+use crate::wal::{WalChecker, check_wal, parse_segment_name};
+use crate::{CheckPhase, Progress};
 
 #[derive(Clone, Debug, Default)]
 pub struct InspectOptions {
@@ -28,7 +28,7 @@ pub struct InspectOptions {
 }
 
 /// Returns the size of the database at `path`, as the total for a progress bar.
-pub fn inspect_bytes(path: &Path) -> Option<u64> {
+pub fn database_file_size(path: &Path) -> Option<u64> {
     let database = find_files(path, None).ok()?.database?;
     Some(std::fs::metadata(database).ok()?.len())
 }
@@ -42,12 +42,12 @@ pub fn inspect(
 ) -> Result<FilesReport, DbError> {
     let files = find_files(path, options.wal_dir.as_deref())?;
     let mut report = empty_report(path, files.kind);
-    if let Some(single) = &files.single {
+    if let Some(single) = &files.single_file {
         check_single_file(single, &mut report)?;
     } else {
-        let before = FileVersions::of(&files);
+        let before = FileVersions::read(&files);
         check_all_files(&files, options, progress, &mut report)?;
-        report.changed = before.changes_to(&FileVersions::of(&files));
+        report.changed = before.changed_files(&FileVersions::read(&files));
     }
     report.verdict = verdict(&report);
     Ok(report)
@@ -62,7 +62,7 @@ pub(crate) fn inspect_member(snap_dir: &Path, wal_dir: &Path) -> Result<FilesRep
         snap_dir: Some(snap_dir.to_owned()),
         wal_dir: wal_dir.is_dir().then(|| wal_dir.to_owned()),
         is_member: true,
-        single: None,
+        single_file: None,
     };
     let mut report = empty_report(snap_dir, files.kind);
     check_all_files(&files, &InspectOptions::default(), &|_| {}, &mut report)?;
@@ -97,7 +97,7 @@ fn check_single_file(path: &Path, report: &mut FilesReport) -> Result<(), DbErro
         report.raft_snapshots.push(read_snapshot(&name, &file));
     } else {
         let mut checker = WalChecker::default();
-        let segment = checker.read(&name, &file, true);
+        let segment = checker.check_segment(&name, &file, true);
         // Skip `WalChecker::finish`, whose checks need all segments.
         report.wal = Some(checker.into_report(vec![segment]));
     }
@@ -122,7 +122,7 @@ fn check_all_files(
     }
     let mut snapshot_databases = Vec::new();
     if let Some(dir) = &files.snap_dir {
-        for name in names_in(dir)? {
+        for name in sorted_file_names(dir)? {
             if name.ends_with(".snap") {
                 report
                     .raft_snapshots
@@ -132,7 +132,7 @@ fn check_all_files(
             } else if name.ends_with(".broken") || name.starts_with("db.tmp") {
                 report
                     .faults
-                    .push(FileFault::new(FileFaultKind::LeftOver).of(&name));
+                    .push(FileFault::new(FileFaultKind::LeftOver).in_file(&name));
             }
         }
     }
@@ -151,11 +151,11 @@ fn check_all_files(
         }
     }
     let mut snapshot_index =
-        newest_usable(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
+        newest_usable_snapshot(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
     if let Some(dir) = &files.wal_dir {
         let start = (files.kind != FilesKind::Wal).then_some(snapshot_index.unwrap_or(0));
-        progress(Progress::Begins {
-            part: Part::Log,
+        progress(Progress::PhaseStarted {
+            part: CheckPhase::Log,
             bytes: total_segment_bytes(dir),
         });
         let check =
@@ -189,10 +189,10 @@ fn check_all_files(
             let fault = check_snapshot_database(dir, index, options.check, progress);
             report.faults.extend(fault);
         }
-        let faults = disagreements(&CheckedFiles {
+        let faults = find_disagreements(&CheckedFiles {
             database: report.database.as_ref(),
             wal: report.wal.as_ref(),
-            start: snapshot_index,
+            start_index: snapshot_index,
             snapshots: if reads_snapshot_files {
                 &report.raft_snapshots
             } else {
@@ -240,10 +240,10 @@ fn applied_index(report: &FilesReport) -> Option<u64> {
 }
 
 fn total_segment_bytes(dir: &Path) -> u64 {
-    let names = names_in(dir).unwrap_or_default();
+    let names = sorted_file_names(dir).unwrap_or_default();
     let stats = names
         .iter()
-        .filter(|name| segment_name(name).is_some())
+        .filter(|name| parse_segment_name(name).is_some())
         .filter_map(|name| std::fs::metadata(dir.join(name)).ok());
     stats.map(|stat| stat.len()).sum()
 }
@@ -260,7 +260,7 @@ fn read_raft_snapshot_file(dir: &Path, name: &str) -> RaftSnapshot {
                 index: None,
                 term: None,
                 conf_state: None,
-                fault: Some(FileFault::new(kind).of(name)),
+                fault: Some(FileFault::new(kind).in_file(name)),
             }
         }
     }
@@ -272,14 +272,14 @@ fn verdict(report: &FilesReport) -> Verdict {
     let newest = report.raft_snapshots.last();
     // Only the newest raft snapshot can make the verdict worse than a warning.
     let snapshots = newest.and_then(|snapshot| snapshot.fault.as_ref());
-    let snapshots = snapshots.map(|fault| Verdict::of_worst(Some(fault.severity)));
+    let snapshots = snapshots.map(|fault| Verdict::from_worst_severity(Some(fault.severity)));
     let any_snapshot = report
         .raft_snapshots
         .iter()
         .any(|snapshot| snapshot.fault.is_some());
     let any_snapshot = any_snapshot.then_some(Verdict::Warning);
     let cross_file: Option<Severity> = report.faults.iter().map(|fault| fault.severity).max();
-    let cross_file = cross_file.map(|worst| Verdict::of_worst(Some(worst)));
+    let cross_file = cross_file.map(|worst| Verdict::from_worst_severity(Some(worst)));
     let mut verdicts: Vec<Verdict> = [database, wal, snapshots, any_snapshot, cross_file]
         .into_iter()
         .flatten()

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::error::DbError;
 use crate::report::FilesKind;
 use crate::snapshot::has_trailer;
-use crate::wal::segment_name;
+use crate::wal::parse_segment_name;
 
 /// The etcd files at a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct Files {
     /// Whether the path is a member's directory, which must have a WAL.
     pub is_member: bool,
     /// A single segment or raft snapshot.
-    pub single: Option<PathBuf>,
+    pub single_file: Option<PathBuf>,
 }
 
 /// Identifies `path` as a data directory, its `member` or `member/snap` directory, a WAL directory
@@ -34,19 +34,19 @@ pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError>
         snap_dir: None,
         wal_dir: wal_dir.map(Path::to_owned),
         is_member: false,
-        single: None,
+        single_file: None,
     };
     if !stat.is_dir() {
         let name = path
             .file_name()
             .map(|name| name.to_string_lossy().into_owned());
         let name = name.unwrap_or_default();
-        if segment_name(&name).is_some() {
+        if parse_segment_name(&name).is_some() {
             files.kind = FilesKind::Wal;
-            files.single = Some(path.to_owned());
+            files.single_file = Some(path.to_owned());
         } else if is_raft_snapshot(&name) {
             files.kind = FilesKind::RaftSnapshot;
-            files.single = Some(path.to_owned());
+            files.single_file = Some(path.to_owned());
         } else {
             let is_snapshot = has_trailer(stat.len());
             files.kind = if is_snapshot {
@@ -70,7 +70,7 @@ pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError>
         files.is_member = true;
         files.snap_dir = Some(snap.clone());
         files.wal_dir = files.wal_dir.or_else(|| wal.is_dir().then_some(wal));
-    } else if has_entry(path, |name| segment_name(name).is_some())? {
+    } else if has_entry(path, |name| parse_segment_name(name).is_some())? {
         files.kind = FilesKind::Wal;
         files.wal_dir = Some(path.to_owned());
         return Ok(files);
@@ -90,7 +90,7 @@ pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError>
 }
 
 /// The names in a directory, sorted; a missing directory has none.
-pub fn names_in(dir: &Path) -> Result<Vec<String>, DbError> {
+pub fn sorted_file_names(dir: &Path) -> Result<Vec<String>, DbError> {
     let entries = match fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -106,7 +106,9 @@ pub fn names_in(dir: &Path) -> Result<Vec<String>, DbError> {
 }
 
 fn has_entry(dir: &Path, matches_name: impl Fn(&str) -> bool) -> Result<bool, DbError> {
-    Ok(names_in(dir)?.iter().any(|name| matches_name(name)))
+    Ok(sorted_file_names(dir)?
+        .iter()
+        .any(|name| matches_name(name)))
 }
 
 /// Parses the index in `<16 hex digits>.snap.db`.

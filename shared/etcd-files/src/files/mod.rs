@@ -9,5 +9,5 @@ mod layout;
 mod snapshot_database;
 
 pub(crate) use inspect::inspect_member;
-pub use inspect::{InspectOptions, inspect, inspect_bytes};
-pub use layout::{Files, find_files, names_in, snapshot_database_index};
+pub use inspect::{InspectOptions, database_file_size, inspect};
+pub use layout::{Files, find_files, snapshot_database_index, sorted_file_names};

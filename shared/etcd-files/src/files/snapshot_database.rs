@@ -25,7 +25,7 @@ pub(super) fn check_snapshot_database(
         Ok(report) => report,
         Err(error) => {
             let error = error.to_string();
-            return Some(FileFault::new(FileFaultKind::Unreadable { error }).of(&name));
+            return Some(FileFault::new(FileFaultKind::Unreadable { error }).in_file(&name));
         }
     };
     if report.verdict != Verdict::Damaged {
@@ -43,5 +43,5 @@ pub(super) fn check_snapshot_database(
         .take(MAX_MESSAGES)
         .collect();
     let fault = FileFault::new(FileFaultKind::SnapshotDatabaseDamaged { index, why });
-    Some(fault.of(&name).with_messages(&messages))
+    Some(fault.in_file(&name).with_messages(&messages))
 }

@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::change::Change;
-use super::tail::{LastWrite, Tail};
+use super::tail::{AppliedLogTail, LastWrite};
 use crate::Progress;
 use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, walk_root_bucket};
 use crate::fault::{Fault, FaultKind, Verdict};
 use crate::layout::{KeyValue, Revision};
-use crate::lost_data::unlinked_records;
+use crate::lost_data::visit_unlinked_records;
 use crate::meta_pages::read_metas;
 use crate::mvcc::KeyContent;
 use crate::report::{DbReport, DbState};
 use crate::source::Source;
-use crate::wal::{WalReport, Write, read_requests, segment_name};
+use crate::wal::{WalReport, Write, parse_segment_name, read_requests};
 
 /// How many entries up to the consistent index are compared. If the end of a database is lost, its
 /// last entries are among the lost ones.
@@ -86,7 +86,7 @@ fn find_lost_write<S: Source>(
         current_revision: content.current_revision,
         consistent_index,
     };
-    let offset = page.map_or(0, |page| context.offset(page));
+    let offset = page.map_or(0, |page| context.page_offset(page));
     Some(Fault::new(kind, page, offset))
 }
 
@@ -95,16 +95,16 @@ fn read_tail<S: Source>(
     open: impl Fn(&str) -> io::Result<S>,
     last_write: LastWrite,
     consistent_index: u64,
-) -> Option<Tail> {
+) -> Option<AppliedLogTail> {
     // A snapshot from the leader replaces entries without overwriting them in the log.
     let snapshot = wal.last_snapshot.map_or(0, |snapshot| snapshot.index);
     let after = consistent_index
         .saturating_sub(COMPARED_ENTRIES)
         .max(snapshot);
     let first = wal.segments.iter().rposition(|segment| {
-        segment_name(&segment.name).is_some_and(|(_, first_index)| first_index <= after)
+        parse_segment_name(&segment.name).is_some_and(|(_, first_index)| first_index <= after)
     });
-    let mut tail = Tail::new(last_write, consistent_index);
+    let mut tail = AppliedLogTail::new(last_write, consistent_index);
     for segment in wal.segments.iter().skip(first.unwrap_or(0)) {
         let source = open(&segment.name).ok()?;
         read_requests(&source, segment.used_bytes, after, |index, request| {
@@ -126,7 +126,7 @@ fn last_write(
     let mut change = None;
     let mut sink = CallbackSink(|revision: Revision, kv: KeyValue<'_>| {
         if Some(revision.main) == content.last_revision {
-            change = Change::of(revision, &kv);
+            change = Change::from_record(revision, &kv);
         }
     });
     let mut walker = Walker::new(context, Mode::Reread);
@@ -134,7 +134,7 @@ fn last_write(
         bucket.walk(&mut walker, &mut sink);
     } else {
         let (name, order) = (&bucket.name, bucket.order);
-        let (units, _) = walker.split(
+        let (units, _) = walker.split_into_units(
             name,
             order,
             &bucket.root_unit(),
@@ -150,11 +150,11 @@ fn last_write(
 fn first_effective_entry(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
-    tail: &Tail,
+    tail: &AppliedLogTail,
 ) -> Option<u64> {
     let entries = tail.applied().iter();
     let mut simple_writes =
-        entries.filter_map(|(entry, request)| Some((*entry, request.simple.as_ref()?)));
+        entries.filter_map(|(entry, request)| Some((*entry, request.simple_write.as_ref()?)));
     let keys = simple_writes
         .clone()
         .map(|(_, write)| (write.key.as_slice(), 0));
@@ -185,13 +185,13 @@ fn first_effective_entry(
 fn entry_with_unlinked_record(
     context: &WalkContext<'_>,
     content: &KeyContent,
-    tail: &Tail,
+    tail: &AppliedLogTail,
 ) -> Option<(u64, u64)> {
     let mut changes = BTreeMap::new();
     let mut range_deletions = Vec::new();
     for (entry, request) in tail.applied() {
         for write in &request.writes {
-            match Change::asked_by(write) {
+            match Change::from_write(write) {
                 Some(change) => drop(changes.insert(change, *entry)),
                 None if matches!(write, Write::Delete { .. }) => {
                     range_deletions.push((write, *entry))
@@ -204,8 +204,8 @@ fn entry_with_unlinked_record(
     range_deletions.truncate(COMPARED_ENTRIES as usize);
     let mut found = None;
     let next_revision = content.current_revision.checked_add(1)?;
-    unlinked_records(context, next_revision, |page, revision, kv| {
-        let change = Change::of(revision, &kv).filter(|change| !tail.may_replay(change));
+    visit_unlinked_records(context, next_revision, |page, revision, kv| {
+        let change = Change::from_record(revision, &kv).filter(|change| !tail.may_replay(change));
         let Some(change) = change.filter(|_| found.is_none()) else {
             return;
         };

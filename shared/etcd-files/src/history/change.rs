@@ -21,7 +21,7 @@ pub(super) enum Change {
 pub(super) struct Fingerprint(u64, u32);
 
 impl Fingerprint {
-    pub(super) fn of(value: &[u8]) -> Self {
+    pub(super) fn from_value(value: &[u8]) -> Self {
         let start = value.get(..COMPARED_BYTES).unwrap_or(value);
         Self(value.len() as u64, crc32c::crc32c(start))
     }
@@ -29,11 +29,11 @@ impl Fingerprint {
 
 impl Change {
     /// Returns the change that a request asks for, or `None` if it does not state the key and value.
-    pub(super) fn asked_by(write: &Write) -> Option<Self> {
+    pub(super) fn from_write(write: &Write) -> Option<Self> {
         match write {
             Write::Put { key, value } => Some(Self::Put {
                 key: key.clone(),
-                value: Fingerprint::of(value.as_ref()?),
+                value: Fingerprint::from_value(value.as_ref()?),
             }),
             Write::Delete { key, range_end } if range_end.is_empty() => {
                 Some(Self::Delete { key: key.clone() })
@@ -43,12 +43,12 @@ impl Change {
     }
 
     /// Returns the change that a record made, or `None` if too little of its value was read.
-    pub(super) fn of(revision: Revision, kv: &KeyValue<'_>) -> Option<Self> {
+    pub(super) fn from_record(revision: Revision, kv: &KeyValue<'_>) -> Option<Self> {
         let key = kv.key.to_vec();
         if revision.is_tombstone {
             return Some(Self::Delete { key });
         }
-        let Fingerprint(read, checksum) = Fingerprint::of(kv.value);
+        let Fingerprint(read, checksum) = Fingerprint::from_value(kv.value);
         let value = Fingerprint(kv.value_bytes, checksum);
         (read >= kv.value_bytes.min(COMPARED_BYTES as u64)).then_some(Self::Put { key, value })
     }

@@ -4,7 +4,7 @@
 
 use crate::check::WalkContext;
 use crate::fault::{Fault, FaultKind};
-use crate::lost_data::unlinked_records;
+use crate::lost_data::visit_unlinked_records;
 use crate::mvcc::KeyContent;
 use crate::state::Walk;
 
@@ -31,7 +31,7 @@ fn find_revision_fault(context: &WalkContext<'_>, content: &KeyContent) -> Optio
     // at its own revision, and that can be the last write. But it keeps a record of each key that
     // exists at that revision, so the tree cannot end before such a key was written.
     let mut is_proved = false;
-    unlinked_records(context, compact_revision, |_, revision, kv| {
+    visit_unlinked_records(context, compact_revision, |_, revision, kv| {
         let was_created_since =
             (last_revision + 1..=compact_revision).contains(&kv.create_revision);
         is_proved |=

@@ -17,7 +17,7 @@ pub(super) enum LastWrite {
 
 /// The WAL entries that follow the tree's last write, split at the consistent index. etcd replays
 /// the entries after that index when it starts.
-pub(super) struct Tail {
+pub(super) struct AppliedLogTail {
     last_write: LastWrite,
     consistent_index: u64,
     last_index: u64,
@@ -34,7 +34,7 @@ pub(super) struct Tail {
     pub(super) replays_last_write: Option<u64>,
 }
 
-impl Tail {
+impl AppliedLogTail {
     pub(super) fn new(last_write: LastWrite, consistent_index: u64) -> Self {
         Self {
             last_write,
@@ -80,7 +80,7 @@ impl Tail {
     }
 
     fn note_replayed_write(&mut self, write: &Write) {
-        match (Change::asked_by(write), write) {
+        match (Change::from_write(write), write) {
             (Some(change), _) => drop(self.replayed.insert(change)),
             (None, Write::Put { .. }) => self.replays_any_put = true,
             (None, Write::Delete { .. } | Write::RevokeLease) => self.replays_any_deletion = true,
@@ -115,7 +115,12 @@ impl LastWrite {
                     key: put,
                     value: to,
                 },
-            ) => key == put && to.as_ref().is_none_or(|to| Fingerprint::of(to) == *value),
+            ) => {
+                key == put
+                    && to
+                        .as_ref()
+                        .is_none_or(|to| Fingerprint::from_value(to) == *value)
+            }
             (Self::Record(Change::Delete { key }), _) => {
                 write.deletes(key) || matches!(write, Write::RevokeLease)
             }

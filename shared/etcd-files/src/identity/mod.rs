@@ -9,4 +9,4 @@ mod small_bucket;
 pub use alarm::{Alarm, AlarmKind};
 pub(crate) use metadata::read_identity;
 pub use metadata::{ConfState, Identity, Member};
-pub(crate) use small_bucket::{SmallBucket, SmallSink};
+pub(crate) use small_bucket::{SmallBucket, SmallBucketSink};

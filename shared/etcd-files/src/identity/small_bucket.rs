@@ -16,13 +16,13 @@ pub(crate) type SmallBucket = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Collects a small bucket's records in bounded memory, and checks the value sizes in `meta`.
 #[derive(Debug, Default)]
-pub(crate) struct SmallSink {
+pub(crate) struct SmallBucketSink {
     pub(crate) records: SmallBucket,
     bytes: usize,
     is_meta: bool,
 }
 
-impl SmallSink {
+impl SmallBucketSink {
     pub(crate) fn new(name: &str) -> Self {
         Self {
             is_meta: name == "meta",
@@ -31,7 +31,7 @@ impl SmallSink {
     }
 }
 
-impl Sink for SmallSink {
+impl Sink for SmallBucketSink {
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let bytes = key.len() + head.len();
         let has_whole_value = head.len() as u64 == value_bytes;

@@ -13,7 +13,7 @@ const BUCKET_FLAG: u32 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BranchElement {
     /// The key's offset within the page.
-    pub key_at: u64,
+    pub key_offset: u64,
     pub key_bytes: u32,
     pub child: u64,
 }
@@ -23,7 +23,7 @@ pub struct BranchElement {
 pub struct LeafElement {
     pub is_bucket: bool,
     /// The key's offset within the page. The value follows the key.
-    pub key_at: u64,
+    pub key_offset: u64,
     pub key_bytes: u32,
     pub value_bytes: u32,
 }
@@ -44,7 +44,7 @@ impl BranchElement {
     pub fn parse(page: &[u8], index: u16) -> Option<Self> {
         let offset = PAGE_HEADER_BYTES + usize::from(index) * Self::BYTES;
         Some(Self {
-            key_at: offset as u64 + u64::from(u32_at(page, offset)?),
+            key_offset: offset as u64 + u64::from(u32_at(page, offset)?),
             key_bytes: u32_at(page, offset + 4)?,
             child: u64_at(page, offset + 8)?,
         })
@@ -52,7 +52,7 @@ impl BranchElement {
 
     /// Returns the key, or `None` if it is outside the page.
     pub fn key(self, page: &[u8]) -> Option<&[u8]> {
-        slice(page, self.key_at, self.key_bytes)
+        slice(page, self.key_offset, self.key_bytes)
     }
 }
 
@@ -65,35 +65,38 @@ impl LeafElement {
         let element = page.get(offset..offset + Self::BYTES)?;
         Some(Self {
             is_bucket: u32_at(element, 0)? & BUCKET_FLAG != 0,
-            key_at: offset as u64 + u64::from(u32_at(element, 4)?),
+            key_offset: offset as u64 + u64::from(u32_at(element, 4)?),
             key_bytes: u32_at(element, 8)?,
             value_bytes: u32_at(element, 12)?,
         })
     }
 
     /// Returns the combined size of the key and the value.
-    pub fn bytes(self) -> u64 {
+    pub fn record_bytes(self) -> u64 {
         u64::from(self.key_bytes) + u64::from(self.value_bytes)
     }
 
     /// Returns the value's offset within the page.
-    pub fn value_at(self) -> u64 {
-        self.key_at + u64::from(self.key_bytes)
+    pub fn value_offset(self) -> u64 {
+        self.key_offset + u64::from(self.key_bytes)
     }
 
     /// Returns the offset of the value's end within the page.
-    pub fn end(self) -> u64 {
-        self.value_at() + u64::from(self.value_bytes)
+    pub fn end_offset(self) -> u64 {
+        self.value_offset() + u64::from(self.value_bytes)
     }
 
     /// Returns the key, or `None` if it is outside the page.
     pub fn key(self, page: &[u8]) -> Option<&[u8]> {
-        slice(page, self.key_at, self.key_bytes)
+        slice(page, self.key_offset, self.key_bytes)
     }
 
     /// Returns the key followed by the value, or `None` if they are outside the page.
     pub fn record(self, page: &[u8]) -> Option<&[u8]> {
-        let (from, to) = (usize::try_from(self.key_at), usize::try_from(self.end()));
+        let (from, to) = (
+            usize::try_from(self.key_offset),
+            usize::try_from(self.end_offset()),
+        );
         page.get(from.ok()?..to.ok()?)
     }
 }

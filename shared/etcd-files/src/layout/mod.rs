@@ -14,6 +14,6 @@ pub(crate) use bytes::u64_at;
 pub use element::{BranchElement, BucketHeader, LeafElement};
 pub use key_value::KeyValue;
 pub use meta::{Meta, MetaFault, NO_FREELIST, detect_page_size};
-pub use packing::{is_blank, misplaced_element, packed_end};
-pub use page::{PAGE_HEADER_BYTES, PageHeader, PageKind, type_text};
+pub use packing::{is_all_zeros, misplaced_element, packed_end};
+pub use page::{PAGE_HEADER_BYTES, PageHeader, PageKind, page_type_name};
 pub use revision::Revision;

@@ -16,8 +16,8 @@ pub fn packed_end(page: &[u8], count: u16) -> Result<u64, u16> {
     let table_end = (PAGE_HEADER_BYTES + usize::from(count) * LeafElement::BYTES) as u64;
     (0..count).try_fold(table_end, |end, index| {
         let extent = match is_branch {
-            true => BranchElement::parse(page, index).map(|e| (e.key_at, e.key_bytes.into())),
-            false => LeafElement::parse(page, index).map(|e| (e.key_at, e.bytes())),
+            true => BranchElement::parse(page, index).map(|e| (e.key_offset, e.key_bytes.into())),
+            false => LeafElement::parse(page, index).map(|e| (e.key_offset, e.record_bytes())),
         };
         let extent = extent.filter(|(start, _)| *start == end);
         extent.map(|(start, bytes)| start + bytes).ok_or(index)
@@ -27,13 +27,13 @@ pub fn packed_end(page: &[u8], count: u16) -> Result<u64, u16> {
 /// Returns the first element that breaks the layout, or `count` if data follows the last element.
 pub fn misplaced_element(page: &[u8], count: u16) -> Option<u16> {
     match packed_end(page, count) {
-        Ok(end) => (!is_blank(page.get(usize::try_from(end).ok()?..)?)).then_some(count),
+        Ok(end) => (!is_all_zeros(page.get(usize::try_from(end).ok()?..)?)).then_some(count),
         Err(index) => Some(index),
     }
 }
 
 /// Whether all bytes are zero.
-pub fn is_blank(bytes: &[u8]) -> bool {
+pub fn is_all_zeros(bytes: &[u8]) -> bool {
     // The compiler vectorizes the inner loop because it has no early exit.
     let mut chunks = bytes.chunks(256);
     chunks.all(|chunk| chunk.iter().fold(0, |all, byte| all | byte) == 0)

@@ -81,7 +81,7 @@ impl PageHeader {
 }
 
 /// The type as bbolt names it in its messages (`page.typ`, bbolt 1.3.3 to 1.5.0).
-pub fn type_text(flags: u16) -> String {
+pub fn page_type_name(flags: u16) -> String {
     if flags & BRANCH != 0 {
         "branch".to_owned()
     } else if flags & LEAF != 0 {
@@ -129,7 +129,7 @@ mod tests {
             overflow: 0,
         };
         assert_eq!(header.kind(), PageKind::Unknown);
-        assert_eq!(type_text(0), "unknown<00>");
-        assert_eq!(type_text(0x10), "freelist");
+        assert_eq!(page_type_name(0), "unknown<00>");
+        assert_eq!(page_type_name(0x10), "freelist");
     }
 }

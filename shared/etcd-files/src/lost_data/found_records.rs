@@ -41,7 +41,7 @@ impl FoundRecords {
             return;
         }
         let next = self.keys.len();
-        let number = self.number_of(key).unwrap_or_else(|| {
+        let number = self.key_number(key).unwrap_or_else(|| {
             self.key_bytes += key.len();
             self.keys.insert(key.to_vec(), next);
             next
@@ -55,15 +55,15 @@ impl FoundRecords {
             .or_insert(record);
     }
 
-    pub(super) fn number_of(&self, key: &[u8]) -> Option<usize> {
+    pub(super) fn key_number(&self, key: &[u8]) -> Option<usize> {
         self.keys.get(key).copied()
     }
 
-    pub(super) fn has(&self, revision_id: RevisionId) -> bool {
+    pub(super) fn contains(&self, revision_id: RevisionId) -> bool {
         self.records.contains_key(&revision_id)
     }
 
-    pub(super) fn forget(&mut self, revision_id: RevisionId) {
+    pub(super) fn remove(&mut self, revision_id: RevisionId) {
         self.records.remove(&revision_id);
     }
 

@@ -6,7 +6,7 @@
 use crate::Progress;
 use crate::check::WalkContext;
 use crate::layout::{KeyValue, LeafElement, PageHeader, Revision};
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// The most pages that are searched. No etcd has that many, but a sparse file can claim any size.
 const MAX_SEARCHED_PAGES: u64 = 1 << 26;
@@ -32,7 +32,7 @@ pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterato
 
 pub(super) struct LeafReader<'g, 'a> {
     context: &'g WalkContext<'a>,
-    window: Window<'a>,
+    window: ReadAheadBuffer<'a>,
     /// The bytes of overflow pages that may still be read. Pages do not overlap, so the size of the
     /// file is enough unless their headers are wrong.
     overflow_bytes_left: u64,
@@ -42,7 +42,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
     pub(super) fn new(context: &'g WalkContext<'a>) -> Self {
         Self {
             context,
-            window: Window::new(context.source),
+            window: ReadAheadBuffer::new(context.source),
             overflow_bytes_left: context.source.len(),
         }
     }
@@ -53,7 +53,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
 
     /// Reads a page as a leaf of the bucket `key`, whatever type it has, and visits the records
     /// whose revision `is_wanted`.
-    pub(super) fn records(
+    pub(super) fn visit_records(
         &mut self,
         page: u64,
         is_wanted: impl Fn(&[u8]) -> bool,
@@ -67,8 +67,8 @@ impl<'g, 'a> LeafReader<'g, 'a> {
             let Some(revision) = key.and_then(Revision::parse) else {
                 continue;
             };
-            let end = element.end().min(bytes.len() as u64);
-            let head = bytes.get(to_usize(element.value_at())..to_usize(end));
+            let end = element.end_offset().min(bytes.len() as u64);
+            let head = bytes.get(to_usize(element.value_offset())..to_usize(end));
             let record = head.and_then(|head| KeyValue::parse(head, element.value_bytes.into()));
             if let Some(kv) = record.filter(|kv| !kv.key.is_empty()) {
                 visit(revision, kv);
@@ -86,7 +86,11 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         if !elements.clone().any(may_be_wanted) {
             return None;
         }
-        let ends = elements.map(|element| element.end().min(element.value_at() + HEAD_BYTES));
+        let ends = elements.map(|element| {
+            element
+                .end_offset()
+                .min(element.value_offset() + HEAD_BYTES)
+        });
         let needed_bytes = ends.max()?;
         let page_bytes = self.context.page_bytes;
         let pages = (u64::from(header.overflow) + 1)
@@ -106,7 +110,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
 
     fn read(&mut self, page: u64, more_bytes: u64) -> Option<&[u8]> {
         let bytes = to_usize(self.context.page_bytes + more_bytes);
-        self.window.read(self.context.offset(page), bytes).ok()
+        self.window.read(self.context.page_offset(page), bytes).ok()
     }
 }
 

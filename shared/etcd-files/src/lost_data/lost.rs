@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::found_records::{FoundRecords, Record};
 use super::readable::{ReadableRecords, find_readable};
-use super::search::search;
+use super::search::search_lost_ranges;
 use crate::check::{LostRange, format_key};
 use crate::mvcc::{Resource, resource_of};
 use crate::report::{LostData, LostResource};
@@ -18,16 +18,16 @@ const MAX_EXAMPLES: usize = 20;
 const MAX_OTHER_KEYS: usize = 50;
 
 /// Identifies the data that a walk could not reach.
-pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
+pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
     let mut data = LostData::default();
     let mut ranges: Vec<&LostRange> = walk
-        .lost
+        .lost_ranges
         .iter()
         .filter(|lost| lost.bucket == "key")
         .collect();
     ranges.sort_by(|a, b| a.from.cmp(&b.from));
     let other_buckets: BTreeSet<&str> = walk
-        .lost
+        .lost_ranges
         .iter()
         .map(|lost| lost.bucket.as_str())
         .filter(|name| *name != "key")
@@ -47,13 +47,17 @@ pub(crate) fn find_lost(walk: &Walk<'_>, threads: usize) -> LostData {
     if ranges.is_empty() {
         return data;
     }
-    let mut found = search(&walk.context, &ranges);
+    let mut found = search_lost_ranges(&walk.context, &ranges);
     let mut readable = ReadableRecords::default();
-    if let Some(bucket) = walk.key.as_ref().filter(|_| !found.records().is_empty()) {
+    if let Some(bucket) = walk
+        .key_bucket
+        .as_ref()
+        .filter(|_| !found.records().is_empty())
+    {
         readable = find_readable(&walk.context, bucket, &found, threads);
         // Records that are still readable from a damaged page are not lost.
         for revision_id in &readable.records {
-            found.forget(*revision_id);
+            found.remove(*revision_id);
         }
     }
     classify_lost_keys(&found, &readable, &mut data);

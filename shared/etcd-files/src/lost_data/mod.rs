@@ -10,5 +10,5 @@ mod readable;
 mod search;
 mod unlinked;
 
-pub(crate) use lost::find_lost;
-pub(crate) use unlinked::unlinked_records;
+pub(crate) use lost::find_lost_data;
+pub(crate) use unlinked::visit_unlinked_records;

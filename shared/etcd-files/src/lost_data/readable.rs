@@ -5,10 +5,10 @@
 use std::collections::{HashMap, HashSet};
 
 use super::found_records::{FoundRecords, RevisionId};
-use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, run_units};
+use crate::check::{BucketTree, Mode, Sink, WalkContext, Walker, walk_units};
 use crate::fault::FaultKind;
 use crate::layout::{KeyValue, Revision};
-use crate::{Part, Progress};
+use crate::{CheckPhase, Progress};
 
 /// What the reachable tree holds of the records and keys that a search found.
 #[derive(Default)]
@@ -42,9 +42,9 @@ impl Sink for ReadableSink<'_> {
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
         let (revision, kv) = Revision::parse(key).zip(KeyValue::parse(head, value_bytes))?;
         let revision_id = (revision.main, revision.sub);
-        if let Some(key) = self.found.number_of(kv.key) {
+        if let Some(key) = self.found.key_number(kv.key) {
             self.readable.update_newest(key, revision_id);
-            if self.found.has(revision_id) {
+            if self.found.contains(revision_id) {
                 self.readable.records.insert(revision_id);
             }
         }
@@ -63,8 +63,8 @@ pub(super) fn find_readable(
         found,
         readable: ReadableRecords::default(),
     };
-    (context.progress)(Progress::Begins {
-        part: Part::Readable,
+    (context.progress)(Progress::PhaseStarted {
+        part: CheckPhase::Readable,
         bytes: context.source.len(),
     });
     context.revisited.clear();
@@ -80,8 +80,8 @@ pub(super) fn find_readable(
         } else {
             0
         };
-        let (units, _) = walker.split(name.0, name.1, &bucket.root_unit(), depth);
-        run_units(
+        let (units, _) = walker.split_into_units(name.0, name.1, &bucket.root_unit(), depth);
+        walk_units(
             context,
             Mode::Reread,
             name,

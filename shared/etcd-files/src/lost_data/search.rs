@@ -11,7 +11,7 @@ use crate::layout::Revision;
 
 /// Searches the broken and the unlinked pages for records of the lost `ranges`, which are sorted by
 /// their first key.
-pub(super) fn search(context: &WalkContext<'_>, ranges: &[&LostRange]) -> FoundRecords {
+pub(super) fn search_lost_ranges(context: &WalkContext<'_>, ranges: &[&LostRange]) -> FoundRecords {
     let mut reader = LeafReader::new(context);
     let mut found = FoundRecords::default();
     let broken: BTreeSet<u64> = ranges.iter().map(|lost| lost.page).collect();
@@ -21,7 +21,7 @@ pub(super) fn search(context: &WalkContext<'_>, ranges: &[&LostRange]) -> FoundR
         }
         if broken.contains(&page) || !context.visited.get(page) {
             let is_wanted = |key: &[u8]| is_lost(key, ranges);
-            reader.records(page, is_wanted, |revision, kv| found.add(revision, kv.key));
+            reader.visit_records(page, is_wanted, |revision, kv| found.add(revision, kv.key));
         }
     }
     found

@@ -5,17 +5,17 @@
 use super::leaves::{LeafReader, searchable_pages};
 use crate::check::WalkContext;
 use crate::layout::{KeyValue, PageKind, Revision};
-use crate::{Part, Progress};
+use crate::{CheckPhase, Progress};
 
 /// Visits the records from `first_revision` on in the leaves that no walk has reached, each with
 /// the number of its page.
-pub(crate) fn unlinked_records(
+pub(crate) fn visit_unlinked_records(
     context: &WalkContext<'_>,
     first_revision: i64,
     mut visit: impl FnMut(u64, Revision, KeyValue<'_>),
 ) {
-    (context.progress)(Progress::Begins {
-        part: Part::Unlinked,
+    (context.progress)(Progress::PhaseStarted {
+        part: CheckPhase::Unlinked,
         bytes: context.source.len(),
     });
     let mut reader = LeafReader::new(context);
@@ -25,7 +25,7 @@ pub(crate) fn unlinked_records(
         // An overflow page holds a client's value, which may look like anything.
         let header = reader.header(page);
         if header.is_some_and(|header| header.id == page && header.kind() == PageKind::Leaf) {
-            reader.records(page, is_wanted, |revision, kv| {
+            reader.visit_records(page, is_wanted, |revision, kv| {
                 if revision.is_tombstone || kv.mod_revision == revision.main {
                     visit(page, revision, kv);
                 }

@@ -10,16 +10,16 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
-use super::hash::{HashKv, HashOptions, HashOutcome, HashSink, Superseded};
-use super::latest::{KeyCount, LatestRecords, RecordPlace};
+use super::hash::{HashKv, HashOptions, HashOutcome, HashSink, SupersededRecords};
+use super::latest::{KeyCount, LatestRecords, RecordPosition};
 use super::prefix::{PrefixTally, PrefixUse};
 use super::sequence::Sequence;
 use crate::check::{
-    BucketTree, LostRange, Mode, Sink, Unit, UnitTally, WalkContext, Walker, append_crc, run_units,
+    BucketTree, LostRange, Mode, Sink, Unit, UnitTally, WalkContext, Walker, append_crc, walk_units,
 };
 use crate::fault::{FaultKind, FaultLog};
 use crate::layout::{KeyValue, Revision};
-use crate::{Part, Progress};
+use crate::{CheckPhase, Progress};
 
 /// Limits the [`UnitSpan::checkpoints`] of all threads, at 8 bytes each. Units without checkpoints
 /// are read twice.
@@ -105,7 +105,7 @@ pub(crate) fn scan_keys(
         complete_after: compact,
     };
     let mut scan = Scan::begin(context, bucket, limits, threads);
-    let mut sequence = Sequence::after(compact);
+    let mut sequence = Sequence::after_compaction(compact);
     let spans = scan.spans.iter().flatten();
     spans
         .flat_map(|span| &span.sequence)
@@ -178,7 +178,7 @@ struct Scan<'s, 'a> {
     units: Vec<Unit>,
     tallies: Vec<UnitTally>,
     spans: Vec<Option<UnitSpan>>,
-    superseded: Superseded,
+    superseded: SupersededRecords,
     count: KeyCount,
     prefixes: PrefixTally,
     deletions: u64,
@@ -209,13 +209,13 @@ impl<'s, 'a> Scan<'s, 'a> {
             } else {
                 0
             };
-            splitter.split(&bucket.name, bucket.order, &bucket.root_unit(), depth)
+            splitter.split_into_units(&bucket.name, bucket.order, &bucket.root_unit(), depth)
         };
-        let superseded = Superseded::new(units.len().max(1));
+        let superseded = SupersededRecords::new(units.len().max(1));
         let mut latest = LatestRecords::new();
         let max_checkpoints = MAX_CHECKPOINTS / threads.max(1);
         let make_sink = || KeySink::new(&latest, &superseded, limits, max_checkpoints);
-        let mut walked = run_units(
+        let mut walked = walk_units(
             context,
             Mode::Verify,
             (&bucket.name, bucket.order),
@@ -226,12 +226,16 @@ impl<'s, 'a> Scan<'s, 'a> {
         );
         if bucket.root == 0 {
             let mut sink = make_sink();
-            sink.unit(0);
-            let page = &bucket.inline;
+            sink.begin_unit(0);
+            let page = &bucket.inline_page;
             let path = &bucket.path;
-            walked
-                .tallies
-                .push(splitter.inline(&bucket.name, bucket.order, path, page, &mut sink));
+            walked.tallies.push(splitter.walk_inline(
+                &bucket.name,
+                bucket.order,
+                path,
+                page,
+                &mut sink,
+            ));
             walked.sinks.push(sink);
         }
         let mut scan = Self {
@@ -248,10 +252,10 @@ impl<'s, 'a> Scan<'s, 'a> {
             last: None,
             tally: upper_pages,
             faults: splitter.faults,
-            lost: splitter.lost,
+            lost: splitter.lost_ranges,
             nested: walked.nested,
             tallies: walked.tallies,
-            superseded: Superseded::new(0),
+            superseded: SupersededRecords::new(0),
         };
         scan.faults.merge(walked.faults);
         scan.lost.extend(walked.lost);
@@ -273,11 +277,11 @@ impl<'s, 'a> Scan<'s, 'a> {
         scan.count = latest.count();
         while let Some(next) = latest.next_pass() {
             latest = next;
-            (context.progress)(Progress::Begins {
-                part: Part::Keys,
+            (context.progress)(Progress::PhaseStarted {
+                part: CheckPhase::Keys,
                 bytes: scan.tally.pages() * context.page_bytes,
             });
-            run_units(
+            walk_units(
                 context,
                 Mode::Reread,
                 (&bucket.name, bucket.order),
@@ -304,10 +308,10 @@ impl<'s, 'a> Scan<'s, 'a> {
             || HashSink::new(&self.superseded, compact_revision, revision, has_live_keys);
         let mut sinks = if self.bucket.root == 0 {
             let mut sink = make_sink();
-            sink.unit(0);
+            sink.begin_unit(0);
             let mut walker = Walker::new(self.context, Mode::Reread);
-            let (page, path) = (&self.bucket.inline, &self.bucket.path);
-            walker.inline(&self.bucket.name, self.bucket.order, path, page, &mut sink);
+            let (page, path) = (&self.bucket.inline_page, &self.bucket.path);
+            walker.walk_inline(&self.bucket.name, self.bucket.order, path, page, &mut sink);
             vec![sink]
         } else {
             let name = (self.bucket.name.as_str(), self.bucket.order);
@@ -315,11 +319,11 @@ impl<'s, 'a> Scan<'s, 'a> {
             let pages = self.tallies.iter().enumerate();
             let pages = pages.filter(|(unit, _)| needs_reread(*unit));
             let pages: u64 = pages.map(|(_, tally)| tally.pages()).sum();
-            (self.context.progress)(Progress::Begins {
-                part: Part::Hash,
+            (self.context.progress)(Progress::PhaseStarted {
+                part: CheckPhase::Hash,
                 bytes: pages * self.context.page_bytes,
             });
-            run_units(
+            walk_units(
                 self.context,
                 Mode::Reread,
                 name,
@@ -423,14 +427,14 @@ struct UnitSpan {
 /// Finds which record of a key is its newest.
 struct LatestSink<'a> {
     latest: &'a LatestRecords,
-    superseded: &'a Superseded,
+    superseded: &'a SupersededRecords,
     up_to: i64,
     unit: usize,
     record: u32,
 }
 
 impl<'a> LatestSink<'a> {
-    fn new(latest: &'a LatestRecords, superseded: &'a Superseded, up_to: i64) -> Self {
+    fn new(latest: &'a LatestRecords, superseded: &'a SupersededRecords, up_to: i64) -> Self {
         Self {
             latest,
             superseded,
@@ -442,7 +446,7 @@ impl<'a> LatestSink<'a> {
 
     fn track_newest(&mut self, revision: Revision, key: &[u8]) {
         if revision.main <= self.up_to {
-            let place = RecordPlace::new(self.unit, self.record, revision.is_tombstone);
+            let place = RecordPosition::new(self.unit, self.record, revision.is_tombstone);
             if let Some(older) = self.latest.put(key, place) {
                 self.superseded.add(older);
             }
@@ -451,7 +455,7 @@ impl<'a> LatestSink<'a> {
 }
 
 impl Sink for LatestSink<'_> {
-    fn unit(&mut self, index: usize) {
+    fn begin_unit(&mut self, index: usize) {
         self.unit = index;
         self.record = 0;
     }
@@ -485,7 +489,7 @@ struct KeySink<'a> {
 impl<'a> KeySink<'a> {
     fn new(
         latest: &'a LatestRecords,
-        superseded: &'a Superseded,
+        superseded: &'a SupersededRecords,
         limits: RevisionLimits,
         max_checkpoints: usize,
     ) -> Self {
@@ -537,7 +541,7 @@ impl<'a> KeySink<'a> {
         if revision.main > self.limits.complete_after
             && let Some(span) = self.spans.last_mut()
         {
-            let next = Sequence::of(revision, is_bump);
+            let next = Sequence::from_record(revision, is_bump);
             match &mut span.sequence {
                 Some(sequence) => sequence.append(&next),
                 None => span.sequence = Some(next),
@@ -565,8 +569,8 @@ impl<'a> KeySink<'a> {
 }
 
 impl Sink for KeySink<'_> {
-    fn unit(&mut self, index: usize) {
-        self.latest.unit(index);
+    fn begin_unit(&mut self, index: usize) {
+        self.latest.begin_unit(index);
     }
 
     fn record(&mut self, key: &[u8], head: &[u8], value_bytes: u64) -> Option<FaultKind> {
@@ -575,7 +579,7 @@ impl Sink for KeySink<'_> {
         fault
     }
 
-    fn done(&mut self, crc: u32, bytes: u64) {
+    fn end_record(&mut self, crc: u32, bytes: u64) {
         let Some(span) = self.spans.last_mut().filter(|_| self.is_compacted) else {
             return;
         };

@@ -4,7 +4,7 @@
 
 use serde::Serialize;
 
-use super::latest::RecordPlace;
+use super::latest::RecordPosition;
 use crate::check::Sink;
 use crate::fault::FaultKind;
 use crate::layout::Revision;
@@ -50,18 +50,18 @@ pub enum HashOutcome {
 }
 
 /// A bitmap for each unit (subtree) that marks the records whose key has a later record.
-pub(crate) struct Superseded {
+pub(crate) struct SupersededRecords {
     units: Vec<Mutex<Vec<u64>>>,
 }
 
-impl Superseded {
+impl SupersededRecords {
     pub(crate) fn new(units: usize) -> Self {
         Self {
             units: (0..units).map(|_| Mutex::default()).collect(),
         }
     }
 
-    pub(crate) fn add(&self, place: RecordPlace) {
+    pub(crate) fn add(&self, place: RecordPosition) {
         let Some(unit) = self.units.get(place.unit()) else {
             return;
         };
@@ -88,7 +88,7 @@ impl Superseded {
 /// that a compaction at `revision` would keep, unless that would keep none. It always excludes a
 /// deletion at the compact revision itself.
 pub(crate) struct HashSink<'a> {
-    pub(crate) superseded: &'a Superseded,
+    pub(crate) superseded: &'a SupersededRecords,
     pub(crate) compact_revision: i64,
     pub(crate) revision: i64,
     pub(crate) has_live_keys: bool,
@@ -101,7 +101,7 @@ pub(crate) struct HashSink<'a> {
 
 impl<'a> HashSink<'a> {
     pub(crate) fn new(
-        superseded: &'a Superseded,
+        superseded: &'a SupersededRecords,
         compact_revision: i64,
         revision: i64,
         has_live_keys: bool,
@@ -145,7 +145,7 @@ impl<'a> HashSink<'a> {
 }
 
 impl Sink for HashSink<'_> {
-    fn unit(&mut self, index: usize) {
+    fn begin_unit(&mut self, index: usize) {
         self.bits = self.superseded.bits(index);
         self.record = 0;
         self.hashes.push((index, 0, 0));
@@ -162,7 +162,7 @@ impl Sink for HashSink<'_> {
         None
     }
 
-    fn rest(&mut self, piece: &[u8]) {
+    fn continue_value(&mut self, piece: &[u8]) {
         if self.includes_record {
             self.write(piece);
         }

@@ -42,9 +42,9 @@ struct Slot {
 
 /// A record's unit (subtree), its index within the unit, and whether it is a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RecordPlace(u64);
+pub(crate) struct RecordPosition(u64);
 
-impl RecordPlace {
+impl RecordPosition {
     /// Packs the fields so that positions sort in revision order.
     pub(crate) fn new(unit: usize, record: u32, is_tombstone: bool) -> Self {
         let unit = (unit as u64) & 0x7fff_ffff;
@@ -101,7 +101,7 @@ impl LatestRecords {
     }
 
     /// Adds a record of `key`. If the key already has one, returns the older of the two.
-    pub(crate) fn put(&self, key: &[u8], position: RecordPlace) -> Option<RecordPlace> {
+    pub(crate) fn put(&self, key: &[u8], position: RecordPosition) -> Option<RecordPosition> {
         let hash = self.hasher.hash_one(key);
         // The top 8 bits select one of the 256 shards.
         let shard = usize::try_from(hash >> 56).unwrap_or(0);
@@ -135,7 +135,7 @@ impl LatestRecords {
             };
             for slot in guard.slots.iter().filter(|slot| slot.position != EMPTY) {
                 count.distinct += 1;
-                count.live += u64::from(!RecordPlace(slot.position).is_tombstone());
+                count.live += u64::from(!RecordPosition(slot.position).is_tombstone());
             }
         }
         count
@@ -175,7 +175,7 @@ impl LatestRecords {
 
 impl Shard {
     /// Keeps the newer of two positions, and returns the older.
-    fn put(&mut self, hash: u64, position: RecordPlace) -> Option<RecordPlace> {
+    fn put(&mut self, hash: u64, position: RecordPosition) -> Option<RecordPosition> {
         // Keep the table at most 7/8 full.
         if (self.used + 1) * 8 > self.slots.len() * 7 {
             self.grow();
@@ -190,7 +190,7 @@ impl Shard {
             self.used += 1;
             return None;
         }
-        let previous = RecordPlace(slot.position);
+        let previous = RecordPosition(slot.position);
         slot.position = previous.max(position).0;
         Some(previous.min(position))
     }
@@ -236,7 +236,10 @@ mod tests {
     #[test]
     fn put_keeps_the_newer_record_and_returns_the_older() {
         let latest = LatestRecords::new();
-        let (a, b) = (RecordPlace::new(1, 5, false), RecordPlace::new(2, 0, true));
+        let (a, b) = (
+            RecordPosition::new(1, 5, false),
+            RecordPosition::new(2, 0, true),
+        );
         assert_eq!(latest.put(b"k", b), None);
         assert_eq!(latest.put(b"k", a), Some(a));
         assert_eq!(latest.put(b"j", a), None);
@@ -259,7 +262,10 @@ mod tests {
         let mut passes = 0;
         loop {
             for n in 0..keys {
-                latest.put(&n.to_be_bytes(), RecordPlace::new(0, n as u32, n % 2 == 0));
+                latest.put(
+                    &n.to_be_bytes(),
+                    RecordPosition::new(0, n as u32, n % 2 == 0),
+                );
             }
             let count = latest.count();
             total.distinct += count.distinct;

@@ -21,7 +21,7 @@ pub(super) struct Sequence {
 }
 
 impl Sequence {
-    pub(super) fn of(revision: Revision, is_bump: bool) -> Self {
+    pub(super) fn from_record(revision: Revision, is_bump: bool) -> Self {
         Self {
             first: revision,
             begins_with_bump: is_bump,
@@ -31,8 +31,8 @@ impl Sequence {
     }
 
     /// The start of the history after a compaction. An empty store is at revision 1.
-    pub(super) fn after(compact_revision: i64) -> Self {
-        Self::of(Revision::first_of(compact_revision.max(1)), false)
+    pub(super) fn after_compaction(compact_revision: i64) -> Self {
+        Self::from_record(Revision::first_of(compact_revision.max(1)), false)
     }
 
     pub(super) fn append(&mut self, next: &Self) {

@@ -50,7 +50,8 @@ impl DbReport {
 
     /// Derives the verdict from the faults.
     pub(crate) fn update_verdict(&mut self) {
-        self.verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
+        self.verdict =
+            Verdict::from_worst_severity(self.faults.iter().map(|fault| fault.severity).max());
         // Pages that were read at different times can disagree even in a sound file.
         if self.changed_while_read {
             self.verdict = Verdict::Unknown;

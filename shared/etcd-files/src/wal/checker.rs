@@ -8,11 +8,11 @@ use prost::Message as _;
 use super::frame::{Frame, LENGTH_BYTES, frame_at, is_torn};
 use super::identity::{WalIdentity, parse_metadata};
 use super::record::{Entry, Record, RecordKind, SnapshotRecord, State};
-use super::record_search::record_within;
+use super::record_search::find_record;
 use super::report::{EntryPosition, HardState, SegmentReport};
 use crate::fault::{FileFault, FileFaultKind};
 use crate::source::Source;
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// The number of recent snapshot records that are always kept. Older ones may be dropped.
 const MAX_SNAPSHOTS: usize = 4096;
@@ -33,9 +33,9 @@ pub(crate) struct WalChecker {
     crc: u32,
     metadata: Option<Vec<u8>>,
     pub(crate) identity: Option<WalIdentity>,
-    pub(crate) state: Option<HardState>,
-    pub(crate) first: Option<EntryPosition>,
-    pub(crate) last: Option<EntryPosition>,
+    pub(crate) hard_state: Option<HardState>,
+    pub(crate) first_entry: Option<EntryPosition>,
+    pub(crate) last_entry: Option<EntryPosition>,
     pub(crate) snapshots: Vec<EntryPosition>,
     pub(crate) faults: Vec<FileFault>,
     /// The indexes before and after each gap in the entries, with its file and offset.
@@ -48,8 +48,13 @@ pub(crate) struct WalChecker {
 
 impl WalChecker {
     /// Reads one segment; `is_last` when none follows.
-    pub(crate) fn read(&mut self, name: &str, source: &dyn Source, is_last: bool) -> SegmentReport {
-        let mut window = Window::new(source);
+    pub(crate) fn check_segment(
+        &mut self,
+        name: &str,
+        source: &dyn Source,
+        is_last: bool,
+    ) -> SegmentReport {
+        let mut window = ReadAheadBuffer::new(source);
         let mut offset = 0;
         let mut records = 0;
         if !is_last && source.is_empty() {
@@ -124,7 +129,7 @@ impl WalChecker {
     pub(crate) fn finish(&mut self) {
         if let Some(name) = self.full_last_segment.take() {
             self.faults
-                .push(FileFault::new(FileFaultKind::LastSegmentFull).of(&name));
+                .push(FileFault::new(FileFaultKind::LastSegmentFull).in_file(&name));
         }
         let snapshot_index = self
             .snapshots
@@ -140,15 +145,19 @@ impl WalChecker {
                     "slice bounds out of range",
                     "wal: slice bounds out of range",
                 ];
-                self.faults
-                    .push(fault.of(&name).at(offset).with_messages(&messages));
+                self.faults.push(
+                    fault
+                        .in_file(&name)
+                        .at_offset(offset)
+                        .with_messages(&messages),
+                );
             }
         }
         let last = self
-            .last
+            .last_entry
             .map_or(snapshot_index, |last| last.index.max(snapshot_index));
         if let Some(state) = self
-            .state
+            .hard_state
             .filter(|state| state.commit > last && !self.is_broken)
         {
             let kind = FileFaultKind::CommitPastEnd {
@@ -166,7 +175,7 @@ impl WalChecker {
         &mut self,
         record: &Record,
         name: &str,
-        window: &mut Window<'_>,
+        window: &mut ReadAheadBuffer<'_>,
         (offset, next): (u64, u64),
         is_last: bool,
     ) -> bool {
@@ -207,7 +216,7 @@ impl WalChecker {
             RecordKind::Entry => self.check_entry(record.data(), name, offset),
             RecordKind::State => State::decode(record.data()).is_ok_and(|state| {
                 let State { term, vote, commit } = state;
-                self.state = Some(HardState { term, vote, commit });
+                self.hard_state = Some(HardState { term, vote, commit });
                 true
             }),
             RecordKind::Snapshot => SnapshotRecord::decode(record.data()).is_ok_and(|snapshot| {
@@ -247,30 +256,30 @@ impl WalChecker {
         let Ok(Entry { term, index }) = Entry::decode(data) else {
             return false;
         };
-        if let Some(last) = self.last {
+        if let Some(last) = self.last_entry {
             // A lower index is not a gap. It overwrites uncommitted entries.
             if index > last.index.saturating_add(1) && self.gaps.len() < MAX_GAPS {
                 self.gaps.push((last.index, index, name.to_owned(), offset));
             }
         }
         let position = EntryPosition { index, term };
-        self.first.get_or_insert(position);
-        self.last = Some(position);
+        self.first_entry.get_or_insert(position);
+        self.last_entry = Some(position);
         true
     }
 
     fn check_segment_end(
         &mut self,
         name: &str,
-        window: &mut Window<'_>,
+        window: &mut ReadAheadBuffer<'_>,
         offset: u64,
         is_last: bool,
     ) {
         let bytes = window.source().len();
         if is_last && offset == bytes && bytes < SEGMENT_BYTES {
             let fault = FileFault::new(FileFaultKind::NoReservedSpace)
-                .of(name)
-                .at(offset);
+                .in_file(name)
+                .at_offset(offset);
             self.faults.push(fault);
         }
         if is_last && offset >= SEGMENT_BYTES {
@@ -281,57 +290,59 @@ impl WalChecker {
             .read(offset, usize::try_from(trailing_bytes).unwrap_or(0))
             .is_ok_and(|bytes| bytes.iter().any(|&byte| byte != 0));
         let records_end = offset.saturating_add(RECORD_SEARCH_BYTES);
-        if is_last && let Some(follows_at) = record_within(window, offset, records_end) {
+        if is_last && let Some(follows_at) = find_record(window, offset, records_end) {
             let kind = FileFaultKind::RecordsBehindEnd { follows_at };
-            self.faults.push(FileFault::new(kind).of(name).at(offset));
+            self.faults
+                .push(FileFault::new(kind).in_file(name).at_offset(offset));
         } else if has_trailing_data {
             self.faults.push(
                 FileFault::new(FileFaultKind::BytesBehindEnd)
-                    .of(name)
-                    .at(offset),
+                    .in_file(name)
+                    .at_offset(offset),
             );
         }
     }
 
     /// Reports an incomplete write, or a wrong length if the claimed bytes contain complete
     /// records. Complete records after those bytes may belong to the same write or to later ones.
-    fn report_torn_record(&mut self, name: &str, window: &mut Window<'_>, offset: u64) {
+    fn report_torn_record(&mut self, name: &str, window: &mut ReadAheadBuffer<'_>, offset: u64) {
         let length = window.read(offset, 8).ok();
         let length = length.and_then(|bytes| bytes.try_into().ok());
         // The top byte of the length field encodes the padding.
         let claimed = length.map_or(0, u64::from_le_bytes) & 0x00ff_ffff_ffff_ffff;
         let body = offset + LENGTH_BYTES;
         let end = body.saturating_add(claimed);
-        if let Some(follows_at) = record_within(window, body, end) {
+        if let Some(follows_at) = find_record(window, body, end) {
             let kind = FileFaultKind::BrokenLength { follows_at };
             self.stop_with_fault(kind, name, offset, &[]);
             return;
         }
-        let kind = match record_within(window, end, end.saturating_add(RECORD_SEARCH_BYTES)) {
+        let kind = match find_record(window, end, end.saturating_add(RECORD_SEARCH_BYTES)) {
             Some(follows_at) => FileFaultKind::RecordsBehindEnd { follows_at },
             None => FileFaultKind::TornTail,
         };
-        self.faults.push(FileFault::new(kind).of(name).at(offset));
+        self.faults
+            .push(FileFault::new(kind).in_file(name).at_offset(offset));
     }
 
     /// Records that the member starts from the next segment, and needs no earlier entries.
-    pub(crate) fn begin(&mut self) {
+    pub(crate) fn mark_start_segment(&mut self) {
         for fault in &mut self.faults {
             fault.set_before_start();
         }
         // etcd uses a new decoder from here (`wal.ReadAll`).
         self.crc = 0;
         if std::mem::take(&mut self.is_broken) {
-            self.first = None;
-            self.last = None;
+            self.first_entry = None;
+            self.last_entry = None;
         }
     }
 
     fn stop_with_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
         self.faults.push(
             FileFault::new(kind)
-                .of(name)
-                .at(offset)
+                .in_file(name)
+                .at_offset(offset)
                 .with_messages(messages),
         );
         self.is_broken = true;

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::checker::WalChecker;
 use super::report::{SegmentReport, WalReport};
-use super::segment::{Segment, segment_name, segments_in};
+use super::segment::{Segment, list_segments, parse_segment_name};
 use crate::Progress;
 use crate::fault::{FileFault, FileFaultKind, Verdict};
 use crate::source::{FileSource, Source};
@@ -22,14 +22,14 @@ pub fn check_wal(
     progress: &(dyn Fn(Progress) + Sync),
 ) -> io::Result<WalReport> {
     let open = |name: &str| FileSource::open(&dir.join(name));
-    Ok(check_segments(&segments_in(dir)?, open, start, progress))
+    Ok(check_segments(&list_segments(dir)?, open, start, progress))
 }
 
 impl WalReport {
     /// Checks the newest segments of a WAL, held in memory by file name.
-    pub fn of_segments(files: &BTreeMap<String, Vec<u8>>) -> Self {
+    pub fn from_segments(files: &BTreeMap<String, Vec<u8>>) -> Self {
         let segments = files.keys().filter_map(|name| {
-            let (sequence, first_index) = segment_name(name)?;
+            let (sequence, first_index) = parse_segment_name(name)?;
             Some(Segment {
                 sequence,
                 first_index,
@@ -75,7 +75,7 @@ fn check_segments<S: Source>(
                 expected,
                 found: segment.sequence,
             };
-            let fault = FileFault::new(kind).of(&segment.name);
+            let fault = FileFault::new(kind).in_file(&segment.name);
             // The message depends on the release and on whether the member starts before or after the gap.
             checker.faults.push(fault.with_messages(&[
                 "wal: file not found",
@@ -87,18 +87,20 @@ fn check_segments<S: Source>(
         }
         expected = segment.sequence.checked_add(1);
         if position > 0 && position == start_segment {
-            checker.begin();
+            checker.mark_start_segment();
         }
         match open(&segment.name) {
             Ok(file) => {
-                reports.push(checker.read(&segment.name, &file, position == last));
+                reports.push(checker.check_segment(&segment.name, &file, position == last));
                 progress(Progress::Bytes(file.len()));
             }
             Err(error) => {
                 let kind = FileFaultKind::Unreadable {
                     error: error.to_string(),
                 };
-                checker.faults.push(FileFault::new(kind).of(&segment.name));
+                checker
+                    .faults
+                    .push(FileFault::new(kind).in_file(&segment.name));
                 checker.is_broken = true;
             }
         }
@@ -114,14 +116,15 @@ fn check_segments<S: Source>(
 
 impl WalChecker {
     pub(crate) fn into_report(self, segments: Vec<SegmentReport>) -> WalReport {
-        let verdict = Verdict::of_worst(self.faults.iter().map(|fault| fault.severity).max());
+        let verdict =
+            Verdict::from_worst_severity(self.faults.iter().map(|fault| fault.severity).max());
         WalReport {
             verdict,
             identity: self.identity,
             segments,
-            first_entry: self.first,
-            last_entry: self.last,
-            hard_state: self.state,
+            first_entry: self.first_entry,
+            last_entry: self.last_entry,
+            hard_state: self.hard_state,
             last_snapshot: self
                 .snapshots
                 .iter()

@@ -7,7 +7,7 @@ use std::io;
 use prost::Message as _;
 
 use super::record::{Record, RecordKind};
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// Bytes of the length field before each record.
 pub(crate) const LENGTH_BYTES: u64 = 8;
@@ -39,7 +39,7 @@ pub enum Frame {
 
 /// Reads the frame at `offset`. A frame is a little-endian length whose top byte encodes the
 /// padding, followed by the record, padded to 8 bytes (`wal/encoder.go`).
-pub fn frame_at(window: &mut Window<'_>, offset: u64) -> Frame {
+pub fn frame_at(window: &mut ReadAheadBuffer<'_>, offset: u64) -> Frame {
     let file_bytes = window.source().len();
     let left = file_bytes.saturating_sub(offset);
     if left == 0 {
@@ -102,7 +102,7 @@ pub fn encode_frame(kind: RecordKind, data: Vec<u8>, crc: u32) -> (Vec<u8>, u32)
 }
 
 /// Whether the bytes of the record at `offset` hold a sector that was never written.
-pub(crate) fn is_torn(window: &mut Window<'_>, offset: u64, next: u64) -> bool {
+pub(crate) fn is_torn(window: &mut ReadAheadBuffer<'_>, offset: u64, next: u64) -> bool {
     let start = offset + LENGTH_BYTES;
     let bytes = usize::try_from(next.saturating_sub(start)).unwrap_or(0);
     window

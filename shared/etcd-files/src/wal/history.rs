@@ -139,7 +139,7 @@ impl WalHistory {
     }
 
     /// Records that a member announced its client URLs, which it does at every start.
-    pub fn add_start(&mut self, member_id: u64, term: u64) {
+    pub fn add_member_start(&mut self, member_id: u64, term: u64) {
         self.started.entry(member_id).or_insert(term);
     }
 
@@ -154,7 +154,7 @@ impl WalHistory {
         }
         match self.arrival {
             FirstDataArrival::NotYet if has_voted_for_another => {
-                drop(self.blank_votes.insert(term))
+                self.blank_votes.insert(term);
             }
             FirstDataArrival::BeforeNextState => self.arrival = FirstDataArrival::InTerm(term),
             _ => {}
@@ -221,7 +221,7 @@ impl WalHistory {
     }
 
     /// The term of the first start of this member that the log shows.
-    pub fn first_start(&self, member_id: u64) -> Option<u64> {
+    pub fn first_start_term(&self, member_id: u64) -> Option<u64> {
         self.started.get(&member_id).copied()
     }
 
@@ -239,7 +239,7 @@ impl WalHistory {
 
     /// The first term in which the member, without any data, voted in a cluster that had some.
     /// After a wipe, that vote can elect a leader that lacks acknowledged writes.
-    pub fn blank_vote(&self) -> Option<u64> {
+    pub fn first_vote_without_data(&self) -> Option<u64> {
         self.blank_votes.first().copied()
     }
 
@@ -286,7 +286,7 @@ mod tests {
             history.add_state(vote, true, 3);
             add(&mut history, 4..=9, 2);
             history.add_state(vote, true, 9);
-            assert_eq!(history.blank_vote(), expected);
+            assert_eq!(history.first_vote_without_data(), expected);
             assert_eq!(history.has_caught_up(), vote == 2);
         }
     }

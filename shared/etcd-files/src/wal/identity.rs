@@ -10,9 +10,9 @@ use thiserror::Error;
 
 use super::frame::{Frame, frame_at};
 use super::record::{Metadata, RecordKind};
-use super::segment::segments_in;
+use super::segment::list_segments;
 use crate::source::{FileSource, Source};
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// The ids that every WAL segment records at its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub fn wal_identity(dir: &Path) -> Result<WalIdentity, WalIdentityError> {
         let path = path.to_owned();
         move |source| WalIdentityError::Io { path, source }
     };
-    let segments = segments_in(dir).map_err(io(dir))?;
+    let segments = list_segments(dir).map_err(io(dir))?;
     let newest = segments.last();
     let newest = newest.ok_or_else(|| WalIdentityError::NoSegment {
         dir: dir.to_owned(),
@@ -53,12 +53,12 @@ pub fn wal_identity(dir: &Path) -> Result<WalIdentity, WalIdentityError> {
 }
 
 /// Reads the member and cluster ids from a segment. Its first few hundred bytes are enough.
-pub fn wal_identity_of(segment: &[u8]) -> Result<WalIdentity, WalIdentityError> {
+pub fn parse_wal_identity(segment: &[u8]) -> Result<WalIdentity, WalIdentityError> {
     read_identity(&segment).ok_or(WalIdentityError::NotASegment)
 }
 
 fn read_identity(source: &dyn Source) -> Option<WalIdentity> {
-    let mut window = Window::new(source);
+    let mut window = ReadAheadBuffer::new(source);
     let mut offset = 0;
     // A checksum comes first, then the metadata.
     for _ in 0..4 {

@@ -6,7 +6,7 @@ use prost::Message as _;
 
 use super::frame::{Frame, LENGTH_BYTES, frame_at};
 use super::record::{Entry, Record, RecordKind, SnapshotRecord, State};
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// Records begin at multiples of this (`wal/encoder.go` pads them).
 const ALIGNMENT: u64 = 8;
@@ -17,7 +17,7 @@ const MAX_TRIED_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Returns the offset of the first complete record in `from..to`. It accepts only etcd's exact
 /// encoding, so that a payload is not mistaken for a record.
-pub(super) fn record_within(window: &mut Window<'_>, from: u64, to: u64) -> Option<u64> {
+pub(super) fn find_record(window: &mut ReadAheadBuffer<'_>, from: u64, to: u64) -> Option<u64> {
     let to = to.min(window.source().len());
     let mut offset = from.next_multiple_of(ALIGNMENT);
     let mut budget_bytes = MAX_TRIED_BYTES;
@@ -95,8 +95,8 @@ mod tests {
             calls: AtomicU64::new(0),
             read: AtomicU64::new(0),
         };
-        let mut window = Window::new(&source);
-        assert_eq!(record_within(&mut window, 0, u64::MAX), None);
+        let mut window = ReadAheadBuffer::new(&source);
+        assert_eq!(find_record(&mut window, 0, u64::MAX), None);
         (source.calls.into_inner(), source.read.into_inner())
     }
 

@@ -11,7 +11,7 @@ use super::history::BOOTSTRAP_TERM;
 use super::record::{RecordKind, State};
 use super::report::{EntryPosition, WalReport};
 use super::scan::WalScan;
-use super::segment::segment_name;
+use super::segment::parse_segment_name;
 use crate::raft_snapshot::RaftSnapshot;
 
 /// How a copy of a log can be replayed to its last entry.
@@ -43,9 +43,13 @@ pub struct ReplayStart {
 
 impl WalReplay {
     /// Plans the replay of a log whose check is `report`. Returns `None` if it is empty or damaged.
-    pub fn of(scan: &WalScan, report: &WalReport, raft_snapshots: &[RaftSnapshot]) -> Option<Self> {
+    pub fn plan(
+        scan: &WalScan,
+        report: &WalReport,
+        raft_snapshots: &[RaftSnapshot],
+    ) -> Option<Self> {
         let (end, state) = (scan.history.end(), report.hard_state?);
-        if end.index == 0 || report.is_damaged_from_start() {
+        if end.index == 0 || report.has_damage_in_needed_segments() {
             return None;
         }
         let recorded = raft_snapshots.iter().filter_map(|file| {
@@ -57,7 +61,7 @@ impl WalReplay {
             .chain(recorded)
             .filter_map(|(index, raft_snapshot)| {
                 let first_segment = report.segments.iter().rposition(|segment| {
-                    segment_name(&segment.name).is_some_and(|(_, first)| first <= index)
+                    parse_segment_name(&segment.name).is_some_and(|(_, first)| first <= index)
                 })?;
                 let has_no_gap =
                     index >= scan.history.offset() && first_segment >= scan.first_segment;

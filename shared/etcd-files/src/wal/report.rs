@@ -45,7 +45,7 @@ impl WalReport {
     }
 
     /// Returns whether a segment that the member still needs is damaged.
-    pub fn is_damaged_from_start(&self) -> bool {
+    pub fn has_damage_in_needed_segments(&self) -> bool {
         let mut damages = self
             .faults
             .iter()

@@ -11,14 +11,14 @@ use super::messages::{
 };
 use super::record::{FullEntry, RecordKind};
 use crate::source::Source;
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 /// The request in one entry.
 #[derive(Default)]
 pub(crate) struct Request {
     /// Includes both branches of a transaction.
     pub(crate) writes: Vec<Write>,
-    pub(crate) simple: Option<SimpleWrite>,
+    pub(crate) simple_write: Option<SimpleWrite>,
     /// Whether the request disarms an alarm or disables authentication.
     pub(crate) lifts_restriction: bool,
 }
@@ -72,7 +72,7 @@ pub(crate) fn read_requests(
     after: u64,
     mut visit: impl FnMut(u64, Request),
 ) -> Option<()> {
-    let mut window = Window::new(segment);
+    let mut window = ReadAheadBuffer::new(segment);
     let mut offset = 0;
     while offset < used_bytes {
         let Frame::Record(record, next) = frame_at(&mut window, offset) else {
@@ -109,7 +109,7 @@ impl From<RaftRequest> for Request {
             .is_some_and(|alarm| alarm.action == ALARM_DEACTIVATE);
         Self {
             writes,
-            simple,
+            simple_write: simple,
             lifts_restriction: disarms || request.auth == Some(AuthChange::Disable(())),
         }
     }

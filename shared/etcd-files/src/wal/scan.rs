@@ -12,9 +12,9 @@ use super::history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChan
 use super::messages::AuthChange;
 use super::record::{FullEntry, RecordKind, SnapshotRecord, State};
 use super::report::{EntryPosition, WalReport};
-use super::segment::segment_name;
+use super::segment::parse_segment_name;
 use crate::source::FileSource;
-use crate::window::Window;
+use crate::window::ReadAheadBuffer;
 
 pub const ENTRY_CONF_CHANGE: i32 = 1;
 
@@ -42,7 +42,7 @@ impl WalScan {
         let first_segment = current.filter(|_| has_old_damage).unwrap_or(0);
         let first = report.segments.get(first_segment);
         let mut scan = Self {
-            history: match first.and_then(|segment| segment_name(&segment.name)) {
+            history: match first.and_then(|segment| parse_segment_name(&segment.name)) {
                 Some((0, _)) => WalHistory::from_first_segment(),
                 _ => WalHistory::default(),
             },
@@ -63,7 +63,7 @@ impl WalScan {
 
     fn read_segment(&mut self, path: &Path, used_bytes: u64, own_member_id: u64) -> io::Result<()> {
         let file = FileSource::open(path)?;
-        let mut window = Window::new(&file);
+        let mut window = ReadAheadBuffer::new(&file);
         let mut offset = 0;
         while offset < used_bytes {
             let Frame::Record(record, next) = frame_at(&mut window, offset) else {
@@ -106,7 +106,7 @@ impl WalScan {
             kind = EntryKind::Generic;
         }
         if let Some(member) = started_member {
-            self.history.add_start(member, term);
+            self.history.add_member_start(member, term);
         }
         let checksum = crc32c::crc32c(data);
         let entry = LogEntry {

@@ -14,7 +14,7 @@ pub(crate) struct Segment {
 }
 
 /// Parses a segment's name into its sequence number and first raft index.
-pub fn segment_name(name: &str) -> Option<(u64, u64)> {
+pub fn parse_segment_name(name: &str) -> Option<(u64, u64)> {
     let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;
     let hex = |digits: &str| {
         (digits.len() == 16)
@@ -25,11 +25,11 @@ pub fn segment_name(name: &str) -> Option<(u64, u64)> {
 }
 
 /// Lists the segments in a directory, oldest first.
-pub(crate) fn segments_in(dir: &Path) -> io::Result<Vec<Segment>> {
+pub(crate) fn list_segments(dir: &Path) -> io::Result<Vec<Segment>> {
     let mut segments = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if let Some((sequence, first_index)) = segment_name(&name) {
+        if let Some((sequence, first_index)) = parse_segment_name(&name) {
             segments.push(Segment {
                 sequence,
                 first_index,
@@ -48,14 +48,14 @@ mod tests {
     #[test]
     fn a_segment_is_named_by_two_numbers() {
         assert_eq!(
-            segment_name("0000000000000001-00000000000001f4.wal"),
+            parse_segment_name("0000000000000001-00000000000001f4.wal"),
             Some((1, 500))
         );
         assert_eq!(
-            segment_name("0000000000000001-00000000000001f4.wal.broken"),
+            parse_segment_name("0000000000000001-00000000000001f4.wal.broken"),
             None
         );
-        assert_eq!(segment_name("1-2.wal"), None);
-        assert_eq!(segment_name("0.tmp"), None);
+        assert_eq!(parse_segment_name("1-2.wal"), None);
+        assert_eq!(parse_segment_name("0.tmp"), None);
     }
 }

@@ -5,7 +5,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use etcd_files::{CheckOptions, InspectOptions, Verdict, check_source, inspect, wal_identity_of};
+use etcd_files::{
+    CheckOptions, InspectOptions, Verdict, check_source, inspect, parse_wal_identity,
+};
 
 use crate::mutate::{Random, mutate};
 
@@ -49,7 +51,7 @@ fn mutated_files_give_bounded_reports_without_panics() {
             mutate(&mut bytes, &mut Random::new(seed));
             let report = check_source(&bytes.as_slice(), CheckOptions::default(), &|_| ());
             assert!(report.faults.len() <= 1100);
-            let _ = wal_identity_of(&bytes);
+            let _ = parse_wal_identity(&bytes);
             if seed % 4 == 0 {
                 fs::write(&copy, &bytes).unwrap();
                 // An error is acceptable, but a panic is not.

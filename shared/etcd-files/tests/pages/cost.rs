@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use etcd_files::{CheckOptions, Source, Verdict, check_source};
 
-use crate::writer::{database_of, key_value, revision};
+use crate::writer::{database_with_fanout, key_value, revision};
 
 /// A source that counts the bytes read.
 struct CountingSource {
@@ -34,7 +34,7 @@ fn two_threads_read_little_more_than_the_file_size() {
         (revision(n + 2, 0, false), value)
     });
     let source = CountingSource {
-        bytes: database_of(&[("key", records.collect()), ("meta", Vec::new())], 100),
+        bytes: database_with_fanout(&[("key", records.collect()), ("meta", Vec::new())], 100),
         read: AtomicU64::new(0),
     };
     let options = CheckOptions {

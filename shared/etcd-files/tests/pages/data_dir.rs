@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use etcd_files::{FilesReport, InspectOptions, Part, Progress, Verdict, inspect};
+use etcd_files::{CheckPhase, FilesReport, InspectOptions, Progress, Verdict, inspect};
 use serde_json::Value;
 
 use crate::member::{Member, database_at};
@@ -122,10 +122,15 @@ fn damage_before_the_start_segment_loses_no_needed_entry() {
     // etcd reads it, too, and does not start.
     assert_eq!(faults(&report), single_fault("record_crc", "damage"));
     let wal = report.wal.unwrap();
-    assert!(!wal.is_damaged_from_start());
+    assert!(!wal.has_damage_in_needed_segments());
     assert_eq!(wal.starts_in.as_deref(), new.file_name().unwrap().to_str());
     edit(&new, |bytes| bytes[offset] ^= 1);
-    assert!(inspect_member(&member).wal.unwrap().is_damaged_from_start());
+    assert!(
+        inspect_member(&member)
+            .wal
+            .unwrap()
+            .has_damage_in_needed_segments()
+    );
 }
 
 #[test]
@@ -186,8 +191,8 @@ fn a_log_that_grows_meanwhile_makes_the_verdict_unknown() {
     let report = inspect(member.path(), &InspectOptions::default(), &|progress| {
         if matches!(
             progress,
-            Progress::Begins {
-                part: Part::Log,
+            Progress::PhaseStarted {
+                part: CheckPhase::Log,
                 ..
             }
         ) {

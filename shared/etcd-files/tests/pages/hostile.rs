@@ -5,7 +5,7 @@
 use etcd_files::{CheckOptions, DbReport, InspectOptions, Verdict, check_source, inspect};
 
 use crate::member::{METADATA, record};
-use crate::writer::{PAGE_BYTES, database_around, etcd_database, key_value, revision};
+use crate::writer::{PAGE_BYTES, database_with_raw_page, etcd_database, key_value, revision};
 
 const BRANCH: u16 = 1;
 const LEAF: u16 = 2;
@@ -38,7 +38,7 @@ fn leaf_elements_that_share_a_huge_key_use_bounded_memory() {
         }
     }
     content.extend(key);
-    let report = check(&database_around(LEAF, count as u16, &content));
+    let report = check(&database_with_raw_page(LEAF, count as u16, &content));
     // Only the first element is valid.
     let others = u64::from(count) - 1;
     assert_eq!(report.fault_counts["element_out_of_bounds"], others);
@@ -57,7 +57,7 @@ fn branch_elements_that_share_a_huge_key_use_bounded_memory() {
         content.extend((1_000_000 + u64::from(index)).to_le_bytes());
     }
     content.extend(key);
-    let report = check(&database_around(BRANCH, count as u16, &content));
+    let report = check(&database_with_raw_page(BRANCH, count as u16, &content));
     assert_eq!(report.fault_counts["above_high_water"], u64::from(count));
     assert_small(&report);
 }

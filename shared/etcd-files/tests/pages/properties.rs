@@ -5,7 +5,9 @@
 use etcd_files::{CheckOptions, DbReport, HashOutcome, Verdict, check_source};
 use proptest::prelude::*;
 
-use crate::writer::{PAGE_BYTES, Records, database, etcd_database, key_value, revision, seal};
+use crate::writer::{
+    PAGE_BYTES, Records, database, etcd_database, key_value, repair_meta_checksums, revision,
+};
 
 fn check(bytes: &[u8], threads: usize) -> DbReport {
     check_source(
@@ -149,7 +151,7 @@ fn the_previous_commit_is_checked_if_the_last_is_damaged() {
     let mut bytes = etcd_database(records);
     // Point the newest meta page past the high-water mark, and leave the older one intact.
     bytes[PAGE_BYTES + 32..PAGE_BYTES + 40].copy_from_slice(&900u64.to_le_bytes());
-    seal(&mut bytes);
+    repair_meta_checksums(&mut bytes);
     let report = check(&bytes, 2);
     assert_eq!(report.verdict, Verdict::Damaged);
     let older = report.older_state.unwrap();

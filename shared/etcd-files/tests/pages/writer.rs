@@ -21,11 +21,11 @@ pub struct Writer {
 /// A database with these buckets, given in the order of their names. Its branches have few children
 /// each, so that small files are deep.
 pub fn database(buckets: &[(&str, Records)]) -> Vec<u8> {
-    database_of(buckets, 5)
+    database_with_fanout(buckets, 5)
 }
 
 /// Like [`database`], with the given number of children per branch page.
-pub fn database_of(buckets: &[(&str, Records)], children: usize) -> Vec<u8> {
+pub fn database_with_fanout(buckets: &[(&str, Records)], children: usize) -> Vec<u8> {
     let mut writer = Writer::new(children);
     let roots: Records = buckets
         .iter()
@@ -47,7 +47,7 @@ pub fn etcd_database(records: Records) -> Vec<u8> {
 }
 
 /// A database whose bucket `key` is one page with arbitrary content after its header.
-pub fn database_around(flags: u16, count: u16, content: &[u8]) -> Vec<u8> {
+pub fn database_with_raw_page(flags: u16, count: u16, content: &[u8]) -> Vec<u8> {
     let mut writer = Writer::new(5);
     let mut value = writer
         .page(flags, count.into(), content)
@@ -95,7 +95,7 @@ pub fn varint(bytes: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Recomputes the checksums of both meta pages.
-pub fn seal(bytes: &mut [u8]) {
+pub fn repair_meta_checksums(bytes: &mut [u8]) {
     for meta in [0, PAGE_BYTES] {
         if let Some(page) = bytes.get_mut(meta..meta + 80) {
             let mut hash = fnv::FnvHasher::default();
@@ -202,7 +202,7 @@ impl Writer {
             let offset = number as usize * PAGE_BYTES;
             self.pages[offset..offset + meta.len()].copy_from_slice(&meta);
         }
-        seal(&mut self.pages);
+        repair_meta_checksums(&mut self.pages);
         self.pages
     }
 }

@@ -4,7 +4,7 @@
 
 use serde::Deserialize;
 
-use super::Text;
+use super::MessagePattern;
 
 /// A change in a member's state. Unlike a signature, an event need not be a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -76,12 +76,12 @@ pub(crate) struct Event {
     pub(crate) step: u8,
     /// The platform that a `Platform` event identifies.
     pub(crate) platform: Option<Platform>,
-    pub(crate) texts: Vec<Text>,
+    pub(crate) texts: Vec<MessagePattern>,
 }
 
 impl Event {
     /// The step of k3s's or RKE2's own first line.
-    pub(crate) const HOST_STEP: u8 = 1;
+    pub(crate) const RANCHER_START_STEP: u8 = 1;
     /// The step of the line with the member's name.
     pub(crate) const NAME_STEP: u8 = 4;
 

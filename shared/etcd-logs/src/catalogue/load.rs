@@ -19,7 +19,7 @@ pub struct Catalogue {
     /// The candidate for each of the prefilter's keys. A key is the longest literal of a pattern.
     key_candidates: Vec<Candidate>,
     /// The index of the signature that counts the lines of a member without a leader.
-    pub(crate) no_quorum: usize,
+    pub(crate) no_quorum_index: usize,
     pub(crate) prefilter: Prefilter,
 }
 
@@ -31,7 +31,7 @@ pub(crate) enum Candidate {
     /// The indexes of an event and of one of its texts.
     Event(usize, usize),
     /// One of `PARSE_TRIGGERS`, which only cause the line to be parsed.
-    Word,
+    ParseTrigger,
 }
 
 /// A mistake in a data file. A test loads all the files, so users do not see this error.
@@ -121,17 +121,17 @@ impl Catalogue {
         for (signature_index, signature) in signatures.iter().enumerate() {
             for (text_index, text) in signature.texts.iter().enumerate() {
                 key_candidates.push(Candidate::Signature(signature_index, text_index));
-                keys.push(text.pattern.key());
+                keys.push(text.pattern.prefilter_key());
             }
         }
         for (event_index, event) in events.iter().enumerate() {
             for (text_index, text) in event.texts.iter().enumerate() {
                 key_candidates.push(Candidate::Event(event_index, text_index));
-                keys.push(text.pattern.key());
+                keys.push(text.pattern.prefilter_key());
             }
         }
         for word in PARSE_TRIGGERS {
-            key_candidates.push(Candidate::Word);
+            key_candidates.push(Candidate::ParseTrigger);
             keys.push(word);
         }
         let prefilter = Prefilter::new(&keys);
@@ -140,7 +140,7 @@ impl Catalogue {
             .position(|signature| signature.id == NO_QUORUM)
             .ok_or_else(|| invalid_file("l-states", format!("\"{NO_QUORUM}\" is missing")))?;
         Ok(Self {
-            no_quorum,
+            no_quorum_index: no_quorum,
             groups,
             signatures,
             events,

@@ -11,8 +11,8 @@ pub use events::Platform;
 pub(crate) use events::{Event, EventKind};
 pub(crate) use load::Candidate;
 pub use load::{Catalogue, CatalogueError, catalogue};
-pub use signature::{Group, Origin, OverWhen, Severity, Signature, Text, TextKind};
-pub(crate) use version_range::version_numbers;
+pub use signature::{Group, MessagePattern, Origin, ResolvingEvent, Severity, Signature, TextKind};
+pub(crate) use version_range::parse_version_numbers;
 pub use version_range::{Project, ProjectVersion, VersionRange};
 
 /// The id of the finding for a member without a leader.

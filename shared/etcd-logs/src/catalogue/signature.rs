@@ -75,7 +75,7 @@ pub enum TextKind {
 /// An event that resolves the earlier occurrences of a signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum OverWhen {
+pub enum ResolvingEvent {
     /// The member serves clients.
     Ready,
     /// A leader is elected.
@@ -99,7 +99,7 @@ pub enum OverWhen {
 /// A log message that identifies a signature or an event.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Text {
+pub struct MessagePattern {
     /// The message, with placeholders such as `{page:int}` for its variable parts.
     #[serde(
         rename = "text",
@@ -171,10 +171,10 @@ pub struct Signature {
     pub explained_by: Vec<String>,
     /// The events that resolve the problem.
     #[serde(default = "ready")]
-    pub over_when: Vec<OverWhen>,
+    pub over_when: Vec<ResolvingEvent>,
     /// Issues such as `etcd#10722`, source files and documents.
     pub references: Vec<String>,
-    pub texts: Vec<Text>,
+    pub texts: Vec<MessagePattern>,
     /// The letter of the group, which is set when the catalogue is loaded.
     #[serde(skip_deserializing)]
     pub group: char,
@@ -193,7 +193,7 @@ impl Signature {
 
     /// Whether the signature reports an alarm. Alarms are stored in the database, so a restart does not end them.
     pub(crate) fn is_alarm(&self) -> bool {
-        self.over_when.contains(&OverWhen::Disarm) && self.origin != Origin::Data
+        self.over_when.contains(&ResolvingEvent::Disarm) && self.origin != Origin::Data
     }
 }
 
@@ -213,8 +213,8 @@ fn one() -> u32 {
     1
 }
 
-fn ready() -> Vec<OverWhen> {
-    vec![OverWhen::Ready]
+fn ready() -> Vec<ResolvingEvent> {
+    vec![ResolvingEvent::Ready]
 }
 
 pub(super) fn pattern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Pattern, D::Error> {

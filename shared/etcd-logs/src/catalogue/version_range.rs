@@ -72,7 +72,7 @@ impl FromStr for ProjectVersion {
             "raft" => Project::Raft,
             _ => return Err(invalid()),
         };
-        let version = version_numbers(version).ok_or_else(invalid)?;
+        let version = parse_version_numbers(version).ok_or_else(invalid)?;
         Ok(Self { project, version })
     }
 }
@@ -95,7 +95,7 @@ impl FromStr for VersionRange {
 }
 
 /// Parses a version such as `3.4.23`, and ignores a suffix after `-` or `+`.
-pub(crate) fn version_numbers(text: &str) -> Option<[u16; 3]> {
+pub(crate) fn parse_version_numbers(text: &str) -> Option<[u16; 3]> {
     let text = text.split(['-', '+']).next()?;
     let mut parts = text.split('.').map(|part| part.parse().ok());
     let version = [parts.next()??, parts.next()??, parts.next()??];

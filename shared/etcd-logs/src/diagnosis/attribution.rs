@@ -11,11 +11,11 @@ const TLS_EXPIRED: &str = "tls-expired";
 
 impl LogDiagnosis {
     /// Returns the problems that last until the end of the log, starting with the cause.
-    pub fn current(&self) -> impl Iterator<Item = &Finding> {
+    pub fn current_findings(&self) -> impl Iterator<Item = &Finding> {
         self.cause.iter().chain(&self.others).chain(&self.echoes)
     }
 
-    pub(crate) fn current_mut(&mut self) -> impl Iterator<Item = &mut Finding> {
+    pub(crate) fn current_findings_mut(&mut self) -> impl Iterator<Item = &mut Finding> {
         self.cause
             .iter_mut()
             .chain(&mut self.others)
@@ -23,20 +23,21 @@ impl LogDiagnosis {
     }
 
     /// Returns the finding that shows that the member has no leader.
-    pub fn leaderless(&self) -> Option<&Finding> {
-        self.current()
+    pub fn no_leader_finding(&self) -> Option<&Finding> {
+        self.current_findings()
             .find(|found| [NO_QUORUM, NO_LEADER].contains(&found.id.as_str()))
     }
 
     pub fn is_catching_up(&self) -> bool {
-        self.current().any(|found| found.id == CATCHING_UP) && self.leaderless().is_none()
+        self.current_findings().any(|found| found.id == CATCHING_UP)
+            && self.no_leader_finding().is_none()
     }
 
     /// Whether the member serves clients and has a leader at the end of the log.
     pub(crate) fn is_working(&self, scan: &Scan) -> bool {
         matches!(self.state, MemberState::Serving | MemberState::Running)
             && (state::shows_a_working_member(scan) || scan.leader_seen_at.is_some())
-            && self.leaderless().is_none()
+            && self.no_leader_finding().is_none()
     }
 }
 
@@ -47,7 +48,7 @@ impl Catalogue {
         let (is_working, is_catching_up) = (diagnosis.is_working(scan), diagnosis.is_catching_up());
         let mut blames_peer = false;
         let mut is_damaged = state::verdict(scan) == Verdict::Damaged;
-        for (position, finding) in diagnosis.current_mut().enumerate() {
+        for (position, finding) in diagnosis.current_findings_mut().enumerate() {
             let hit = scan.hits.iter().find(|hit| hit.id == finding.id);
             let Some((signature, hit)) = self.get(&finding.id).zip(hit) else {
                 continue;
@@ -72,7 +73,7 @@ impl Catalogue {
         for finding in scan
             .unknown_errors
             .iter()
-            .map(super::finding::unlisted_error)
+            .map(super::finding::unrecognized_error_finding)
         {
             diagnosis
                 .notes

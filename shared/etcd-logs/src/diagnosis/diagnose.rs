@@ -5,15 +5,15 @@
 
 use jiff::SignedDuration;
 
-use super::finding::{finding, has_mostly_waited, unlisted_fatal};
+use super::finding::{has_mostly_waited, signature_finding, unrecognized_exit_finding};
 use super::notes::notes;
 use super::rank::{
     CONSEQUENCE_RANKS, FIRST_HARMLESS_RANK, FIRST_SLOWNESS_RANK, is_symptom_of, root_cause,
 };
 use super::state;
-use super::types::{Finding, LogDiagnosis, Verdict, Window};
+use super::types::{DiagnosedWindow, Finding, LogDiagnosis, Verdict};
 use crate::catalogue::{Catalogue, Severity, Signature};
-use crate::scan::{Failure, Hit, Scan, Writer};
+use crate::scan::{ExitReporter, Failure, Hit, Scan};
 
 /// Slowness that ended this long before the end of the log is a minor finding.
 const STALE_AFTER: SignedDuration = SignedDuration::from_hours(24);
@@ -61,7 +61,7 @@ impl Catalogue {
             });
             found
                 .iter()
-                .map(|(signature, hit)| finding(signature, hit, scan))
+                .map(|(signature, hit)| signature_finding(signature, hit, scan))
                 .collect()
         };
 
@@ -70,8 +70,8 @@ impl Catalogue {
             Some(id) => current
                 .iter()
                 .find(|(s, _)| s.id == *id)
-                .map(|(s, hit)| finding(s, hit, scan)),
-            None => scan.run.failure.as_ref().map(unlisted_fatal),
+                .map(|(s, hit)| signature_finding(s, hit, scan)),
+            None => scan.run.failure.as_ref().map(unrecognized_exit_finding),
         };
         let cause_signature = cause_id.as_deref().and_then(|id| self.get(id));
         let is_in_exit_lines = |id: &String| {
@@ -110,9 +110,9 @@ impl Catalogue {
             earlier,
             notes: notes(scan, verdict, cause_signature),
             panics: scan.panics.clone(),
-            exit: state::exit(&scan.run),
+            exit: state::exit_note(&scan.run),
             identity: scan.identity.clone(),
-            window: Window {
+            window: DiagnosedWindow {
                 run: scan.run.number,
                 first_line: scan.run.first_line,
                 restarting: scan.restarting,
@@ -144,9 +144,10 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
         )
     };
     let is_in_exit_lines = |s: &Signature| failure.ids.contains(&s.id);
-    let gives_no_reason = failure.writer == Writer::Supervisor || !failure.ids.is_empty();
+    let gives_no_reason = failure.writer == ExitReporter::Supervisor || !failure.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
-    let blames_etcd = failure.writer == Writer::Host && failure.evidence.text.contains("etcd");
+    let blames_etcd =
+        failure.writer == ExitReporter::Host && failure.evidence.text.contains("etcd");
     cause_among(&|s, _| is_in_exit_lines(s) && !s.echo)
         // etcd often fails in an unrelated place after a write error.
         .or_else(|| cause_among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
@@ -171,7 +172,7 @@ fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
 fn is_stall_before_exit(hit: &Hit, scan: &Scan) -> bool {
     hit.id == "slow-fsync"
         && scan.run.failure.as_ref().is_some_and(|failure| {
-            failure.writer != Writer::Etcd && is_shortly_before(hit, failure, scan)
+            failure.writer != ExitReporter::Etcd && is_shortly_before(hit, failure, scan)
         })
 }
 

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use super::remedy::remedy;
 use super::types::Finding;
 use crate::catalogue::{Severity, Signature};
-use crate::scan::{Failure, Hit, Identity, Scan, UNLISTED_ERROR, Writer};
+use crate::scan::{ExitReporter, Failure, Hit, Identity, Scan, UNLISTED_ERROR};
 
-pub(super) fn finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
+pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
     let identity = &scan.identity;
     let mut values = hit.captured.clone();
     for (name, value) in [
@@ -73,28 +73,28 @@ pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
 }
 
 /// Returns the finding for an exit that no signature explains.
-pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
+pub(super) fn unrecognized_exit_finding(failure: &Failure) -> Finding {
     let message = failure
         .error
         .clone()
         .unwrap_or_else(|| failure.evidence.text.clone());
     let (summary, remedy, reference) = match failure.writer {
-        Writer::Etcd => (
+        ExitReporter::Etcd => (
             "etcd exited with an unrecognized error",
             "Read the preceding log lines, and search etcd's issue tracker for the error.",
             "https://github.com/etcd-io/etcd/issues",
         ),
-        Writer::Host => (
+        ExitReporter::Host => (
             "the k3s or RKE2 server exited with an unrecognized error",
             "The error comes from k3s or RKE2, so etcd may not be at fault. Correct what it names, or search that project's issue tracker for it.",
             "https://github.com/k3s-io/k3s/issues",
         ),
-        Writer::Supervisor if failure.error.is_some() => (
+        ExitReporter::Supervisor if failure.error.is_some() => (
             "the service failed after this message",
             "Correct what the message names. If it is not an error, check the kernel log at that time.",
             "systemd.service(5)",
         ),
-        Writer::Supervisor => (
+        ExitReporter::Supervisor => (
             "the service failed without logging a reason",
             "Read the lines before the exit in the unit's complete journal, and check the kernel log at that time.",
             "systemd.service(5)",
@@ -116,7 +116,7 @@ pub(super) fn unlisted_fatal(failure: &Failure) -> Finding {
 }
 
 /// Returns the finding for a recurring error that no signature explains.
-pub(super) fn unlisted_error(hit: &Hit) -> Finding {
+pub(super) fn unrecognized_error_finding(hit: &Hit) -> Finding {
     Finding {
         id: UNLISTED_ERROR.to_owned(),
         severity: Severity::Warning,

@@ -15,4 +15,6 @@ mod tests;
 mod types;
 
 pub use report::report_text;
-pub use types::{ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict, Window};
+pub use types::{
+    DiagnosedWindow, ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict,
+};

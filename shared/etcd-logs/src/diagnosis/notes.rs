@@ -2,7 +2,7 @@
 
 //! Builds the report's notes. Each names something that the log cannot show, and a command to check it.
 
-use base::human::counted;
+use base::human::pluralize;
 
 use super::state::{is_mostly_unrecognized, shows_a_working_member, state};
 use super::types::{MemberState, Note, Verdict};
@@ -35,7 +35,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
     };
     let lacks_etcd_lines = stats.second_hand_lines == stats.recognized_lines;
     if stats.cut_lines > 0 {
-        let lines = counted(stats.cut_lines, "line");
+        let lines = pluralize(stats.cut_lines, "line");
         add_note(
             &format!(
                 "The log has {lines} cut short, so a problem may be missing from this report. Redirect the log to a file instead of copying it from a pager, for example:"

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use base::human::counted;
+use base::human::pluralize;
 
 use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
 use crate::catalogue::{NO_QUORUM, Platform};
@@ -73,7 +73,7 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
         out,
         "  recognized {} of {}",
         stats.recognized_lines,
-        counted(stats.recognized_lines + stats.unrecognized_lines, "line")
+        pluralize(stats.recognized_lines + stats.unrecognized_lines, "line")
     );
     if let (Some(first), Some(last)) = (stats.first_time, stats.last_time) {
         let _ = write!(out, ", from {first:.0} to {last:.0}");
@@ -83,14 +83,18 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
         let _ = write!(
             out,
             "{}, {}; ",
-            counted(stats.starts, "start"),
-            counted(stats.crashes, "failure")
+            pluralize(stats.starts, "start"),
+            pluralize(stats.crashes, "failure")
         );
     }
 
     let state = match (&diagnosis.exit, diagnosis.state) {
         (Some(exit), _) => &exit.text,
-        (None, _) if diagnosis.current().any(|found| found.id == NO_QUORUM) => {
+        (None, _)
+            if diagnosis
+                .current_findings()
+                .any(|found| found.id == NO_QUORUM) =>
+        {
             "the member was not in contact with a leader at the end of the log"
         }
         (None, MemberState::Serving) => "etcd was serving clients at the end of the log",
@@ -151,7 +155,7 @@ fn write_finding_list(out: &mut String, heading: &str, findings: &[Finding]) {
             out,
             "  {} ({}, last at {})",
             title(finding),
-            counted(finding.count, "time"),
+            pluralize(finding.count, "time"),
             location(&finding.last)
         );
     }

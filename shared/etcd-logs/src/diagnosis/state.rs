@@ -4,7 +4,7 @@
 
 use super::types::{ExitKind, ExitNote, MemberState, Verdict};
 use crate::catalogue::RESTART_LOOP;
-use crate::scan::{RunSummary, Scan, Writer};
+use crate::scan::{ExitReporter, RunSummary, Scan};
 
 pub(super) fn state(run: &RunSummary) -> MemberState {
     if run.failure.is_some() {
@@ -51,7 +51,7 @@ pub(super) fn is_mostly_unrecognized(scan: &Scan) -> bool {
 }
 
 /// Describes how the process exited, or returns `None` if the log shows no exit.
-pub(super) fn exit(run: &RunSummary) -> Option<ExitNote> {
+pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
     let Some(failure) = &run.failure else {
         return Some(ExitNote {
             kind: ExitKind::Signal,
@@ -76,13 +76,15 @@ pub(super) fn exit(run: &RunSummary) -> Option<ExitNote> {
         (ExitKind::Panic, Some(2), "etcd panicked")
     } else {
         match failure.writer {
-            Writer::Etcd => (ExitKind::Fatal, Some(1), "etcd exited with a fatal error"),
-            Writer::Host => (
+            ExitReporter::Etcd => (ExitKind::Fatal, Some(1), "etcd exited with a fatal error"),
+            ExitReporter::Host => (
                 ExitKind::Fatal,
                 None,
                 "the k3s or RKE2 server exited with a fatal error",
             ),
-            Writer::Supervisor => (ExitKind::Fatal, None, "the service that runs etcd failed"),
+            ExitReporter::Supervisor => {
+                (ExitKind::Fatal, None, "the service that runs etcd failed")
+            }
         }
     };
     Some(ExitNote {

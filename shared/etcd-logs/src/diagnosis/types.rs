@@ -116,7 +116,7 @@ pub struct Note {
 
 /// The part of the log that was judged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Window {
+pub struct DiagnosedWindow {
     /// The number of the run that was judged, from 1. It is 0 if the log begins after the start.
     #[serde(rename = "life")]
     pub run: u64,
@@ -152,5 +152,5 @@ pub struct LogDiagnosis {
     /// How the process ended, if it did.
     pub exit: Option<ExitNote>,
     pub identity: Identity,
-    pub window: Window,
+    pub window: DiagnosedWindow,
 }

@@ -46,7 +46,7 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     }
     let _ = writeln!(out, "\nReferences");
     for reference in &signature.references {
-        match link(reference) {
+        match issue_url(reference) {
             Some(url) => {
                 let _ = writeln!(out, "  {reference}  {url}");
             }
@@ -109,7 +109,7 @@ pub(super) fn notes(signature: &Signature) -> Vec<String> {
 }
 
 /// The address of an issue such as `etcd#10722` or `rancher/rancher#35248`.
-pub(super) fn link(reference: &str) -> Option<String> {
+pub(super) fn issue_url(reference: &str) -> Option<String> {
     let (repository, number) = reference.split_once('#')?;
     number.parse::<u32>().ok()?;
     let repository = match repository {

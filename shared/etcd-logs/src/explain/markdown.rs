@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use super::entry::{link, notes};
+use super::entry::{issue_url, notes};
 use crate::catalogue::Catalogue;
 
 /// The pages of docs/reference/catalogue as (file name, Markdown): an index and one page per group.
@@ -60,7 +60,7 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
             let references: Vec<String> = signature
                 .references
                 .iter()
-                .map(|reference| match link(reference) {
+                .map(|reference| match issue_url(reference) {
                     Some(url) => format!("[{reference}]({url})"),
                     None => reference.clone(),
                 })

@@ -5,7 +5,7 @@
 use jiff::Timestamp;
 
 use super::go_crash::{is_crash, is_trace};
-use super::time::{epoch, leading_time};
+use super::time::{parse_epoch_seconds, split_leading_time};
 use crate::line::{Format, Level};
 
 /// The format, level and time at the start of a line.
@@ -15,7 +15,7 @@ pub(crate) struct Header {
     pub(crate) level: Option<Level>,
     pub(crate) time: Option<Timestamp>,
     /// The offset of what follows the level and time.
-    pub(super) body: usize,
+    pub(super) body_offset: usize,
 }
 
 impl Header {
@@ -23,12 +23,12 @@ impl Header {
         format: Format::Plain,
         level: None,
         time: None,
-        body: 0,
+        body_offset: 0,
     };
 
     /// Parses the header of a log record or Go crash that starts at the first byte of `line`.
     #[inline]
-    pub(crate) fn of_record(line: &str) -> Option<Self> {
+    pub(crate) fn parse(line: &str) -> Option<Self> {
         let bytes = line.as_bytes();
         match bytes {
             [b'{', ..] => parse_zap_json(bytes),
@@ -43,7 +43,7 @@ impl Header {
     }
 
     /// Classifies a line that contains no record.
-    pub(crate) fn of_text(line: &str) -> Self {
+    pub(crate) fn for_unstructured(line: &str) -> Self {
         let format = if is_trace(line) {
             Format::GoTrace
         } else {
@@ -68,13 +68,13 @@ fn parse_zap_json(line: &[u8]) -> Option<Header> {
     let (level, rest) = split_zap_level(line.strip_prefix(br#"{"level":""#)?)?;
     let rest = rest.strip_prefix(br#"","#)?;
     let (time, rest) = match rest.strip_prefix(br#""ts":"#) {
-        Some([b'"', text @ ..]) => match leading_time(text) {
+        Some([b'"', text @ ..]) => match split_leading_time(text) {
             Some((time, [b'"', rest @ ..])) => (Some(time), rest),
             _ => (None, rest),
         },
         Some(number) => {
             let (number, rest) = number.split_at(memchr::memchr(b',', number)?);
-            (epoch(number), rest)
+            (parse_epoch_seconds(number), rest)
         }
         None if rest.starts_with(br#""msg":"#) || rest.starts_with(br#""caller":"#) => (None, rest),
         None => return None,
@@ -83,14 +83,14 @@ fn parse_zap_json(line: &[u8]) -> Option<Header> {
         format: Format::ZapJson,
         level: Some(level),
         time,
-        body: line.len() - rest.len(),
+        body_offset: line.len() - rest.len(),
     })
 }
 
 /// Parses `2021-07-30 06:56:50.766417 E | rafthttp: …`, or zap's `<time>\t<level>\t…`.
 #[inline]
 fn parse_capnslog_or_console(line: &[u8]) -> Option<Header> {
-    let (time, rest) = leading_time(line)?;
+    let (time, rest) = split_leading_time(line)?;
     let (format, level, rest) = match rest {
         [b' ', letter, b' ', b'|', rest @ ..] => {
             let level = match letter {
@@ -119,7 +119,7 @@ fn parse_capnslog_or_console(line: &[u8]) -> Option<Header> {
         format,
         level: Some(level),
         time: Some(time),
-        body: line.len() - rest.len(),
+        body_offset: line.len() - rest.len(),
     })
 }
 
@@ -131,7 +131,7 @@ fn parse_go_log(line: &[u8]) -> Option<Header> {
     if rest.get(4) != Some(&b'/') {
         return None;
     }
-    let (time, rest) = leading_time(rest)?;
+    let (time, rest) = split_leading_time(rest)?;
     let (level_after_time, rest) = split_go_level(rest.strip_prefix(b" ")?);
     if rest.starts_with(b"{\"") {
         return None;
@@ -140,7 +140,7 @@ fn parse_go_log(line: &[u8]) -> Option<Header> {
         format: Format::GoLog,
         level: level_before_time.or(level_after_time),
         time: Some(time),
-        body: line.len() - rest.len(),
+        body_offset: line.len() - rest.len(),
     })
 }
 

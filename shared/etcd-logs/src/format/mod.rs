@@ -13,4 +13,4 @@ mod time;
 pub(crate) use go_crash::is_source_location;
 pub(crate) use header::Header;
 pub(crate) use record::Record;
-pub(crate) use time::{rfc3339, time_of_day};
+pub(crate) use time::{parse_rfc3339, time_of_day};

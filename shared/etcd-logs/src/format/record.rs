@@ -52,7 +52,7 @@ impl<'l> Record<'l> {
     #[inline]
     pub(crate) fn parse(line: &'l str, header: Header) -> Self {
         let body = line
-            .get(header.body..)
+            .get(header.body_offset..)
             .unwrap_or_default()
             .trim_ascii_start();
         let mut record = Self {

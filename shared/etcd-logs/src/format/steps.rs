@@ -8,7 +8,7 @@ use super::Record;
 
 impl Record<'_> {
     /// Whether the steps with these names took at least half of the traced request's time.
-    pub(crate) fn is_mostly_in(&self, names: &[String]) -> bool {
+    pub(crate) fn is_mostly_spent_in_steps(&self, names: &[String]) -> bool {
         let seconds = |text: &str| Some(text.parse::<SignedDuration>().ok()?.as_secs_f64());
         let steps = self.field("steps").unwrap_or_default();
         // Each step is written as `trace[ID] 'NAME' DETAIL (duration: TIME)`.

@@ -6,14 +6,14 @@
 use jiff::Timestamp;
 
 /// Parses `text`, which must be exactly one time with a zone. zap omits the colon in the zone (`+0200`).
-pub(crate) fn rfc3339(text: &str) -> Option<Timestamp> {
-    let (time, rest) = leading_time(text.as_bytes())?;
+pub(crate) fn parse_rfc3339(text: &str) -> Option<Timestamp> {
+    let (time, rest) = split_leading_time(text.as_bytes())?;
     let has_zone = text.get(19..)?.contains(['Z', '+', '-']);
     (rest.is_empty() && has_zone).then_some(time)
 }
 
 /// Seconds since the epoch with a fraction, as zap writes them before it is configured.
-pub(super) fn epoch(text: &[u8]) -> Option<Timestamp> {
+pub(super) fn parse_epoch_seconds(text: &[u8]) -> Option<Timestamp> {
     let seconds: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
     Timestamp::from_microsecond((seconds * 1e6).round() as i64).ok()
 }
@@ -29,7 +29,7 @@ pub(crate) fn time_of_day(text: &[u8]) -> Option<u32> {
 
 /// The date and time at the start of `text`, and what follows. Without a zone, UTC is assumed.
 #[inline]
-pub(super) fn leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
+pub(super) fn split_leading_time(text: &[u8]) -> Option<(Timestamp, &[u8])> {
     // `YYYY-MM-DDTHH:MM:SS` has 19 bytes. Each pair such as `d, dd` is a tens digit and a ones digit.
     let (start, mut rest) = text.split_first_chunk::<19>()?;
     let &[
@@ -115,7 +115,7 @@ mod tests {
             let time = Timestamp::new(step * 987_653, (step * 199_999) as i32).unwrap();
             for zone in ["Z", "+0530", "-08:00"] {
                 let text = time.to_string().replace('Z', zone);
-                assert_eq!(rfc3339(&text), Some(text.parse().unwrap()), "{text}");
+                assert_eq!(parse_rfc3339(&text), Some(text.parse().unwrap()), "{text}");
             }
         }
     }

@@ -7,5 +7,5 @@ mod redact;
 mod truncate;
 
 pub use log_line::{Format, Level, LogLine, Wrapper};
-pub use redact::{sanitize, shown_setting};
+pub use redact::{redact_setting, sanitize};
 pub(crate) use truncate::truncate;

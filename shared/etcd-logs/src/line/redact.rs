@@ -30,7 +30,7 @@ const PUBLIC_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
 
 /// Redacts the value of a setting, whose name is written as a flag without the leading dashes. The name
 /// decides, because images pass their own secrets this way, such as Bitnami's `ETCD_ROOT_PASSWORD`.
-pub fn shown_setting(name: &str, value: &str) -> String {
+pub fn redact_setting(name: &str, value: &str) -> String {
     let name = name.to_ascii_lowercase();
     let is_secret = SECRET_NAMES.iter().any(|secret| name.contains(secret))
         || name.ends_with("token") && !PUBLIC_TOKENS.contains(&name.as_str());
@@ -180,7 +180,7 @@ mod tests {
                 "a=https://10.0.0.1:2380,b=https://10.0.0.2:2380",
             ),
         ] {
-            assert_eq!(shown_setting(name, value), want, "{name}");
+            assert_eq!(redact_setting(name, value), want, "{name}");
         }
     }
 

@@ -5,6 +5,6 @@
 mod pattern;
 mod prefilter;
 
-pub(crate) use pattern::{Capture, SEARCHED_BYTES};
+pub(crate) use pattern::{Capture, MAX_SEARCHED_BYTES};
 pub use pattern::{Pattern, PatternError};
 pub(crate) use prefilter::{Occurrence, Prefilter};

@@ -17,7 +17,7 @@ use crate::line::truncate;
 const MAX_GAP_BYTES: usize = 16 * 1024;
 
 /// How much of a message or field is searched.
-pub(crate) const SEARCHED_BYTES: usize = 256 * 1024;
+pub(crate) const MAX_SEARCHED_BYTES: usize = 256 * 1024;
 /// Positions tried per pattern and text. Without a bound, backtracking could take cubic time.
 const MAX_ATTEMPTS: usize = 256;
 
@@ -110,7 +110,7 @@ impl FromStr for Pattern {
         let first =
             Box::new(Finder::new(literals(&pieces).next().unwrap_or_default()).into_owned());
         let pattern = Self { first, pieces };
-        if has_adjacent_gaps || pattern.key().len() < 4 {
+        if has_adjacent_gaps || pattern.prefilter_key().len() < 4 {
             return Err(PatternError::Unsearchable(text.to_owned()));
         }
         Ok(pattern)
@@ -143,7 +143,7 @@ fn parse_piece(inside: &str) -> Result<Piece, PatternError> {
 impl Pattern {
     /// Returns the longest literal that is the same inside and outside JSON, where quotes, backslashes and
     /// `<>&` are escaped.
-    pub fn key(&self) -> &str {
+    pub fn prefilter_key(&self) -> &str {
         literals(&self.pieces)
             .flat_map(|literal| literal.split(['"', '\\', '<', '>', '&', '\t', '\n']))
             .max_by_key(|run| run.len())
@@ -151,7 +151,7 @@ impl Pattern {
     }
 
     /// The names of the gaps.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub fn gap_names(&self) -> impl Iterator<Item = &str> {
         self.pieces.iter().filter_map(|piece| match piece {
             Piece::Literal(_) => None,
             Piece::Gap { name, .. } | Piece::Named { name, .. } => Some(name.as_str()),
@@ -171,7 +171,7 @@ impl Pattern {
 
     /// Whether the pattern occurs in `text`.
     pub(crate) fn find<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
-        let text = truncate(text, SEARCHED_BYTES);
+        let text = truncate(text, MAX_SEARCHED_BYTES);
         let mut search = Search {
             must_reach_end: false,
             attempts_left: MAX_ATTEMPTS,
@@ -198,7 +198,7 @@ impl Pattern {
     }
 
     /// Whether the pattern matches all of `text`.
-    pub(crate) fn find_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
+    pub(crate) fn matches_whole<'p>(&'p self, text: &str, capture: Capture<'_, 'p>) -> bool {
         Search {
             must_reach_end: true,
             attempts_left: MAX_ATTEMPTS,

@@ -4,7 +4,7 @@
 
 use jiff::Timestamp;
 
-use crate::format::{Header, rfc3339};
+use crate::format::{Header, parse_rfc3339};
 use crate::line::truncate;
 
 /// Fields that hold the log line, best first.
@@ -67,7 +67,7 @@ impl RankedValue {
 
 impl Entry {
     /// Records a field such as `MESSAGE`, `@timestamp` or `kubernetes.pod.name`.
-    pub(super) fn note(&mut self, name: &str, value: &str) {
+    pub(super) fn add_field(&mut self, name: &str, value: &str) {
         let name = name.strip_suffix(".name").unwrap_or(name);
         let name = name
             .rsplit('.')
@@ -84,7 +84,7 @@ impl Entry {
         } else if let Some(rank) = rank(LABEL_FIELDS) {
             self.label.offer(rank, truncate(value, 256));
         } else if rank(&["timestamp", "time", "date"]).is_some() {
-            self.time = self.time.or_else(|| rfc3339(value));
+            self.time = self.time.or_else(|| parse_rfc3339(value));
         } else if name == "REALTIME_TIMESTAMP" {
             self.time = value
                 .parse()
@@ -92,7 +92,7 @@ impl Entry {
                 .and_then(|micros| Timestamp::from_microsecond(micros).ok());
         } else if name == "SYSLOG_IDENTIFIER" {
             truncate(value, 256).clone_into(&mut self.program);
-        } else if Header::of_record(value).is_some_and(|header| header.format.is_structured())
+        } else if Header::parse(value).is_some_and(|header| header.format.is_structured())
             && !name.starts_with("std")
         {
             // Ansible repeats `stdout` and `stderr` as arrays of lines.
@@ -119,12 +119,12 @@ pub(super) fn journal_field(line: &str) -> Option<(&str, &str)> {
 
 /// The header of a CSV or TSV export.
 #[derive(Debug)]
-pub(super) struct Table {
+pub(super) struct CsvHeader {
     separator: char,
     columns: Vec<String>,
 }
 
-impl Table {
+impl CsvHeader {
     /// The table that `line` starts, if one of its columns holds log lines.
     pub(super) fn from_header(line: &str) -> Option<Self> {
         if line.len() > 16 * 1024 || line.contains(['{', ':']) {
@@ -135,13 +135,13 @@ impl Table {
             separator,
             columns: cells(line, separator).collect(),
         };
-        table.entry(line).is_some().then_some(table)
+        table.parse_row(line).is_some().then_some(table)
     }
 
-    pub(super) fn entry(&self, row: &str) -> Option<Entry> {
+    pub(super) fn parse_row(&self, row: &str) -> Option<Entry> {
         let mut entry = Entry::default();
         for (name, value) in self.columns.iter().zip(cells(row, self.separator)) {
-            entry.note(name, &value);
+            entry.add_field(name, &value);
         }
         entry.message.get().is_some().then_some(entry)
     }

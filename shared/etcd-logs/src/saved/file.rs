@@ -7,10 +7,10 @@
 
 use std::io::Read;
 
-use super::export::{Entry, Table, journal_field, starts_journal_entry};
-use super::input::{Filter, clean, read_blocks};
+use super::export::{CsvHeader, Entry, journal_field, starts_journal_entry};
+use super::input::{BlockFilter, normalize_text, read_blocks};
 use super::json_export::JsonExport;
-use super::layout::{Layout, is_continuation, next_record, strip_border, width};
+use super::layout::{Layout, find_next_record, is_continuation, strip_border, width};
 use super::segment::{Segment, join_by_member};
 use super::timeline::Timeline;
 use crate::catalogue::{Candidate, Catalogue};
@@ -18,14 +18,16 @@ use crate::error::{LogError, MAX_LINE_BYTES, MAX_MEMBERS};
 use crate::format::Header;
 use crate::line::{Format, Wrapper, truncate};
 use crate::scan::{Line, Scanner};
-use crate::wrapper::{Joiner, Producer, Unwrapped, label_of, producer_of, unwrap_line};
+use crate::wrapper::{
+    Producer, SplitLineJoiner, Unwrapped, member_label_in_prefix, producer_of, unwrap_line,
+};
 
 /// Returns one segment for each member in the file. `template` has read nothing and supplies the settings.
 pub(super) fn read_file<'c>(
     catalogue: &'c Catalogue,
     template: Scanner<'c>,
     input: &mut dyn Read,
-    filter: Filter<'_>,
+    filter: BlockFilter<'_>,
 ) -> Result<Vec<Segment<'c>>, LogError> {
     let mut reader = FileReader {
         router: Router {
@@ -35,7 +37,7 @@ pub(super) fn read_file<'c>(
             current: 0,
             line_number: 0,
             prefix_words: 0,
-            joiner: Joiner::default(),
+            joiner: SplitLineJoiner::default(),
         },
         lines: 0,
         layout: None,
@@ -81,7 +83,7 @@ struct FileReader<'c> {
     wrapped: String,
     json: JsonExport,
     journal: Option<Entry>,
-    table: Option<Table>,
+    table: Option<CsvHeader>,
 }
 
 impl FileReader<'_> {
@@ -165,10 +167,10 @@ impl FileReader<'_> {
 
     /// Begins to read a JSON, journal or CSV export if `line` starts one, and returns whether it does.
     fn start_export(&mut self, line: &str, unwrapped: &Unwrapped<'_>) -> Result<bool, LogError> {
-        if let Some(offset) = JsonExport::start_in(&unwrapped.text) {
+        if let Some(offset) = JsonExport::find_start(&unwrapped.text) {
             let (before, json) = unwrapped.text.split_at(offset);
             self.json.begin(if unwrapped.label.is_empty() {
-                label_of(before)
+                member_label_in_prefix(before)
             } else {
                 unwrapped.label.to_string()
             });
@@ -177,7 +179,7 @@ impl FileReader<'_> {
         } else if starts_journal_entry(line) {
             self.journal = Some(Entry::default());
         } else if let Some(table) = (self.lines <= 5)
-            .then(|| Table::from_header(line))
+            .then(|| CsvHeader::from_header(line))
             .flatten()
         {
             self.table = Some(table);
@@ -196,8 +198,8 @@ impl FileReader<'_> {
             && !starts_journal_entry(line)
             && let Some((name, value)) = journal_field(line)
         {
-            entry.note(name, value);
-        } else if let Some(entry) = self.table.as_ref().and_then(|table| table.entry(line)) {
+            entry.add_field(name, value);
+        } else if let Some(entry) = self.table.as_ref().and_then(|table| table.parse_row(line)) {
             self.router.route_entry(&entry)?;
         } else {
             self.end_export()?;
@@ -235,12 +237,12 @@ struct Router<'c> {
     line_number: u64,
     /// The number of words in front of the previous record.
     prefix_words: usize,
-    joiner: Joiner,
+    joiner: SplitLineJoiner,
 }
 
 impl Router<'_> {
     fn route_entry(&mut self, entry: &Entry) -> Result<(), LogError> {
-        for line in clean(entry.message.get().unwrap_or_default()).lines() {
+        for line in normalize_text(entry.message.get().unwrap_or_default()).lines() {
             let mut unwrapped = unwrap_line(line);
             if let Some(label) = entry.label.get().filter(|label| !label.is_empty()) {
                 unwrapped.label = label.into();
@@ -279,7 +281,7 @@ impl Router<'_> {
                 .map_or("", |(_, rest)| rest.trim_ascii_start());
         }
         let before = truncate(&line.text, line.text.len() - rest.len());
-        let label = label_of(truncate(before, 1024));
+        let label = member_label_in_prefix(truncate(before, 1024));
         let is_prefix = match label.as_str() {
             "" => line.meta.wrapper.is_none() && before.starts_with(|c: char| c.is_ascii_digit()),
             label => self
@@ -294,7 +296,7 @@ impl Router<'_> {
             label: label.into(),
             ..unwrap_line(rest).into_owned()
         }
-        .inside(line)
+        .with_outer_wrapper(line)
     }
 
     #[inline]
@@ -320,7 +322,7 @@ impl Router<'_> {
         }
         if is_record
             && !candidates.is_empty()
-            && next_record(&line.text, candidates.contains(&Candidate::Word)).is_some()
+            && find_next_record(&line.text, candidates.contains(&Candidate::ParseTrigger)).is_some()
         {
             return self.route_each_record(line);
         }
@@ -336,10 +338,11 @@ impl Router<'_> {
     #[cold]
     fn route_each_record(&mut self, line: &Unwrapped<'_>) -> Result<(), LogError> {
         let (mut rest, mut meta) = (&*line.text, line.meta);
-        while let Some(header) = Header::of_record(rest) {
+        while let Some(header) = Header::parse(rest) {
             let text;
-            (text, rest) = rest
-                .split_at(next_record(rest, header.format.is_structured()).unwrap_or(rest.len()));
+            (text, rest) = rest.split_at(
+                find_next_record(rest, header.format.is_structured()).unwrap_or(rest.len()),
+            );
             meta.header = header;
             self.timelines[self.current].push(&Line {
                 number: self.line_number,
@@ -362,7 +365,7 @@ impl Router<'_> {
         }
         if existing_index.is_none() {
             self.timelines
-                .push(Timeline::new(label.to_owned(), self.template.empty()));
+                .push(Timeline::new(label.to_owned(), self.template.empty_clone()));
         }
         Ok(())
     }

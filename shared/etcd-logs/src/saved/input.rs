@@ -16,12 +16,12 @@ const BLOCK_BYTES: usize = 192 * 1024;
 
 /// A callback that may replace the first and the last block of a file, where people paste the output of
 /// other commands.
-pub type Filter<'f> = &'f mut dyn FnMut(&str) -> Option<String>;
+pub type BlockFilter<'f> = &'f mut dyn FnMut(&str) -> Option<String>;
 
 /// Calls `block` with consecutive blocks of whole lines, and returns the size of the text.
 pub(super) fn read_blocks(
     reader: &mut dyn Read,
-    filter: Filter<'_>,
+    filter: BlockFilter<'_>,
     block: &mut dyn FnMut(&str) -> Result<(), LogError>,
 ) -> Result<u64, LogError> {
     let (mut start, mut reader) = peek(reader)?;
@@ -66,7 +66,7 @@ pub(super) fn read_blocks(
             // Strict validation is several times faster than the lossy conversion.
             let text = std::str::from_utf8(bytes)
                 .map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
-            let text = clean(&text);
+            let text = normalize_text(&text);
             let is_first_or_last = is_last || total == read as u64;
             block(
                 is_first_or_last
@@ -173,7 +173,7 @@ fn refuse_binary(start: &[u8]) -> Result<(), LogError> {
 }
 
 /// Undoes what terminals, browsers, word processors and rsyslog do to text.
-pub(super) fn clean(text: &str) -> Cow<'_, str> {
+pub(super) fn normalize_text(text: &str) -> Cow<'_, str> {
     const REPLACEMENTS: &[(&str, &str)] = &[
         ("\0", ""),
         ("\u{feff}", ""),

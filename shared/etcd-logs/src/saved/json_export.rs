@@ -9,7 +9,7 @@ use super::export::Entry;
 use crate::error::{LogError, MAX_NESTING};
 use crate::format::json::{split_string, unescape};
 use crate::line::truncate;
-use crate::matching::SEARCHED_BYTES;
+use crate::matching::MAX_SEARCHED_BYTES;
 
 /// Arrays whose strings are log lines: a bare array, Ansible's results and Loki's API.
 const LINE_ARRAYS: &[&str] = &["", "msg", "values", "log", "logs"];
@@ -47,7 +47,7 @@ impl JsonExport {
     }
 
     /// Where a document starts in a line that holds no record.
-    pub(super) fn start_in(line: &str) -> Option<usize> {
+    pub(super) fn find_start(line: &str) -> Option<usize> {
         match line.strip_prefix(['{', '[']).map(str::trim_ascii_start) {
             Some(rest) => (rest.is_empty() || rest.starts_with(['"', '{', '['])).then_some(0),
             None => line.ends_with("=> {").then(|| line.len() - 1),
@@ -144,23 +144,23 @@ impl JsonExport {
         };
         let name = if key == "name" { &container.name } else { &key };
         // A value this long is a whole log, and keeping one per nesting level would take too much memory.
-        if value.len() > SEARCHED_BYTES {
+        if value.len() > MAX_SEARCHED_BYTES {
             let mut entry = Entry::default();
-            entry.note(name, &unescape(value));
+            entry.add_field(name, &unescape(value));
             return if entry.message.get().is_some() {
                 self.emit(entry, sink)
             } else {
                 Ok(())
             };
         }
-        container.entry.note(name, &unescape(value));
+        container.entry.add_field(name, &unescape(value));
         match key.as_str() {
             "level" => container.level = truncate(value, 16).to_ascii_lowercase(),
             "ts" => container.time = format!(",\"ts\":{quote}{}{quote}", truncate(value, 64)),
-            "msg" if container.fields.len() < SEARCHED_BYTES => container
+            "msg" if container.fields.len() < MAX_SEARCHED_BYTES => container
                 .fields
                 .insert_str(0, &format!(",\"msg\":\"{value}\"")),
-            _ if container.fields.len() + value.len() < SEARCHED_BYTES / 4 => {
+            _ if container.fields.len() + value.len() < MAX_SEARCHED_BYTES / 4 => {
                 let _ = write!(container.fields, ",\"{key}\":{quote}{value}{quote}");
             }
             _ => {}

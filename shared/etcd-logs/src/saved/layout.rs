@@ -4,7 +4,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::export::{Table, starts_journal_entry};
+use super::export::{CsvHeader, starts_journal_entry};
 use crate::format::{Header, Record};
 use crate::line::Format;
 use crate::wrapper::unwrap_line;
@@ -30,7 +30,7 @@ impl Layout {
         let is_export = lines
             .iter()
             .take(5)
-            .any(|line| starts_journal_entry(line) || Table::from_header(line).is_some());
+            .any(|line| starts_journal_entry(line) || CsvHeader::from_header(line).is_some());
         if is_export || !WIDTHS.contains(&widest) {
             return Self::Intact;
         }
@@ -107,14 +107,14 @@ pub(super) fn is_continuation(line: &str) -> bool {
 
 /// Where a second record starts in `text`. Web forms drop line breaks, and so does a power failure.
 #[inline]
-pub(super) fn next_record(text: &str, may_have_panic: bool) -> Option<usize> {
+pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize> {
     /// The length of `2021-07-30 06:56:50.766417 E `.
     const BEFORE_BAR: usize = 29;
     let skipped = BEFORE_BAR + 1;
     let rest = text.as_bytes().get(skipped..)?;
     let record = memchr::memchr2_iter(b'{', b'|', rest).find_map(|offset| {
         let start = skipped + offset - if rest[offset] == b'|' { BEFORE_BAR } else { 0 };
-        Header::of_record(text.get(start..)?).map(|_| start)
+        Header::parse(text.get(start..)?).map(|_| start)
     });
     if !may_have_panic {
         return record;
@@ -134,7 +134,7 @@ pub(super) fn next_record(text: &str, may_have_panic: bool) -> Option<usize> {
 fn starts_record(line: &str) -> bool {
     let meta = unwrap_line(line).meta;
     !matches!(meta.header.format, Format::Plain | Format::GoTrace)
-        || meta.clock.is_some()
+        || meta.clock_seconds.is_some()
         || meta.wrapper_time.is_some()
 }
 

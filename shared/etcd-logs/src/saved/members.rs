@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::file::read_file;
-use super::input::Filter;
+use super::input::BlockFilter;
 use super::segment::{Segment, join_by_member};
 use crate::catalogue::{Catalogue, Platform};
 use crate::diagnosis::LogDiagnosis;
@@ -42,7 +42,7 @@ pub struct MemberLog {
 
 impl MemberLog {
     /// Whether the log only has the messages of other programs about etcd.
-    pub fn is_second_hand(&self) -> bool {
+    pub fn is_from_other_programs(&self) -> bool {
         let stats = &self.diagnosis.window.stats;
         stats.second_hand_lines == stats.recognized_lines
     }
@@ -92,7 +92,7 @@ impl<'c> SavedLogs<'c> {
         &mut self,
         file: LogFile<'_>,
         input: &mut dyn Read,
-        filter: Filter<'_>,
+        filter: BlockFilter<'_>,
     ) -> Result<(), LogError> {
         let name = sanitize(file.name);
         let template = Scanner::new(self.catalogue, file.is_one_of_several.then(|| name.clone()));

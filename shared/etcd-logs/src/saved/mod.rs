@@ -15,5 +15,5 @@ mod members;
 mod segment;
 mod timeline;
 
-pub use input::Filter;
+pub use input::BlockFilter;
 pub use members::{LogFile, MemberLog, SavedLogs};

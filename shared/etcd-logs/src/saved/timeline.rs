@@ -12,7 +12,7 @@ use crate::catalogue::Candidate;
 use crate::error::{LogError, MAX_MEMBERS};
 use crate::line::Format;
 use crate::scan::{JITTER_SECONDS, Line, OtherMember, Scanner, election_order};
-use crate::wrapper::Meta;
+use crate::wrapper::LineMetadata;
 
 /// The size of a batch. It may grow to four times this while the direction is unclear.
 const BATCH_BYTES: usize = 96 * 1024;
@@ -20,7 +20,7 @@ const BATCH_BYTES: usize = 96 * 1024;
 struct BufferedLine {
     number: u64,
     text: String,
-    meta: Meta,
+    meta: LineMetadata,
     candidates: Vec<Candidate>,
 }
 
@@ -75,14 +75,14 @@ impl<'c> Timeline<'c> {
         if !self.batch.is_empty() {
             self.scan_batch();
         }
-        self.switch_to(self.current.empty());
+        self.switch_to(self.current.empty_clone());
         self.finished.extend(self.newer);
         join_by_member(self.finished)
     }
 
     fn buffer_line(&mut self, line: &Line<'_>) {
         let meta = *line.meta;
-        let (clock, time) = match (meta.header.time, meta.clock) {
+        let (clock, time) = match (meta.header.time, meta.clock_seconds) {
             (Some(time), _) => (clock_index(meta.header.format), Some(time.as_nanosecond())),
             (None, Some(seconds)) => (4, Some(i128::from(seconds))),
             (None, None) => (5, meta.wrapper_time.map(|time| time.as_nanosecond())),
@@ -119,7 +119,7 @@ impl<'c> Timeline<'c> {
         let reversed = self.trend < 0 || self.trend == 0 && self.is_backwards(&batch);
         if reversed {
             batch.reverse();
-            self.switch_to(self.current.empty());
+            self.switch_to(self.current.empty_clone());
         }
         let first = self.finished.len();
         for buffered in &batch {
@@ -133,7 +133,7 @@ impl<'c> Timeline<'c> {
         if !reversed {
             return;
         }
-        self.switch_to(self.current.empty());
+        self.switch_to(self.current.empty_clone());
         if let Some(newer) = self.newer.take() {
             match self.finished.last_mut() {
                 Some(last)
@@ -168,11 +168,11 @@ impl<'c> Timeline<'c> {
         if let Some(time) = line.meta.header.time {
             let (clock, second) = (clock_index(line.meta.header.format), time.as_second());
             if second + JITTER_SECONDS < self.seconds[clock] {
-                self.switch_to(self.current.empty());
+                self.switch_to(self.current.empty_clone());
             }
             self.seconds[clock] = second;
         }
-        if let Some(other) = self.current.take(line, self.label.is_empty()) {
+        if let Some(other) = self.current.scan_line(line, self.label.is_empty()) {
             self.change_member(other, line);
         }
     }
@@ -187,13 +187,13 @@ impl<'c> Timeline<'c> {
                         && segment.scanner.stats.last_time <= line.meta.time()
                 });
                 segment_index.map_or_else(
-                    || self.current.empty(),
+                    || self.current.empty_clone(),
                     |index| self.finished.remove(index).scanner,
                 )
             }
         };
         self.switch_to(next);
-        self.current.take(line, false);
+        self.current.scan_line(line, false);
     }
 
     /// Finishes the current segment, and continues with the scanner `next`.

@@ -32,7 +32,7 @@ pub(crate) fn crash_site(panics: &[PanicTrace]) -> Option<&String> {
 }
 
 /// Attributes an unexplained panic to the file that was being decoded.
-pub(super) fn explain(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hit> {
+pub(super) fn attribute_panic(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hit> {
     // The runtime reports a deadlock or a lack of memory as `fatal error`, wherever it happens.
     if !failure.ids.is_empty() || !failure.evidence.text.starts_with("panic: ") {
         return None;

@@ -5,13 +5,13 @@
 use jiff::Timestamp;
 
 use super::join::JITTER_SECONDS;
-use super::matches::{captured, find};
-use super::raft::{term_in, writer_id};
+use super::matches::{captured_values, matches_record};
+use super::raft::{leading_member_id, parse_term};
 use super::run::Run;
 use super::scanner::{OtherMember, Scanner};
 use super::tally::Tally;
-use super::types::{Line, Writer};
-use crate::catalogue::{Candidate, Event, EventKind, OverWhen, version_numbers};
+use super::types::{ExitReporter, Line};
+use crate::catalogue::{Candidate, Event, EventKind, ResolvingEvent, parse_version_numbers};
 use crate::error::MAX_MEMBERS;
 use crate::format::Record;
 use crate::line::{Format, sanitize};
@@ -27,7 +27,7 @@ impl Scanner<'_> {
             .event(event)
             .is_some_and(|event| event.event == EventKind::Consistent)
             && self.run.active.0.is_empty()
-            && self.run.resolution(OverWhen::Consistent).is_some()
+            && self.run.resolution(ResolvingEvent::Consistent).is_some()
     }
 
     /// The position of a line with these candidates among the lines of a successful start.
@@ -40,7 +40,7 @@ impl Scanner<'_> {
     }
 
     /// Compares the member ID or name in a line with those of the previous lines.
-    pub(super) fn other_member(
+    pub(super) fn detect_other_member(
         &mut self,
         line: &Line<'_>,
         record: &Record<'_>,
@@ -48,7 +48,7 @@ impl Scanner<'_> {
         // etcd logs the ID 0 until it knows its own.
         if let Some(id) = record
             .field("local-member-id")
-            .or_else(|| writer_id(&record.message).map(Into::into))
+            .or_else(|| leading_member_id(&record.message).map(Into::into))
             .filter(|id| id != "0" && id.len() <= 16)
             && *self.run.member_id.get_or_insert_with(|| id.to_string()) != id
         {
@@ -63,7 +63,7 @@ impl Scanner<'_> {
                 .catalogue
                 .event(event)
                 .filter(|event| matches!(event.event, EventKind::Start | EventKind::Identity))?;
-            let name = captured(event.texts.get(text..=text)?, record).remove("name")?;
+            let name = captured_values(event.texts.get(text..=text)?, record).remove("name")?;
             (sanitize(&name) != *current_name).then_some(OtherMember::Name)
         })
     }
@@ -84,7 +84,7 @@ impl Scanner<'_> {
         let Some(text) = event
             .texts
             .get(text)
-            .filter(|text| find(text, record, &mut |_, _| ()))
+            .filter(|text| matches_record(text, record, &mut |_, _| ()))
         else {
             return false;
         };
@@ -97,43 +97,43 @@ impl Scanner<'_> {
             return false;
         }
         let line_number = line.number;
-        let values = captured(std::slice::from_ref(text), record);
+        let values = captured_values(std::slice::from_ref(text), record);
         let peer = values.get("peer").map(String::as_str);
-        self.bare_messages |= record.header.format == Format::Plain
-            && text.pattern.find_whole(&record.message, &mut |_, _| ())
-            && !line.meta.producer.is_second_hand()
+        self.has_bare_messages |= record.header.format == Format::Plain
+            && text.pattern.matches_whole(&record.message, &mut |_, _| ())
+            && !line.meta.producer.is_other_program_about_etcd()
             && !matches!(event.event, EventKind::Datastore | EventKind::Configured);
         match event.event {
             EventKind::Start => self.apply_start(event.step, line_number, record),
             EventKind::Ready | EventKind::Datastore => {
                 if event.event == EventKind::Datastore {
                     self.run
-                        .resolve(catalogue, OverWhen::Datastore, None, self.time);
+                        .resolve(catalogue, ResolvingEvent::Datastore, None, self.time);
                 }
                 self.run
-                    .resolve(catalogue, OverWhen::Ready, None, self.time);
-                self.run.become_ready(line_number, self.time);
+                    .resolve(catalogue, ResolvingEvent::Ready, None, self.time);
+                self.run.mark_ready(line_number, self.time);
             }
             EventKind::ClientWorks => {
                 self.run
-                    .resolve(catalogue, OverWhen::Ready, None, self.time);
+                    .resolve(catalogue, ResolvingEvent::Ready, None, self.time);
                 self.run.mark_working();
             }
             EventKind::Defragmented if has_freed_space(record) => {
                 self.run
-                    .resolve(catalogue, OverWhen::Defragmented, None, self.time)
+                    .resolve(catalogue, ResolvingEvent::Defragmented, None, self.time)
             }
             EventKind::Consistent => {
                 self.run
-                    .resolve(catalogue, OverWhen::Consistent, None, self.time);
+                    .resolve(catalogue, ResolvingEvent::Consistent, None, self.time);
                 self.run.mark_working();
                 self.check_signs_of_work(line.text);
             }
-            EventKind::Leader if !self.precedes(record, self.run.leadership.missed_at) => {
+            EventKind::Leader if !self.precedes(record, self.run.leadership.leaderless_at) => {
                 self.run
-                    .resolve(catalogue, OverWhen::Leader, None, self.time);
+                    .resolve(catalogue, ResolvingEvent::Leader, None, self.time);
                 self.run.mark_leader_seen(catalogue, self.time);
-                self.run.leadership.elected_term = term_in(&record.message);
+                self.run.leadership.elected_term = parse_term(&record.message);
                 self.run.mark_working();
             }
             EventKind::Leaderless => self.count_leaderless(line, record),
@@ -142,11 +142,11 @@ impl Scanner<'_> {
             }
             EventKind::SnapshotApplied => {
                 self.run
-                    .resolve(catalogue, OverWhen::Applied, None, self.time)
+                    .resolve(catalogue, ResolvingEvent::Applied, None, self.time)
             }
             EventKind::Configured => {
                 self.run
-                    .resolve(catalogue, OverWhen::Configured, None, self.time)
+                    .resolve(catalogue, ResolvingEvent::Configured, None, self.time)
             }
             EventKind::Voters => {
                 let ids = values
@@ -159,23 +159,24 @@ impl Scanner<'_> {
                     .collect();
             }
             EventKind::Exit if !self.run.crashed() => {
-                self.record_failure(line_number, record, &[], Writer::Supervisor)
+                self.record_failure(line_number, record, &[], ExitReporter::Supervisor)
             }
             EventKind::PeerActive | EventKind::PeerRemoved => {
                 if let Some(peer) = peer {
-                    self.run.connect(peer, self.time);
+                    self.run.mark_peer_connected(peer, self.time);
                 }
                 // If the ID was cut off, assume any peer. The prober reports those that are still down.
                 self.run.resolve(
                     catalogue,
-                    OverWhen::Peer,
+                    ResolvingEvent::Peer,
                     peer.or((!record.truncated).then_some("")),
                     self.time,
                 );
             }
-            EventKind::Disarmed => self
-                .run
-                .resolve(catalogue, OverWhen::Disarm, None, self.time),
+            EventKind::Disarmed => {
+                self.run
+                    .resolve(catalogue, ResolvingEvent::Disarm, None, self.time)
+            }
             EventKind::Shutdown if self.run.summary.signal.is_none() => {
                 let signal = values.get("signal").map_or("unknown", String::as_str);
                 self.run.summary.signal = Some(sanitize(signal));
@@ -200,7 +201,7 @@ impl Scanner<'_> {
                     *slot = Some(sanitize(value));
                 }
             }
-            if let Some(version) = values.get("version").and_then(|v| version_numbers(v)) {
+            if let Some(version) = values.get("version").and_then(|v| parse_version_numbers(v)) {
                 self.run.version = Some(version);
             }
         }
@@ -220,15 +221,17 @@ impl Scanner<'_> {
 
     fn count_leaderless(&mut self, line: &Line<'_>, record: &Record<'_>) {
         // A member that shuts down gives up its leader.
-        if self.run.summary.signal.is_some() || self.precedes(record, self.run.leadership.seen_at) {
+        if self.run.summary.signal.is_some()
+            || self.precedes(record, self.run.leadership.leader_seen_at)
+        {
             return;
         }
         let leadership = &mut self.run.leadership;
         leadership.mark_leaderless(self.time);
         // A request for votes already has the term of the leader that it may elect.
-        let term = term_in(&record.message).filter(|_| !record.message.contains("MsgVote"));
+        let term = parse_term(&record.message).filter(|_| !record.message.contains("MsgVote"));
         leadership.leaderless_term = leadership.leaderless_term.max(term);
-        let tally = self.run.active.0.entry(self.catalogue.no_quorum);
+        let tally = self.run.active.0.entry(self.catalogue.no_quorum_index);
         tally
             .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
             .add(line, self.time, 0, None);
@@ -236,8 +239,8 @@ impl Scanner<'_> {
 
     /// Continues the start that is in progress, or begins a new run.
     fn apply_start(&mut self, step: u8, line_number: u64, record: &Record<'_>) {
-        self.is_hosted |= step == Event::HOST_STEP;
-        if !self.run.continues_with(step) {
+        self.has_rancher_starts |= step == Event::RANCHER_START_STEP;
+        if !self.run.is_same_start(step) {
             if self.stats.starts == 0 {
                 self.first_step = step;
             }
@@ -245,12 +248,12 @@ impl Scanner<'_> {
             let mut previous_run =
                 std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
             self.run.inherit_alarms(self.catalogue, &mut previous_run);
-            if step == Event::HOST_STEP || !self.is_hosted {
+            if step == Event::RANCHER_START_STEP || !self.has_rancher_starts {
                 self.run.start = Some(self.evidence(line_number, record));
             }
             self.archive_run(previous_run);
         }
-        self.run.step = step;
+        self.run.start_step = step;
     }
 }
 

@@ -26,11 +26,12 @@ impl Scanner<'_> {
         let has_signature = |index| {
             self.run.active.0.contains_key(&index) || self.run.resolved.0.contains_key(&index)
         };
-        other.run.active.numbers().all(has_signature) && (self.has_exited() || !other.has_exited())
+        other.run.active.signature_indexes().all(has_signature)
+            && (self.has_exited() || !other.has_exited())
     }
 
     /// A scanner with the same settings that has read nothing.
-    pub(crate) fn empty(&self) -> Self {
+    pub(crate) fn empty_clone(&self) -> Self {
         Self::new(self.catalogue, self.file.clone())
     }
 
@@ -50,8 +51,8 @@ impl Scanner<'_> {
         }
         if let Some(lines_before_start) = later.lines_before_start {
             self.run
-                .continue_with(self.catalogue, lines_before_start, overlaps);
-            let same_start = self.run.continues_with(later.first_step);
+                .append(self.catalogue, lines_before_start, overlaps);
+            let same_start = self.run.is_same_start(later.first_step);
             if self.stats.starts == 0 {
                 self.first_step = later.first_step;
             }
@@ -62,14 +63,14 @@ impl Scanner<'_> {
             if !same_start {
                 self.archive_run(previous_run);
             }
-            if let Some(mut previous) = later.previous {
+            if let Some(mut previous) = later.previous_run {
                 previous.summary.number += self.stats.starts;
-                self.history.absorb_run(self.previous.replace(previous));
+                self.history.absorb_run(self.previous_run.replace(previous));
             }
             self.history.absorb(later.history);
             self.restarts.append(later.restarts);
         } else {
-            self.run.continue_with(self.catalogue, later.run, overlaps);
+            self.run.append(self.catalogue, later.run, overlaps);
         }
 
         let (stats, later_stats) = (&mut self.stats, later.stats);
@@ -111,16 +112,16 @@ impl Scanner<'_> {
     /// Moves the start that is in progress to a new scanner. etcd logs its name a few lines into a
     /// start, so only then does the start turn out to be another member's.
     pub(crate) fn split_off_start(&mut self) -> Self {
-        let mut other = self.empty();
-        if !self.run.continues_with(Event::NAME_STEP) {
+        let mut other = self.empty_clone();
+        if !self.run.is_same_start(Event::NAME_STEP) {
             return other;
         }
-        self.stats.crashes -= u64::from(self.previous.as_ref().is_some_and(Run::crashed));
-        if let Some(previous) = &self.previous {
+        self.stats.crashes -= u64::from(self.previous_run.as_ref().is_some_and(Run::crashed));
+        if let Some(previous) = &self.previous_run {
             self.restarts.remove(previous);
         }
         let before = self
-            .previous
+            .previous_run
             .take()
             .or_else(|| self.lines_before_start.take());
         other.run = std::mem::replace(&mut self.run, before.unwrap_or_default());

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::catalogue::{Catalogue, Signature, Text, TextKind};
+use crate::catalogue::{Catalogue, MessagePattern, Signature, TextKind};
 use crate::format::Record;
 use crate::line::{Format, LogLine, truncate};
 use crate::matching::Capture;
@@ -56,7 +56,7 @@ const GAP_FIELDS: &[(&str, &[&str])] = &[
 
 /// Whether the conditions of `text` rule `record` out.
 #[inline]
-fn is_excluded(text: &Text, record: &Record<'_>) -> bool {
+fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
     let has_one_of = |words: &[String]| {
         record
             .texts()
@@ -70,17 +70,17 @@ fn is_excluded(text: &Text, record: &Record<'_>) -> bool {
         })
         || !text.except.is_empty() && has_one_of(&text.except)
         || !text.needs.is_empty() && !has_one_of(&text.needs)
-        || !text.steps.is_empty() && !record.is_mostly_in(&text.steps)
+        || !text.steps.is_empty() && !record.is_mostly_spent_in_steps(&text.steps)
 }
 
 /// Whether a zap record that lost its start or its tabs has `text` as its message. This is not used
 /// for events, because the errors in such a log may be unreadable and it must not look healthy.
-pub(super) fn find_in_fragment(text: &Text, record: &Record<'_>) -> bool {
+pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bool {
     let is_message = |piece: &str| {
         let piece = piece.rsplit_once(".go:").map_or(piece, |(_, after)| {
             after.trim_start_matches(|c: char| c.is_ascii_digit())
         });
-        text.pattern.find_whole(piece.trim(), &mut |_, _| ())
+        text.pattern.matches_whole(piece.trim(), &mut |_, _| ())
     };
     text.kind == TextKind::ZapMsg
         && record.header.format == Format::Plain
@@ -91,7 +91,11 @@ pub(super) fn find_in_fragment(text: &Text, record: &Record<'_>) -> bool {
 }
 
 /// Whether `record` contains `text`.
-pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_, 'p>) -> bool {
+pub(super) fn matches_record<'p>(
+    text: &'p MessagePattern,
+    record: &Record<'_>,
+    capture: Capture<'_, 'p>,
+) -> bool {
     if is_excluded(text, record) {
         return false;
     }
@@ -101,7 +105,8 @@ pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_,
             let bare = haystack
                 .strip_prefix("panic: ")
                 .or_else(|| haystack.strip_prefix("Error: "));
-            text.pattern.find_whole(bare.unwrap_or(haystack), capture)
+            text.pattern
+                .matches_whole(bare.unwrap_or(haystack), capture)
         } else {
             text.pattern.find(haystack, capture)
         }
@@ -120,7 +125,7 @@ pub(super) fn find<'p>(text: &'p Text, record: &Record<'_>, capture: Capture<'_,
 
 impl Catalogue {
     /// Returns the signature and index of every text that matches `line`, including wrapper texts.
-    pub fn texts_in(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
+    pub fn matching_texts(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
         let unwrapped = unwrap_line(&line.raw);
         let record = Record::parse(&unwrapped.text, unwrapped.meta.header);
         self.signatures()
@@ -132,14 +137,17 @@ impl Catalogue {
                     .enumerate()
                     .map(move |text| (signature, text))
             })
-            .filter(|(_, (_, text))| find(text, &record, &mut |_, _| ()))
+            .filter(|(_, (_, text))| matches_record(text, &record, &mut |_, _| ()))
             .map(|(signature, (index, _))| (signature, index))
             .collect()
     }
 }
 
 /// Returns the values of the gaps and of the equivalent zap fields, by name.
-pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&'p str, String> {
+pub(super) fn captured_values<'p>(
+    texts: &'p [MessagePattern],
+    record: &Record<'_>,
+) -> BTreeMap<&'p str, String> {
     let mut values = BTreeMap::new();
     let mut keep = |name, value: &str| {
         values.insert(name, truncate(value, MAX_VALUE_BYTES).to_owned());
@@ -150,7 +158,7 @@ pub(super) fn captured<'p>(texts: &'p [Text], record: &Record<'_>) -> BTreeMap<&
         }
     }
     for text in texts {
-        find(text, record, &mut keep);
+        matches_record(text, record, &mut keep);
     }
     values
 }

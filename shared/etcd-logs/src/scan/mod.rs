@@ -20,5 +20,7 @@ pub(crate) use join::JITTER_SECONDS;
 pub(crate) use raft::election_order;
 pub(crate) use scanner::{OtherMember, Scanner};
 pub(crate) use types::Line;
-pub use types::{Evidence, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan, Writer};
+pub use types::{
+    Evidence, ExitReporter, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan,
+};
 pub(crate) use unknown_errors::UNLISTED_ERROR;

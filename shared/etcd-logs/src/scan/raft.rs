@@ -10,9 +10,9 @@ pub(super) struct Leadership {
     /// What the latest evidence shows, or `None` if there is no evidence.
     pub(super) has_leader: Option<bool>,
     /// The time of the latest evidence of a leader.
-    pub(super) seen_at: Option<Timestamp>,
+    pub(super) leader_seen_at: Option<Timestamp>,
     /// The time of the latest evidence that there is no leader.
-    pub(super) missed_at: Option<Timestamp>,
+    pub(super) leaderless_at: Option<Timestamp>,
     pub(super) elected_term: Option<u64>,
     /// The highest term in which the member had no leader.
     pub(super) leaderless_term: Option<u64>,
@@ -24,14 +24,14 @@ impl Leadership {
     }
 
     pub(super) fn mark_leaderless(&mut self, time: Option<Timestamp>) {
-        (self.has_leader, self.missed_at) = (Some(false), time);
+        (self.has_leader, self.leaderless_at) = (Some(false), time);
     }
 
     /// Adds the evidence of another segment of the same run.
     pub(super) fn merge(&mut self, later: Self) {
         self.has_leader = later.has_leader.or(self.has_leader);
-        self.seen_at = self.seen_at.max(later.seen_at);
-        self.missed_at = self.missed_at.max(later.missed_at);
+        self.leader_seen_at = self.leader_seen_at.max(later.leader_seen_at);
+        self.leaderless_at = self.leaderless_at.max(later.leaderless_at);
         self.elected_term = self.elected_term.max(later.elected_term);
         self.leaderless_term = self.leaderless_term.max(later.leaderless_term);
     }
@@ -44,14 +44,14 @@ impl Leadership {
 }
 
 /// Returns the ID with which raft starts its messages, as in `5e1f became leader at term 2`.
-pub(super) fn writer_id(message: &str) -> Option<&str> {
+pub(super) fn leading_member_id(message: &str) -> Option<&str> {
     let message = message.strip_prefix("raft.node: ").unwrap_or(message);
     let length = message.bytes().position(|byte| !byte.is_ascii_hexdigit())?;
     let (id, rest) = message.split_at(length);
     ((12..=16).contains(&length) && rest.starts_with(' ')).then_some(id)
 }
 
-pub(super) fn term_in(text: &str) -> Option<u64> {
+pub(super) fn parse_term(text: &str) -> Option<u64> {
     let (_, rest) = text.split_once(" at term ")?;
     rest.split(|c: char| !c.is_ascii_digit())
         .next()?
@@ -71,6 +71,6 @@ pub(crate) fn election_order(text: &str) -> Option<(u64, usize)> {
         "MsgPreVote",
         "lost leader",
     ];
-    let term = term_in(text)?;
+    let term = parse_term(text)?;
     Some((term, STAGES.iter().position(|stage| text.contains(stage))?))
 }

@@ -10,23 +10,23 @@ use super::raft::Leadership;
 use super::tally::{MAX_PEERS, Tallies};
 use super::types::{Evidence, PanicTrace, RunSummary};
 use super::unknown_errors::UnknownErrors;
-use crate::catalogue::{Catalogue, OverWhen, Signature};
+use crate::catalogue::{Catalogue, ResolvingEvent, Signature};
 
 /// etcd probes a peer every four seconds, and the result can be older by the response time.
 const PROBE_LAG: SignedDuration = SignedDuration::from_secs(6);
 
 /// The events that can end an alarm.
-const ALARM_EVENTS: [OverWhen; 4] = [
-    OverWhen::Disarm,
-    OverWhen::Datastore,
-    OverWhen::Defragmented,
-    OverWhen::Consistent,
+const ALARM_EVENTS: [ResolvingEvent; 4] = [
+    ResolvingEvent::Disarm,
+    ResolvingEvent::Datastore,
+    ResolvingEvent::Defragmented,
+    ResolvingEvent::Consistent,
 ];
 
 /// The latest occurrence of an event that resolves problems.
 #[derive(Clone, Debug)]
 pub(super) struct Resolution {
-    event: OverWhen,
+    event: ResolvingEvent,
     peer: Option<String>,
     time: Option<Timestamp>,
 }
@@ -38,7 +38,7 @@ pub(super) struct Run {
     /// The first line, unless this is a further start of etcd inside the same k3s or RKE2 process.
     pub(super) start: Option<Evidence>,
     /// The position of the latest start message among those that one start prints, or 0 before any.
-    pub(super) step: u8,
+    pub(super) start_step: u8,
     pub(super) active: Tallies,
     pub(super) resolved: Tallies,
     pub(super) panics: Vec<PanicTrace>,
@@ -49,7 +49,7 @@ pub(super) struct Run {
     pub(super) member_id: Option<String>,
     pub(super) ready_time: Option<Timestamp>,
     /// The events that resolved problems. They also apply to other segments of the same run.
-    pub(super) events: Vec<Resolution>,
+    pub(super) resolutions: Vec<Resolution>,
     pub(super) leadership: Leadership,
     pub(super) unknown_errors: UnknownErrors,
     /// When each peer was last connected, unless it was lost since.
@@ -79,11 +79,11 @@ impl Run {
     }
 
     /// Whether a start line of this step belongs to the start that is in progress.
-    pub(super) fn continues_with(&self, step: u8) -> bool {
-        self.step > 0 && step > self.step && !self.has_outcome()
+    pub(super) fn is_same_start(&self, step: u8) -> bool {
+        self.start_step > 0 && step > self.start_step && !self.has_outcome()
     }
 
-    pub(super) fn become_ready(&mut self, line: u64, time: Option<Timestamp>) {
+    pub(super) fn mark_ready(&mut self, line: u64, time: Option<Timestamp>) {
         self.summary.ready_line = Some(line);
         self.summary.failure = None;
         self.summary.unreadable_warnings = 0;
@@ -102,16 +102,16 @@ impl Run {
     /// Notes a line that would not have been written without a leader.
     pub(super) fn mark_leader_seen(&mut self, catalogue: &Catalogue, time: Option<Timestamp>) {
         if self.leadership.is_leaderless() {
-            self.resolve(catalogue, OverWhen::Leader, None, time);
+            self.resolve(catalogue, ResolvingEvent::Leader, None, time);
         }
-        (self.leadership.has_leader, self.leadership.seen_at) = (Some(true), time);
+        (self.leadership.has_leader, self.leadership.leader_seen_at) = (Some(true), time);
     }
 
-    pub(super) fn resolution(&self, event: OverWhen) -> Option<&Resolution> {
-        self.events.iter().find(|known| known.event == event)
+    pub(super) fn resolution(&self, event: ResolvingEvent) -> Option<&Resolution> {
+        self.resolutions.iter().find(|known| known.event == event)
     }
 
-    pub(super) fn time_of(&self, event: OverWhen) -> Option<Timestamp> {
+    pub(super) fn resolution_time(&self, event: ResolvingEvent) -> Option<Timestamp> {
         self.resolution(event)?.time
     }
 
@@ -122,7 +122,7 @@ impl Run {
                 earlier.resolve(catalogue, event, None, resolution.time);
             } else if let Some(resolution) = earlier.resolution(event) {
                 // The run before `earlier` may be in a segment that is joined later.
-                self.events.push(resolution.clone());
+                self.resolutions.push(resolution.clone());
             }
         }
         let is_alarm = |index: &usize| {
@@ -142,15 +142,15 @@ impl Run {
 
     /// Adds later lines of the same run that were scanned separately. If the two segments overlap in
     /// time, the events of each one resolve only the older problems of the other.
-    pub(super) fn continue_with(&mut self, catalogue: &Catalogue, mut later: Self, overlaps: bool) {
+    pub(super) fn append(&mut self, catalogue: &Catalogue, mut later: Self, overlaps: bool) {
         for known in self
-            .events
+            .resolutions
             .iter()
             .filter(|known| overlaps && known.time.is_some())
         {
             later.resolve_until(catalogue, known.event, known.peer.as_deref(), known.time);
         }
-        for Resolution { event, peer, time } in &later.events {
+        for Resolution { event, peer, time } in &later.resolutions {
             self.record_resolution(*event, peer.as_deref(), *time);
             self.resolve_until(
                 catalogue,
@@ -159,11 +159,11 @@ impl Run {
                 time.filter(|_| overlaps),
             );
         }
-        if later.leadership.seen_at > self.leadership.missed_at {
-            self.mark_leader_seen(catalogue, later.leadership.seen_at);
+        if later.leadership.leader_seen_at > self.leadership.leaderless_at {
+            self.mark_leader_seen(catalogue, later.leadership.leader_seen_at);
         }
         if let Some(line) = later.summary.ready_line {
-            self.become_ready(line, later.ready_time);
+            self.mark_ready(line, later.ready_time);
         }
         if later.summary.works {
             self.mark_working();
@@ -192,7 +192,12 @@ impl Run {
         }
         self.leadership.merge(later.leadership);
         if overlaps && self.leadership.has_newer_leader() {
-            self.resolve(catalogue, OverWhen::Leader, None, self.leadership.seen_at);
+            self.resolve(
+                catalogue,
+                ResolvingEvent::Leader,
+                None,
+                self.leadership.leader_seen_at,
+            );
         }
         self.summary.last_line = later.summary.last_line;
         self.member_id = later.member_id.or(self.member_id.take());
@@ -202,7 +207,7 @@ impl Run {
     fn logs_alarms(&self, catalogue: &Catalogue) -> bool {
         let mut current = self
             .active
-            .numbers()
+            .signature_indexes()
             .filter_map(|index| catalogue.signatures().get(index));
         self.version.map_or_else(
             || current.any(|s| s.id == "alarm-raised"),
@@ -211,7 +216,7 @@ impl Run {
     }
 
     /// Notes that `peer` is connected.
-    pub(super) fn connect(&mut self, peer: &str, time: Option<Timestamp>) {
+    pub(super) fn mark_peer_connected(&mut self, peer: &str, time: Option<Timestamp>) {
         if let Some(time) = time
             && (self.connected.len() < MAX_PEERS || self.connected.contains_key(peer))
         {
@@ -240,7 +245,7 @@ impl Run {
     pub(super) fn resolve(
         &mut self,
         catalogue: &Catalogue,
-        event: OverWhen,
+        event: ResolvingEvent,
         peer: Option<&str>,
         time: Option<Timestamp>,
     ) {
@@ -248,13 +253,18 @@ impl Run {
         self.resolve_until(catalogue, event, peer, None);
     }
 
-    fn record_resolution(&mut self, event: OverWhen, peer: Option<&str>, time: Option<Timestamp>) {
+    fn record_resolution(
+        &mut self,
+        event: ResolvingEvent,
+        peer: Option<&str>,
+        time: Option<Timestamp>,
+    ) {
         let is_same =
             |known: &&mut Resolution| (known.event, known.peer.as_deref()) == (event, peer);
-        if let Some(known) = self.events.iter_mut().find(is_same) {
+        if let Some(known) = self.resolutions.iter_mut().find(is_same) {
             known.time = known.time.max(time);
-        } else if self.events.len() < 2 * MAX_PEERS {
-            self.events.push(Resolution {
+        } else if self.resolutions.len() < 2 * MAX_PEERS {
+            self.resolutions.push(Resolution {
                 event,
                 peer: peer.map(str::to_owned),
                 time,
@@ -266,21 +276,25 @@ impl Run {
     fn resolve_until(
         &mut self,
         catalogue: &Catalogue,
-        event: OverWhen,
+        event: ResolvingEvent,
         peer: Option<&str>,
         until: Option<Timestamp>,
     ) {
         match event {
-            OverWhen::Disarm | OverWhen::Datastore => self.summary.alarm_unconfirmed = false,
+            ResolvingEvent::Disarm | ResolvingEvent::Datastore => {
+                self.summary.alarm_unconfirmed = false
+            }
             // etcd 3.4 logs the broken streams of a restarting peer as errors.
-            OverWhen::Peer => {
+            ResolvingEvent::Peer => {
                 self.summary.unmatched_error = None;
                 self.unknown_errors.resolve_peer_errors();
             }
             _ => {}
         }
-        if matches!(event, OverWhen::Defragmented | OverWhen::Consistent)
-            && self.logs_alarms(catalogue)
+        if matches!(
+            event,
+            ResolvingEvent::Defragmented | ResolvingEvent::Consistent
+        ) && self.logs_alarms(catalogue)
         {
             return;
         }
@@ -290,7 +304,7 @@ impl Run {
         };
         let signature_indexes: Vec<usize> = self
             .active
-            .numbers()
+            .signature_indexes()
             .filter(|index| is_ended_by_event(index))
             .collect();
         for index in signature_indexes {
@@ -302,7 +316,7 @@ impl Run {
             }
             if let Some(peer) = peer {
                 let names_peer = tally.peers.remove(peer);
-                if !tally.peers.is_empty() || !names_peer && !tally.anonymous {
+                if !tally.peers.is_empty() || !names_peer && !tally.has_lines_without_peer {
                     continue;
                 }
                 if names_peer {
@@ -312,7 +326,7 @@ impl Run {
             }
             if let Some(tally) = self.active.0.remove(&index) {
                 self.resolved.merge(index, tally);
-                self.summary.alarm_unconfirmed |= event == OverWhen::Defragmented;
+                self.summary.alarm_unconfirmed |= event == ResolvingEvent::Defragmented;
             }
         }
     }

@@ -14,7 +14,7 @@ use crate::catalogue::{Candidate, Catalogue, Platform, Severity};
 use crate::error::LogError;
 use crate::format::{Record, is_source_location};
 use crate::line::{Format, Level, sanitize, truncate};
-use crate::wrapper::{Joiner, Producer, unwrap_line};
+use crate::wrapper::{Producer, SplitLineJoiner, unwrap_line};
 
 /// The number of stack frames that are kept for each panic.
 const MAX_FUNCTIONS: usize = 8;
@@ -39,7 +39,7 @@ impl Catalogue {
     /// If the lines are not an etcd log.
     pub fn scan<'l>(&self, lines: impl IntoIterator<Item = &'l str>) -> Result<Scan, LogError> {
         let mut scanner = Scanner::new(self, None);
-        let mut joiner = Joiner::default();
+        let mut joiner = SplitLineJoiner::default();
         let (mut number, mut bytes) = (0, 0);
         for raw in lines {
             number += 1;
@@ -56,7 +56,7 @@ impl Catalogue {
                     && line.meta.producer != Producer::Supervisor
                     && !line.text.is_empty()
             }) {
-                scanner.take(
+                scanner.scan_line(
                     &Line {
                         number,
                         text: &line.text,
@@ -95,24 +95,24 @@ pub(crate) struct Scanner<'c> {
     pub(super) first_step: u8,
     /// The matches in the runs before the previous one.
     pub(super) history: Tallies,
-    pub(super) previous: Option<Run>,
+    pub(super) previous_run: Option<Run>,
     pub(super) run: Run,
     pub(super) restarts: Restarts,
     pub(super) voters: Vec<u64>,
     /// Whether the log shows the starts of k3s or RKE2, which then count instead of etcd's.
-    pub(super) is_hosted: bool,
+    pub(super) has_rancher_starts: bool,
     /// The time of the current line.
     pub(super) time: Option<Timestamp>,
     /// The wrapper's time disagrees with etcd's, so lines without their own time have none.
     collected_later: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
-    pub(super) bare_messages: bool,
+    pub(super) has_bare_messages: bool,
     /// The last such message that matched nothing, and how many lines had been read by then.
-    pub(super) bare_message: (u64, String),
+    pub(super) last_bare_message: (u64, String),
     /// The functions of a crash are being collected.
     pub(super) is_in_stack_trace: bool,
     /// The current line's matches. The buffer is reused.
-    pub(super) found: Vec<SignatureMatch>,
+    pub(super) line_matches: Vec<SignatureMatch>,
 }
 
 impl<'c> Scanner<'c> {
@@ -125,24 +125,24 @@ impl<'c> Scanner<'c> {
             lines_before_start: None,
             first_step: 0,
             history: Tallies::default(),
-            previous: None,
+            previous_run: None,
             run: Run::new(0, 1),
             restarts: Restarts::default(),
             voters: Vec::new(),
-            is_hosted: false,
+            has_rancher_starts: false,
             time: None,
             collected_later: false,
-            bare_messages: false,
-            bare_message: (0, String::new()),
+            has_bare_messages: false,
+            last_bare_message: (0, String::new()),
             is_in_stack_trace: false,
-            found: Vec::new(),
+            line_matches: Vec::new(),
         }
     }
 
     /// Scans the next line. With `reject_other_members`, a line of another member is not scanned, and
     /// the result says how that member differs.
     #[inline]
-    pub(crate) fn take(
+    pub(crate) fn scan_line(
         &mut self,
         line: &Line<'_>,
         reject_other_members: bool,
@@ -184,7 +184,7 @@ impl<'c> Scanner<'c> {
         // A compaction goes through raft, but a starting member replays old ones, and one that is in
         // progress can finish after the leader was lost.
         let is_starting = self.run.summary.number > 0 && self.run.summary.ready_line.is_none();
-        let since_election = self.time.zip(self.run.leadership.missed_at);
+        let since_election = self.time.zip(self.run.leadership.leaderless_at);
         let is_new_compaction = text.contains("compact tree index")
             || text.contains("store.index: compact")
             || text.contains("finished scheduled compaction")
@@ -201,7 +201,7 @@ impl<'c> Scanner<'c> {
         reject_other_members: bool,
     ) -> Option<OtherMember> {
         let record = Record::parse(line.text, line.meta.header);
-        if let Some(other) = self.other_member(line, &record)
+        if let Some(other) = self.detect_other_member(line, &record)
             && reject_other_members
         {
             return Some(other);
@@ -226,9 +226,9 @@ impl<'c> Scanner<'c> {
         let recognized = matched
             || match record.header.format {
                 Format::Plain => {
-                    let is_known = self.bare_messages
+                    let is_known = self.has_bare_messages
                         || producer == Producer::Etcd
-                        || producer.is_second_hand();
+                        || producer.is_other_program_about_etcd();
                     is_known && !line.text.starts_with('{')
                 }
                 // Many programs write a date followed by text.
@@ -286,15 +286,15 @@ impl<'c> Scanner<'c> {
                 run.unmatched_error = Some(evidence.text);
             }
         } else if producer == Producer::Etcd && record.header.format == Format::Plain {
-            self.bare_message.0 = self.stats.lines;
-            truncate(&record.message, 1024).clone_into(&mut self.bare_message.1);
+            self.last_bare_message.0 = self.stats.lines;
+            truncate(&record.message, 1024).clone_into(&mut self.last_bare_message.1);
         }
     }
 
     /// Returns whether another program than etcd wrote a line that has no log format.
     fn examine_plain(&mut self, line: &Line<'_>, matched: bool) -> bool {
-        let is_other_program = line.meta.producer.is_second_hand()
-            || matched && !self.bare_messages && !line.text.contains(".go:");
+        let is_other_program = line.meta.producer.is_other_program_about_etcd()
+            || matched && !self.has_bare_messages && !line.text.contains(".go:");
         if !is_other_program {
             self.check_signs_of_work(line.text);
         }
@@ -357,7 +357,7 @@ impl<'c> Scanner<'c> {
         } else {
             self.stats.crashes += u64::from(run.crashed());
             self.restarts.add(&run);
-            self.history.absorb_run(self.previous.replace(run));
+            self.history.absorb_run(self.previous_run.replace(run));
         }
     }
 
@@ -366,22 +366,22 @@ impl<'c> Scanner<'c> {
         self.stats.crashes += u64::from(self.run.crashed())
             + u64::from(self.lines_before_start.as_ref().is_some_and(Run::crashed));
         if self.stats.starts == 1 {
-            self.previous = self.lines_before_start.take();
+            self.previous_run = self.lines_before_start.take();
         }
         // If the log ends early in another start, the run before it explains the restart.
         let undecided = !self.run.has_outcome()
             && self
                 .run
                 .active
-                .numbers()
+                .signature_indexes()
                 .filter_map(|number| catalogue.signatures().get(number))
                 .all(|s| s.persists || s.is_alarm() || s.severity < Severity::Warning);
-        let crashed = self.previous.take_if(|run| undecided && run.crashed());
+        let crashed = self.previous_run.take_if(|run| undecided && run.crashed());
         let restarting = crashed.is_some();
         self.restarts.add(&self.run);
         let mut run = match crashed {
             Some(mut crashed) => {
-                crashed.events.clear();
+                crashed.resolutions.clear();
                 crashed.inherit_alarms(catalogue, &mut self.run);
                 crashed
             }
@@ -393,26 +393,26 @@ impl<'c> Scanner<'c> {
             .current_loop(self.stats.last_time, is_serving)
             .filter(|_| !run.crashed());
         let failure = run.summary.failure.as_mut();
-        let crash = failure.and_then(|failure| crash_site::explain(failure, &run.panics));
+        let crash = failure.and_then(|failure| crash_site::attribute_panic(failure, &run.panics));
         let mut earlier = Tallies::default();
         earlier.absorb_run(self.lines_before_start);
         earlier.absorb(self.history);
-        earlier.absorb_run(self.previous);
+        earlier.absorb_run(self.previous_run);
         // Every start and every election begins without a leader, so that is not worth listing.
-        earlier.0.remove(&catalogue.no_quorum);
-        run.resolved.0.remove(&catalogue.no_quorum);
+        earlier.0.remove(&catalogue.no_quorum_index);
+        run.resolved.0.remove(&catalogue.no_quorum_index);
         Scan {
             run: run.summary,
             hits: restart_loop
                 .into_iter()
                 .chain(crash)
-                .chain(run.active.hits(catalogue, false))
-                .chain(run.resolved.hits(catalogue, true))
+                .chain(run.active.into_hits(catalogue, false))
+                .chain(run.resolved.into_hits(catalogue, true))
                 .collect(),
-            earlier: earlier.hits(catalogue, true).collect(),
+            earlier: earlier.into_hits(catalogue, true).collect(),
             panics: run.panics,
             unknown_errors: run.unknown_errors.recurring(self.stats.last_time),
-            leader_seen_at: run.leadership.seen_at,
+            leader_seen_at: run.leadership.leader_seen_at,
             voters: self.voters,
             identity: self.identity,
             restarting,

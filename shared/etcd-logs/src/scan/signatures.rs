@@ -6,11 +6,13 @@ use std::borrow::Cow;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::matches::{PEER_FIELDS, captured, find, find_in_fragment};
+use super::matches::{PEER_FIELDS, captured_values, matches_fragment, matches_record};
 use super::scanner::Scanner;
 use super::tally::Tally;
-use super::types::{Evidence, Failure, Line, PanicTrace, SignatureMatch, Writer};
-use crate::catalogue::{Candidate, NO_LEADER, OverWhen, Platform, Severity, Signature, TextKind};
+use super::types::{Evidence, ExitReporter, Failure, Line, PanicTrace, SignatureMatch};
+use crate::catalogue::{
+    Candidate, NO_LEADER, Platform, ResolvingEvent, Severity, Signature, TextKind,
+};
 use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
@@ -25,7 +27,7 @@ const DISARM_DELAY: SignedDuration = SignedDuration::from_mins(5);
 impl Scanner<'_> {
     /// Counts the signatures in a line, and returns whether there are any.
     pub(super) fn match_signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
-        let mut found = std::mem::take(&mut self.found);
+        let mut found = std::mem::take(&mut self.line_matches);
         found.clear();
         let mut peer = None;
         let producer = line.meta.producer;
@@ -53,8 +55,8 @@ impl Scanner<'_> {
                     peer = Some(Cow::Owned(value.to_owned()));
                 }
             };
-            let is_found = find(&entry.texts[text], record, &mut capture)
-                || find_in_fragment(&entry.texts[text], record);
+            let is_found = matches_record(&entry.texts[text], record, &mut capture)
+                || matches_fragment(&entry.texts[text], record);
             if is_not_about_etcd || !is_found {
                 continue;
             }
@@ -81,9 +83,9 @@ impl Scanner<'_> {
         if self.run.summary.signal.is_none() || is_fatal {
             if ends_process {
                 let writer = match producer {
-                    Producer::Supervisor => Writer::Supervisor,
-                    _ if producer.is_second_hand() => Writer::Host,
-                    _ => Writer::Etcd,
+                    Producer::Supervisor => ExitReporter::Supervisor,
+                    _ if producer.is_other_program_about_etcd() => ExitReporter::Host,
+                    _ => ExitReporter::Etcd,
                 };
                 self.record_failure(line.number, record, &found, writer);
             } else {
@@ -94,8 +96,8 @@ impl Scanner<'_> {
             }
             self.count_matches(line, record, &found, peer.as_deref());
         }
-        self.found = found;
-        is_expected || !self.found.is_empty()
+        self.line_matches = found;
+        is_expected || !self.line_matches.is_empty()
     }
 
     /// Whether a line reports NOSPACE shortly after a defragmentation. The alarm stays active until
@@ -104,11 +106,11 @@ impl Scanner<'_> {
         let is_recent =
             |(now, then): (Timestamp, Timestamp)| now.duration_since(then) < DISARM_DELAY;
         self.run.summary.alarm_unconfirmed
-            && signature.over_when.contains(&OverWhen::Defragmented)
+            && signature.over_when.contains(&ResolvingEvent::Defragmented)
             && !record.message.contains("raising alarm")
             && self
                 .time
-                .zip(self.run.time_of(OverWhen::Defragmented))
+                .zip(self.run.resolution_time(ResolvingEvent::Defragmented))
                 .is_some_and(is_recent)
     }
 
@@ -127,14 +129,14 @@ impl Scanner<'_> {
         line_number: u64,
         record: &Record<'_>,
         found: &[SignatureMatch],
-        writer: Writer,
+        writer: ExitReporter,
     ) {
         let header = record.header;
         let evidence = self.evidence(line_number, record);
         // The journal can list an exit before the last lines of the process.
         let lacks_reason = |known: &mut Failure| {
             known.evidence.text.is_empty()
-                || known.writer == Writer::Supervisor && known.ids.is_empty()
+                || known.writer == ExitReporter::Supervisor && known.ids.is_empty()
         };
         self.run.summary.failure.take_if(lacks_reason);
         if header.format == Format::GoPanic {
@@ -156,8 +158,9 @@ impl Scanner<'_> {
             }
         }
         // Under systemd, etcd 3.4 logs a fatal error without its level.
-        let (line_count, message) = &self.bare_message;
-        let follows_message = writer == Writer::Supervisor && line_count + 1 == self.stats.lines;
+        let (line_count, message) = &self.last_bare_message;
+        let follows_message =
+            writer == ExitReporter::Supervisor && line_count + 1 == self.stats.lines;
         let last_message = Some(message.into()).filter(|_| follows_message && !message.is_empty());
         let failure = self.run.summary.failure.get_or_insert_with(|| Failure {
             evidence: evidence.clone(),
@@ -236,7 +239,7 @@ impl Scanner<'_> {
             {
                 tally.note_time(time);
             }
-            tally.together.extend(
+            tally.co_occurring.extend(
                 found
                     .iter()
                     .map(|other| other.signature)
@@ -246,7 +249,7 @@ impl Scanner<'_> {
     }
 
     fn record_member_and_cluster_ids(&mut self, signature: &Signature, record: &Record<'_>) {
-        let values = || captured(&signature.texts, record);
+        let values = || captured_values(&signature.texts, record);
         let update = |slot: &mut Option<String>, value: Option<&String>| {
             if value.is_some() && slot.as_ref() != value {
                 *slot = value.map(|value| sanitize(value));

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use jiff::Timestamp;
 
-use super::matches::captured;
+use super::matches::captured_values;
 use super::types::{Evidence, Hit, Line};
 use crate::catalogue::Catalogue;
 use crate::format::{Header, Record};
@@ -55,9 +55,9 @@ pub(super) struct Tally {
     pub(super) peers: BTreeSet<String>,
     clients: BTreeSet<String>,
     /// Whether some lines name no peer.
-    pub(super) anonymous: bool,
+    pub(super) has_lines_without_peer: bool,
     /// The indexes of other signatures that matched the same lines.
-    pub(super) together: BTreeSet<usize>,
+    pub(super) co_occurring: BTreeSet<usize>,
     recent: VecDeque<Timestamp>,
 }
 
@@ -75,8 +75,8 @@ impl Tally {
             latest: Vec::new(),
             peers: BTreeSet::new(),
             clients: BTreeSet::new(),
-            anonymous: false,
-            together: BTreeSet::new(),
+            has_lines_without_peer: false,
+            co_occurring: BTreeSet::new(),
             recent: VecDeque::new(),
         }
     }
@@ -102,7 +102,7 @@ impl Tally {
         }
         match peer {
             Some(peer) => self.note_peer(peer),
-            None => self.anonymous = true,
+            None => self.has_lines_without_peer = true,
         }
     }
 
@@ -141,8 +141,8 @@ impl Tally {
         }
         later.clients.iter().for_each(|host| self.note_client(host));
         self.count += later.count;
-        self.anonymous |= later.anonymous;
-        self.together.extend(later.together);
+        self.has_lines_without_peer |= later.has_lines_without_peer;
+        self.co_occurring.extend(later.co_occurring);
         later
             .latest
             .into_iter()
@@ -160,7 +160,7 @@ impl Tally {
         let values = self
             .latest
             .iter()
-            .flat_map(|(_, sample)| captured(&signature.texts, &sample.record()));
+            .flat_map(|(_, sample)| captured_values(&signature.texts, &sample.record()));
         Some(Hit {
             id: signature.id.clone(),
             count: self.count,
@@ -172,7 +172,7 @@ impl Tally {
             peers: self.peers.into_iter().collect(),
             clients: self.clients.into_iter().collect(),
             together_with: self
-                .together
+                .co_occurring
                 .into_iter()
                 .filter_map(|number| Some(signatures.get(number)?.id.clone()))
                 .collect(),
@@ -202,7 +202,7 @@ impl Tallies {
         }
     }
 
-    pub(super) fn hits(
+    pub(super) fn into_hits(
         self,
         catalogue: &Catalogue,
         is_resolved: bool,
@@ -212,7 +212,7 @@ impl Tallies {
             .filter_map(move |(signature, tally)| tally.into_hit(catalogue, signature, is_resolved))
     }
 
-    pub(super) fn numbers(&self) -> impl Iterator<Item = usize> {
+    pub(super) fn signature_indexes(&self) -> impl Iterator<Item = usize> {
         self.0.keys().copied()
     }
 

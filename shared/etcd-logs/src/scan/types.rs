@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalogue::{Candidate, Platform};
 use crate::line::{Format, Wrapper, sanitize};
-use crate::wrapper::Meta;
+use crate::wrapper::LineMetadata;
 
 /// A log line that supports a finding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -72,7 +72,7 @@ impl Hit {
 /// Who reported the end of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Writer {
+pub enum ExitReporter {
     /// etcd, the Go runtime or the kernel.
     Etcd,
     /// k3s or RKE2.
@@ -89,7 +89,7 @@ pub struct Failure {
     /// The line's `error` field. If systemd wrote the line, this is etcd's last message.
     pub error: Option<String>,
     /// Who wrote that line.
-    pub writer: Writer,
+    pub writer: ExitReporter,
     /// Whether the line is a Go crash or was followed by one.
     pub panicked: bool,
     /// Whether the line has the level `fatal`.
@@ -219,7 +219,7 @@ pub(crate) struct Line<'l> {
     /// The line number in the file.
     pub(crate) number: u64,
     pub(crate) text: &'l str,
-    pub(crate) meta: &'l Meta,
+    pub(crate) meta: &'l LineMetadata,
     /// The texts whose literals occur in the line.
     pub(crate) candidates: &'l [Candidate],
 }

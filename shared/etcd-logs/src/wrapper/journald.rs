@@ -2,8 +2,8 @@
 
 //! Strips the header that journald or syslog adds to a line, and identifies the program that wrote it.
 
-use super::{Producer, Unwrapped, label_of};
-use crate::format::{rfc3339, time_of_day};
+use super::{Producer, Unwrapped, member_label_in_prefix};
+use crate::format::{parse_rfc3339, time_of_day};
 use crate::line::{Wrapper, truncate};
 
 /// Parses `<date> <time> [<zone>] <host> <program>[<pid>]: <line>`, as journalctl and syslog write it.
@@ -33,8 +33,8 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
             let text = text.strip_prefix(' ').unwrap_or(text);
             let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
             unwrapped.label = host.into();
-            unwrapped.meta.wrapper_time = rfc3339(timestamp);
-            unwrapped.meta.clock = Some(clock);
+            unwrapped.meta.wrapper_time = parse_rfc3339(timestamp);
+            unwrapped.meta.clock_seconds = Some(clock);
             unwrapped.meta.producer = producer_of(program, text);
             return Some(unwrapped);
         }
@@ -57,7 +57,7 @@ pub(super) fn strip_header_without_time(line: &str) -> Option<Unwrapped<'_>> {
         return None;
     }
     let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
-    unwrapped.label = label_of(before).into();
+    unwrapped.label = member_label_in_prefix(before).into();
     unwrapped.meta.producer = producer_of(program, text);
     Some(unwrapped)
 }

@@ -11,5 +11,5 @@ mod unwrap;
 
 pub(crate) use journald::producer_of;
 pub use parse_line::parse_line;
-pub(crate) use prefix::{label_of, log_stem};
-pub(crate) use unwrap::{Joiner, Meta, Producer, Unwrapped, unwrap_line};
+pub(crate) use prefix::{log_stem, member_label_in_prefix};
+pub(crate) use unwrap::{LineMetadata, Producer, SplitLineJoiner, Unwrapped, unwrap_line};

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use super::{Unwrapped, runtime};
 use crate::format::json::{split_string, unescape};
-use crate::format::{Header, rfc3339, time_of_day};
+use crate::format::{Header, parse_rfc3339, time_of_day};
 use crate::line::{Wrapper, truncate};
 
 /// How far into a line a record may start.
@@ -33,7 +33,7 @@ pub(super) fn strip_source_name(line: &str) -> Option<Unwrapped<'_>> {
 pub(super) fn strip_timestamp(line: &str) -> Option<Unwrapped<'_>> {
     let (time, text) = line.split_once(' ')?;
     let mut unwrapped = Unwrapped::new(Wrapper::Prefix, text);
-    unwrapped.meta.wrapper_time = Some(rfc3339(time)?);
+    unwrapped.meta.wrapper_time = Some(parse_rfc3339(time)?);
     Some(unwrapped)
 }
 
@@ -62,7 +62,7 @@ pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
             continue;
         };
         return Some(Unwrapped {
-            label: label_of(before).into(),
+            label: member_label_in_prefix(before).into(),
             prefix_words: before.split_ascii_whitespace().count(),
             ..Unwrapped::new(Wrapper::Prefix, text)
         });
@@ -77,11 +77,11 @@ fn starts_record(text: &str) -> bool {
                 .iter()
                 .any(|key| truncate(text, 4 * MAX_PREFIX_BYTES).contains(key))
     };
-    Header::of_record(text).is_some()
+    Header::parse(text).is_some()
         || is_envelope()
         || text.starts_with("time=\"")
         || runtime::is_logrus_on_terminal(text)
-        || runtime::cri(truncate(text, 64)).is_some()
+        || runtime::strip_cri(truncate(text, 64)).is_some()
         || runtime::klog_clock(text).is_some()
 }
 
@@ -100,7 +100,7 @@ pub(super) fn strip_decoration(line: &str) -> Option<Unwrapped<'_>> {
 
 /// Returns the words of a prefix that identify a member. Dates, levels and counters change from line to
 /// line, so they are left out.
-pub(crate) fn label_of(prefix: &str) -> String {
+pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
     const IGNORED_WORDS: &[&str] = &[
         "etcd", "stderr", "stdout", "debug", "info", "notice", "warn", "warning", "error",
         "critical", "fatal", "panic", "unknown", "ok", "changed",
@@ -172,15 +172,18 @@ pub(crate) fn log_stem(path: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::label_of;
+    use super::member_label_in_prefix;
 
     #[test]
     fn uuids_and_trace_ids_are_left_out_of_the_label() {
-        assert_eq!(label_of("f81d4fae-7dec-11d0-a765-00a0c91e6bf6 cp1 "), "cp1");
         assert_eq!(
-            label_of("cp1 trace=abf92f3577b34da6a3ce929d0e0e4736 "),
+            member_label_in_prefix("f81d4fae-7dec-11d0-a765-00a0c91e6bf6 cp1 "),
             "cp1"
         );
-        assert_eq!(label_of("abf92f3577b3 "), "abf92f3577b3");
+        assert_eq!(
+            member_label_in_prefix("cp1 trace=abf92f3577b34da6a3ce929d0e0e4736 "),
+            "cp1"
+        );
+        assert_eq!(member_label_in_prefix("abf92f3577b3 "), "abf92f3577b3");
     }
 }

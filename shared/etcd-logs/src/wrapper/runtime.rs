@@ -4,7 +4,7 @@
 
 use super::{Producer, Unwrapped};
 use crate::format::json::{split_string, unescape};
-use crate::format::{rfc3339, time_of_day};
+use crate::format::{parse_rfc3339, time_of_day};
 use crate::line::{Level, Wrapper};
 
 /// Docker splits lines at this length.
@@ -12,13 +12,13 @@ const DOCKER_PART_BYTES: usize = 16 * 1024;
 
 /// Parses `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a
 /// split line ends with a line feed. Objects with further fields are handled as JSON exports.
-pub(super) fn docker_json(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
     let (_, time) = rest
         .trim_ascii_end()
         .strip_suffix("\"}")?
         .rsplit_once('"')?;
-    let time = rfc3339(time).filter(|_| !rest.contains("kubernetes"))?;
+    let time = parse_rfc3339(time).filter(|_| !rest.contains("kubernetes"))?;
     let complete = log.strip_suffix("\\n");
     let mut unwrapped = Unwrapped::new(Wrapper::DockerJson, unescape(complete.unwrap_or(log)));
     // Log shippers use the same layout without the line feed.
@@ -28,7 +28,7 @@ pub(super) fn docker_json(line: &str) -> Option<Unwrapped<'_>> {
 }
 
 /// Parses `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `P` marks part of a line.
-pub(super) fn cri(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_cri(line: &str) -> Option<Unwrapped<'_>> {
     if line.as_bytes().get(10) != Some(&b'T') {
         return None;
     }
@@ -43,17 +43,17 @@ pub(super) fn cri(line: &str) -> Option<Unwrapped<'_>> {
         "P" => true,
         _ => return None,
     };
-    unwrapped.meta.wrapper_time = Some(rfc3339(time)?);
+    unwrapped.meta.wrapper_time = Some(parse_rfc3339(time)?);
     Some(unwrapped)
 }
 
 /// Parses `time="…" level=info msg="…"`, or `INFO[0003] …` on a terminal. k0s wraps the lines of each
 /// component this way and adds `component=etcd`. k3s and RKE2 write their own messages this way.
-pub(super) fn logrus(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
     if is_logrus_on_terminal(line) {
         let (header, message) = line.split_once("] ")?;
         let mut unwrapped = Unwrapped::new(Wrapper::Logrus, message.trim_ascii());
-        unwrapped.meta.clock = header.get(5..)?.parse().ok();
+        unwrapped.meta.clock_seconds = header.get(5..)?.parse().ok();
         return Some(classify_rancher_message(
             unwrapped,
             header.starts_with("FATA"),
@@ -66,7 +66,7 @@ pub(super) fn logrus(line: &str) -> Option<Unwrapped<'_>> {
         None => rest.split_once(' ').unwrap_or((rest, "")),
     };
     let mut unwrapped = Unwrapped::new(Wrapper::K0s, unescape(message));
-    unwrapped.meta.wrapper_time = rfc3339(time);
+    unwrapped.meta.wrapper_time = parse_rfc3339(time);
     unwrapped.meta.producer = match rest
         .split(' ')
         .find_map(|pair| pair.strip_prefix("component="))
@@ -119,7 +119,7 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
 }
 
 /// Parses `E1122 07:32:27.101112 1 file.go:7] …`, which Kubernetes components write.
-pub(super) fn klog(line: &str) -> Option<Unwrapped<'_>> {
+pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
     // The word "etcd" is not enough, because errors about the API server name etcd's pod.
     let topics = [
         ":2379",
@@ -139,7 +139,7 @@ pub(super) fn klog(line: &str) -> Option<Unwrapped<'_>> {
     let message = line.split_once("] ").map_or(line, |(_, message)| message);
     let is_fatal = line.starts_with('F');
     let mut unwrapped = Unwrapped::new(Wrapper::Prefix, message.trim_ascii());
-    unwrapped.meta.clock = Some(clock);
+    unwrapped.meta.clock_seconds = Some(clock);
     unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
     unwrapped.meta.producer = if is_fatal || topics.iter().any(|topic| message.contains(topic)) {
         Producer::Client

@@ -10,17 +10,17 @@ use jiff::Timestamp;
 use super::{journald, prefix, runtime};
 use crate::format::Header;
 use crate::line::{Wrapper, truncate};
-use crate::matching::SEARCHED_BYTES;
+use crate::matching::MAX_SEARCHED_BYTES;
 
 /// The most wrappers that are removed from one line.
 const MAX_WRAPPERS: usize = 6;
 
 /// The parsers of wrappers. They are tried in this order, and again on the unwrapped text.
 const WRAPPERS: &[fn(&str) -> Option<Unwrapped<'_>>] = &[
-    runtime::docker_json,
-    runtime::cri,
-    runtime::logrus,
-    runtime::klog,
+    runtime::strip_docker_json,
+    runtime::strip_cri,
+    runtime::strip_logrus,
+    runtime::strip_klog,
     prefix::strip_source_name,
     journald::strip_header,
     prefix::strip_timestamp,
@@ -50,7 +50,7 @@ pub(crate) enum Producer {
 
 impl Producer {
     /// Whether another program wrote the line about etcd.
-    pub(crate) fn is_second_hand(self) -> bool {
+    pub(crate) fn is_other_program_about_etcd(self) -> bool {
         matches!(
             self,
             Self::Rancher | Self::RancherExit | Self::Client | Self::Supervisor
@@ -60,20 +60,20 @@ impl Producer {
 
 /// What is known about a line apart from its text.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Meta {
+pub(crate) struct LineMetadata {
     pub(crate) header: Header,
     /// The innermost wrapper.
     pub(crate) wrapper: Option<Wrapper>,
     /// The time of the outermost wrapper that has one.
     pub(crate) wrapper_time: Option<Timestamp>,
     /// Seconds since midnight or boot, for wrappers without a full date. It only shows the order.
-    pub(crate) clock: Option<u32>,
+    pub(crate) clock_seconds: Option<u32>,
     pub(crate) producer: Producer,
     /// Whether the line ends at the width where a pager truncated the file.
     pub(crate) truncated: bool,
 }
 
-impl Meta {
+impl LineMetadata {
     /// When the line was written. A wrapper may record when it was collected instead, so its time
     /// is used only to supply the zone that etcd's text formats lack.
     #[inline]
@@ -106,7 +106,7 @@ pub(crate) struct Unwrapped<'l> {
     pub(crate) text: Cow<'l, str>,
     /// The pod, host or container that the wrapper names, or nothing.
     pub(crate) label: Cow<'l, str>,
-    pub(crate) meta: Meta,
+    pub(crate) meta: LineMetadata,
     /// The runtime split a long line here, and the next line continues it.
     pub(crate) partial: bool,
     /// The number of words in a prefix of unknown layout.
@@ -122,11 +122,11 @@ impl<'l> Unwrapped<'l> {
 
     #[inline]
     fn bare(text: Cow<'l, str>, header: Header) -> Self {
-        let meta = Meta {
+        let meta = LineMetadata {
             header,
             wrapper: None,
             wrapper_time: None,
-            clock: None,
+            clock_seconds: None,
             producer: Producer::Unknown,
             truncated: false,
         };
@@ -148,7 +148,7 @@ impl<'l> Unwrapped<'l> {
     }
 
     /// Adds the label, time and origin of the enclosing wrapper.
-    pub(crate) fn inside(mut self, outer: Self) -> Self {
+    pub(crate) fn with_outer_wrapper(mut self, outer: Self) -> Self {
         if !outer.label.is_empty() {
             self.label = outer.label;
         }
@@ -156,7 +156,7 @@ impl<'l> Unwrapped<'l> {
         let (meta, outer) = (&mut self.meta, outer.meta);
         meta.wrapper = meta.wrapper.or(outer.wrapper);
         meta.wrapper_time = outer.wrapper_time.or(meta.wrapper_time);
-        meta.clock = outer.clock.or(meta.clock);
+        meta.clock_seconds = outer.clock_seconds.or(meta.clock_seconds);
         if meta.producer == Producer::Unknown {
             meta.producer = outer.producer;
         }
@@ -172,7 +172,7 @@ pub(crate) fn unwrap_line(line: &str) -> Unwrapped<'_> {
 
 #[inline(always)]
 fn unwrap_to_depth(line: &str, depth: usize) -> Unwrapped<'_> {
-    match Header::of_record(line) {
+    match Header::parse(line) {
         Some(header) => Unwrapped::bare(line.trim_ascii_end().into(), header),
         None => remove_wrapper(line, depth),
     }
@@ -185,12 +185,12 @@ fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
         .find_map(|parse| parse(line))
     else {
         let text = line.trim_ascii();
-        return Unwrapped::bare(text.into(), Header::of_text(text));
+        return Unwrapped::bare(text.into(), Header::for_unstructured(text));
     };
     // Another program may quote a record or a panic, which must not be taken for etcd's.
     if outer.partial
         || outer.meta.producer == Producer::Foreign
-        || outer.meta.producer.is_second_hand()
+        || outer.meta.producer.is_other_program_about_etcd()
     {
         return outer;
     }
@@ -198,16 +198,16 @@ fn remove_wrapper(line: &str, depth: usize) -> Unwrapped<'_> {
         Cow::Borrowed(text) => unwrap_to_depth(text, depth - 1),
         Cow::Owned(text) => unwrap_to_depth(text, depth - 1).into_owned(),
     };
-    inner.inside(outer)
+    inner.with_outer_wrapper(outer)
 }
 
 /// Rejoins the lines that Docker and CRI runtimes split at 16 KiB.
 #[derive(Debug, Default)]
-pub(crate) struct Joiner {
+pub(crate) struct SplitLineJoiner {
     buffered: String,
 }
 
-impl Joiner {
+impl SplitLineJoiner {
     pub(crate) fn needs_joining(&self, line: &Unwrapped<'_>) -> bool {
         line.partial || !self.buffered.is_empty()
     }
@@ -215,16 +215,16 @@ impl Joiner {
     /// Returns the complete line if `part` is its last part. `raw` is the part with its wrapper.
     pub(crate) fn join<'l>(&mut self, raw: &str, part: Unwrapped<'l>) -> Option<Unwrapped<'l>> {
         // The last part starts mid-record, where text can resemble a further wrapper.
-        let exact = runtime::docker_json(raw).or_else(|| runtime::cri(raw));
+        let exact = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
         let part = exact.map_or(part, |exact| exact.into_owned());
         self.buffered.push_str(truncate(
             &part.text,
-            SEARCHED_BYTES.saturating_sub(self.buffered.len()),
+            MAX_SEARCHED_BYTES.saturating_sub(self.buffered.len()),
         ));
         if part.partial {
             return None;
         }
-        Some(self.flush()?.inside(part))
+        Some(self.flush()?.with_outer_wrapper(part))
     }
 
     /// Returns the buffered parts as one line, even if the last part is missing.

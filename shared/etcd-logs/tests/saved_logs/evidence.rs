@@ -69,7 +69,9 @@ fn only_new_work_disproves_a_lost_leader() {
     );
     for proof in [compaction(12), finished(40), changed] {
         assert!(
-            diagnose(lost.clone() + &proof).leaderless().is_none(),
+            diagnose(lost.clone() + &proof)
+                .no_leader_finding()
+                .is_none(),
             "{proof}"
         );
     }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use node_helper::{Kind, Outcome, arguments, frames, parse, read_content};
+use node_helper::{Kind, Outcome, encode_arguments, frames, parse, read_content};
 
 struct Fixture {
     folder: tempfile::TempDir,
@@ -108,7 +108,7 @@ fn a_request_runs_to_its_end_after_the_connection_is_lost() {
         .unwrap();
     // `read` returns when the agent has closed the socket.
     let script = ": >started; read line; echo output; : >finished";
-    let words = arguments(&["exec", "/bin/sh", "-c", script]).unwrap();
+    let words = encode_arguments(&["exec", "/bin/sh", "-c", script]).unwrap();
     let frame = [&frames::header(frames::START, 0, words.len())[..], &words].concat();
     agent.stdin.as_mut().unwrap().write_all(&frame).unwrap();
     wait_for("started");

@@ -8,5 +8,5 @@ mod commands;
 
 fn helper() -> Vec<u8> {
     let source = node_helper::HelperSource::default();
-    source.program(std::env::consts::ARCH).unwrap()
+    source.load_binary(std::env::consts::ARCH).unwrap()
 }

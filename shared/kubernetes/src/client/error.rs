@@ -205,7 +205,7 @@ impl KubeError {
 
     /// Whether this is a `/readyz` response in which an etcd check failed
     /// (`[-]etcd failed: reason withheld`, or `etcd-readiness` from 1.26).
-    pub(crate) fn blames_etcd(&self) -> bool {
+    pub(crate) fn is_etcd_check_failure(&self) -> bool {
         matches!(self, Self::Answered { message, .. } if message.contains("[-]etcd"))
     }
 
@@ -291,8 +291,8 @@ mod tests {
             message: message.to_owned(),
         };
         let lines = "[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed";
-        assert!(answered(lines).blames_etcd());
-        assert!(!answered("[+]etcd ok\n[-]poststarthook/x failed").blames_etcd());
+        assert!(answered(lines).is_etcd_check_failure());
+        assert!(!answered("[+]etcd ok\n[-]poststarthook/x failed").is_etcd_check_failure());
     }
 
     #[test]

@@ -47,7 +47,7 @@ pub struct KubeTarget {
     pub context: Option<String>,
     pub client: Client,
     /// A client without timeouts, because an exec or a port-forward stays open while it is used.
-    pub streams: Client,
+    pub streaming_client: Client,
     /// See [`KubeOptions::fleet`].
     pub(crate) in_fleet: bool,
     /// Set once a command has run in a helper pod, which shows that the user has the roles for it.
@@ -175,7 +175,7 @@ impl KubeLogin {
         };
         Ok(KubeTarget {
             client: client(config)?,
-            streams: client(without_timeouts)?,
+            streaming_client: client(without_timeouts)?,
             in_fleet: self.options.fleet.is_some(),
             has_run_helper: Arc::default(),
             context: self.context,

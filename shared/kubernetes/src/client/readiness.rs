@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// or take very long.
 pub async fn is_up_without_etcd(target: &KubeTarget) -> bool {
     let result = tokio::time::timeout(TIMEOUT, is_ready(target)).await;
-    result.is_ok_and(|answer| answer.is_err_and(|error| error.blames_etcd()))
+    result.is_ok_and(|answer| answer.is_err_and(|error| error.is_etcd_check_failure()))
 }
 
 /// Queries `/readyz` (from Kubernetes 1.16), which every account may read. If the server is not ready,

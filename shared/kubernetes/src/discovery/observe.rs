@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use diagnosis::model::{EtcdPlace, KubernetesObservation};
+use diagnosis::model::{EtcdDeploymentSummary, KubernetesObservation};
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
@@ -81,7 +81,7 @@ pub async fn observe(
     let mut discovery = discover(&objects);
     let has_own_etcd = discovery
         .as_ref()
-        .is_some_and(|d| !matches!(d.source, "none") || !d.found.endpoints.is_empty());
+        .is_some_and(|d| !matches!(d.source, "none") || !d.deployment.endpoints.is_empty());
     if !has_own_etcd && namespace.is_none() {
         // An application's etcd must not decide the verdict of a managed cluster among many.
         if let Some(provider) = managed_by(&objects).filter(|_| target.in_fleet) {
@@ -93,7 +93,7 @@ pub async fn observe(
         } else {
             objects.pods.extend(extra_pods);
             if let Some(first) = discovery {
-                notes.extend(first.found.notes);
+                notes.extend(first.deployment.notes);
                 notes.push(
                     "these etcd pods belong to an application, not to the API server".to_owned(),
                 );
@@ -103,7 +103,7 @@ pub async fn observe(
     }
     let architectures = objects.nodes.iter().filter_map(architecture).collect();
     let (source, etcd, nodes) = match discovery {
-        Some(discovery) => (discovery.source, discovery.found, discovery.nodes),
+        Some(discovery) => (discovery.source, discovery.deployment, discovery.nodes),
         None => (
             "none",
             EtcdDeployment::without_pods(
@@ -121,9 +121,9 @@ pub async fn observe(
             api_servers: api_servers(&objects),
             version: Some(objects.version).filter(|version| !version.is_empty()),
             reachable: Some(Ok(())),
-            etcd: Some(EtcdPlace {
+            etcd: Some(EtcdDeploymentSummary {
                 source: source.to_owned(),
-                what: etcd.what.clone(),
+                what: etcd.description.clone(),
                 distribution: etcd.distribution,
                 static_pods: etcd.placement == Placement::StaticPods,
             }),

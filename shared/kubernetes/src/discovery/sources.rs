@@ -5,7 +5,7 @@
 use diagnosis::model::{Distribution, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
 
-use super::source::node_service::{control_plane, has_etcd_role};
+use super::source::node_service::{control_plane_nodes, has_etcd_role};
 use super::source::{
     external, kops, kubeadm, node_service, none, openshift, other_pods, rke2, talos,
 };
@@ -32,7 +32,7 @@ pub const SOURCES: &[(&str, Option<Distribution>, Finder)] = &[
 pub struct Discovery {
     /// The name of the source that matched.
     pub source: &'static str,
-    pub found: EtcdDeployment,
+    pub deployment: EtcdDeployment,
     /// The nodes that run etcd or are expected to.
     pub nodes: Vec<NodeObservation>,
 }
@@ -55,7 +55,7 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     let nodes = etcd_nodes(objects, &found);
     Some(Discovery {
         source,
-        found,
+        deployment: found,
         nodes,
     })
 }
@@ -82,7 +82,7 @@ fn etcd_nodes(objects: &ApiObjects, deployment: &EtcdDeployment) -> Vec<NodeObse
             .iter()
             .any(|pod| pod.node.as_deref() == Some(name))
     };
-    let control_plane_names: Vec<&str> = control_plane(objects)
+    let control_plane_names: Vec<&str> = control_plane_nodes(objects)
         .into_iter()
         .filter_map(|node| node.metadata.name.as_deref())
         .collect();

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use diagnosis::model::{Distribution, EtcdPlace, KubernetesObservation, ProcessKind, ProcessState};
+use diagnosis::model::{
+    Distribution, EtcdDeploymentSummary, KubernetesObservation, ProcessKind, ProcessState,
+};
 use diagnosis::testing;
 
 use super::sources::{Discovery, discover};
@@ -185,7 +187,7 @@ fn every_fixture_has_a_case_and_is_found() {
     for (name, source, placement, pods, nodes, endpoint) in CASES {
         let Discovery {
             source: matched_source,
-            found,
+            deployment: found,
             nodes: etcd_nodes,
         } = discover_fixture(name);
         let first = found
@@ -203,7 +205,7 @@ fn every_fixture_has_a_case_and_is_found() {
             ),
             (*source, *placement, *pods, *nodes, *endpoint),
             "{name}: {}",
-            found.what
+            found.description
         );
         // RKE2 and k3s add conditions that are True on a healthy node.
         assert!(etcd_nodes.iter().all(|n| n.pressures.is_empty()), "{name}");
@@ -220,7 +222,7 @@ fn the_other_etcd_clusters_of_kops_are_reported_with_their_ports() {
         let text = text.replace("etcd-manager-events", &format!("etcd-manager-{name}"));
         let found = discover(&serde_json::from_str(&text).unwrap())
             .unwrap()
-            .found;
+            .deployment;
         let notes = found.notes.join("; ");
         assert!(notes.contains(&format!("{name} on port {port}")), "{notes}");
         assert_eq!(notes.matches("separate etcd").count(), 1, "{notes}");
@@ -238,14 +240,14 @@ fn a_note_explains_why_no_etcd_is_visible() {
         ("k0s-1.31", "on a controller"),
         ("hosted-several-1.30", "choose one with `--namespace"),
     ] {
-        let notes = discover_fixture(name).found.notes.join("; ");
+        let notes = discover_fixture(name).deployment.notes.join("; ");
         assert!(notes.contains(words), "{name}: {notes}");
     }
 }
 
 #[test]
 fn a_crash_loop_is_read_with_its_last_termination() {
-    let found = discover_fixture("kubeadm-1.20-crash-loop").found;
+    let found = discover_fixture("kubeadm-1.20-crash-loop").deployment;
     let pod = &found.pods[0];
     assert_eq!(pod.process.state, ProcessState::Restarting);
     assert_eq!(pod.process.state_text, "CrashLoopBackOff");
@@ -259,7 +261,7 @@ fn a_crash_loop_is_read_with_its_last_termination() {
 
 #[test]
 fn a_rejected_pod_counts_as_exited_despite_its_container_status() {
-    let found = discover_fixture("kubeadm-1.29-rejected").found;
+    let found = discover_fixture("kubeadm-1.29-rejected").deployment;
     let process = &found.pods[1].process;
     assert_eq!(process.state, ProcessState::Exited);
     assert_eq!(process.state_text, "OutOfephemeral-storage");
@@ -267,7 +269,7 @@ fn a_rejected_pod_counts_as_exited_despite_its_container_status() {
 
 #[test]
 fn settings_are_read_from_scripts_variables_and_environment() {
-    let openshift = discover_fixture("openshift-4.16").found;
+    let openshift = discover_fixture("openshift-4.16").deployment;
     let config = &openshift.pods[1].process.config;
     assert_eq!(openshift.pods[1].container, "etcd");
     assert_eq!(config.get("name"), Some("master-1"));
@@ -276,12 +278,16 @@ fn settings_are_read_from_scripts_variables_and_environment() {
         Some("https://192.168.126.12:2380")
     );
     assert_eq!(config.get("cacert"), None, "a flag of another program");
-    let hosted = discover_fixture("hypershift-4.17").found;
+    let hosted = discover_fixture("hypershift-4.17").deployment;
     assert_eq!(hosted.pods[0].process.config.get("name"), Some("etcd-0"));
-    let chart = discover_fixture("stateful-set-1.30").found;
+    let chart = discover_fixture("stateful-set-1.30").deployment;
     assert_eq!(chart.pods[2].process.config.get("name"), Some("my-etcd-2"));
-    assert!(chart.what.contains("a Helm chart"), "{}", chart.what);
-    let rke2 = discover_fixture("rke2-1.28").found;
+    assert!(
+        chart.description.contains("a Helm chart"),
+        "{}",
+        chart.description
+    );
+    let rke2 = discover_fixture("rke2-1.28").deployment;
     assert_eq!(
         rke2.pods[0].process.config.config_file.as_deref(),
         Some("/var/lib/rancher/rke2/server/db/etcd/config")
@@ -300,7 +306,7 @@ fn a_namespace_excludes_the_etcd_on_the_nodes() {
         let mut objects: ApiObjects = serde_json::from_str(&text).unwrap();
         objects.pods.clear();
         objects.of_one_namespace = true;
-        let found = discover(&objects).unwrap().found;
+        let found = discover(&objects).unwrap().deployment;
         assert_eq!(found.endpoints, [], "{name}");
         checked_cases += 1;
     }
@@ -309,18 +315,18 @@ fn a_namespace_excludes_the_etcd_on_the_nodes() {
 
 /// The advice for a corrupt second member, on the distribution that is recognized from `found`.
 fn advice(found: Discovery, expected: Distribution) -> String {
-    assert_eq!(found.found.distribution, Some(expected));
+    assert_eq!(found.deployment.distribution, Some(expected));
     let mut observation = testing::cluster(3);
     let panic = "panic: freepages: failed to get all reachable pages (page 7: multiple references)";
-    testing::crash_loop(testing::at(&mut observation, 2), &[panic]);
+    testing::crash_loop(testing::member_mut(&mut observation, 2), &[panic]);
     for (index, member) in observation.members.iter_mut().enumerate() {
         member.node = found.nodes.get(index).cloned();
         member.process.as_mut().unwrap().kind = ProcessKind::LocalProcess;
     }
     observation.kubernetes = Some(KubernetesObservation {
-        etcd: Some(EtcdPlace {
-            distribution: found.found.distribution,
-            ..EtcdPlace::default()
+        etcd: Some(EtcdDeploymentSummary {
+            distribution: found.deployment.distribution,
+            ..EtcdDeploymentSummary::default()
         }),
         ..KubernetesObservation::default()
     });
@@ -377,7 +383,10 @@ fn canonical_kubernetes_rejoins_through_its_arguments_file() {
     });
     let objects = serde_json::json!({"version": "v1.34.1", "nodes": nodes});
     let found = discover(&serde_json::from_value(objects).unwrap()).unwrap();
-    assert_eq!((found.nodes.len(), found.found.endpoints.len()), (3, 3));
+    assert_eq!(
+        (found.nodes.len(), found.deployment.endpoints.len()),
+        (3, 3)
+    );
     let steps = [
         "Do not use `k8s remove-node`",
         "ssh ssh://root@10.0.0.2 sudo snap stop --disable k8s.etcd",

@@ -15,7 +15,7 @@ pub(super) struct Entry {
     pub name: String,
     pub node: String,
     /// Whether the creation request has completed. If not, the pod may still appear.
-    pub answered: bool,
+    pub is_creation_finished: bool,
     pub is_kubelet_unreachable: bool,
 }
 
@@ -30,13 +30,13 @@ pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, no
         let mut registered = entries.iter_mut();
         match registered.find(|entry| entry.name == name && entry.namespace == namespace) {
             // The pod is being created again, so the earlier response no longer applies.
-            Some(entry) => entry.answered = false,
+            Some(entry) => entry.is_creation_finished = false,
             None => entries.push(Entry {
                 target: Arc::clone(target),
                 namespace: namespace.to_owned(),
                 name: name.to_owned(),
                 node: node.to_owned(),
-                answered: false,
+                is_creation_finished: false,
                 is_kubelet_unreachable: false,
             }),
         }
@@ -44,13 +44,13 @@ pub(super) fn register(target: &Arc<KubeTarget>, namespace: &str, name: &str, no
 }
 
 /// Records that the creation request has completed.
-pub(super) fn mark_answered(namespace: &str, name: &str) {
+pub(super) fn mark_creation_finished(namespace: &str, name: &str) {
     ENTRIES.with_borrow_mut(|entries| {
         let mut registered = entries.iter_mut();
         if let Some(entry) =
             registered.find(|entry| entry.name == name && entry.namespace == namespace)
         {
-            entry.answered = true;
+            entry.is_creation_finished = true;
         }
     });
 }

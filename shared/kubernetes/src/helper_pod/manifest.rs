@@ -27,17 +27,17 @@ pub struct HelperPodSpec {
     /// Whether the image may be pulled, which is only the case if the user named it.
     pub may_pull: bool,
     /// The id of the run that creates the pod.
-    pub run: String,
+    pub run_id: String,
     /// The helper's arguments.
-    pub words: Vec<String>,
+    pub arguments: Vec<String>,
     /// The node's directories to mount, each at the same path.
-    pub folders: Vec<String>,
+    pub host_directories: Vec<String>,
     /// Directories that the kubelet creates if they are missing.
-    pub own_directories: Vec<String>,
+    pub created_directories: Vec<String>,
     /// Single files of the node, mounted read-only.
-    pub files: Vec<String>,
+    pub host_files: Vec<String>,
     /// Whether the pod can see and kill the node's processes (`hostPID`).
-    pub sees_processes: bool,
+    pub host_pid: bool,
     /// When the kubelet stops the pod. A pod that holds a lock has no deadline.
     pub deadline_seconds: Option<u64>,
 }
@@ -91,9 +91,9 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
     })];
     let mut mounts = vec![json!({ "name": "program", "mountPath": MOUNT_PATH, "readOnly": true })];
     let paths = [
-        (&spec.folders, "Directory"),
-        (&spec.own_directories, "DirectoryOrCreate"),
-        (&spec.files, "File"),
+        (&spec.host_directories, "Directory"),
+        (&spec.created_directories, "DirectoryOrCreate"),
+        (&spec.host_files, "File"),
     ];
     for (paths, kind) in paths {
         for path in paths {
@@ -103,14 +103,14 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
         }
     }
     let mut command = vec![PROGRAM.to_owned()];
-    command.extend(spec.words.iter().cloned());
+    command.extend(spec.arguments.iter().cloned());
     let mut pod = json!({
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
             "namespace": spec.namespace,
             "name": spec.name,
-            "labels": labels(&spec.run),
+            "labels": labels(&spec.run_id),
         },
         "spec": {
             // This bypasses the scheduler and tolerates every taint.
@@ -141,7 +141,7 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
             "volumes": volumes,
         },
     });
-    if spec.sees_processes {
+    if spec.host_pid {
         pod["spec"]["hostPID"] = json!(true);
     }
     if let Some(seconds) = spec.deadline_seconds {
@@ -162,12 +162,12 @@ mod tests {
             node: "n1".to_owned(),
             image: "registry.k8s.io/etcd:3.5.15-0".to_owned(),
             may_pull: false,
-            run: "20261122T101530Z-cp 1_-7".to_owned(),
-            words: vec!["wait".to_owned()],
-            folders: vec!["/etc/kubernetes".to_owned(), "/var/lib/etcd".to_owned()],
-            own_directories: Vec::new(),
-            files: Vec::new(),
-            sees_processes: false,
+            run_id: "20261122T101530Z-cp 1_-7".to_owned(),
+            arguments: vec!["wait".to_owned()],
+            host_directories: vec!["/etc/kubernetes".to_owned(), "/var/lib/etcd".to_owned()],
+            created_directories: Vec::new(),
+            host_files: Vec::new(),
+            host_pid: false,
             deadline_seconds: Some(3600),
         }
     }
@@ -199,7 +199,7 @@ mod tests {
             "/var/lib/etcd"
         );
         let with_host_pid = HelperPodSpec {
-            sees_processes: true,
+            host_pid: true,
             ..spec
         };
         assert_eq!(super::pod(&with_host_pid)["spec"]["hostPID"], true);

@@ -14,7 +14,7 @@ use machine::{Machine, Socket};
 use node_helper::Outcome;
 use serde_json::Value;
 
-use super::removal::{awaits_kubelet, get, remove};
+use super::removal::{awaits_kubelet, get_pod, remove};
 use super::retry::{POLL_INTERVAL, may_retry, with_retries};
 use super::{HelperPodError, HelperPodSpec, PROGRAM, cleanup_list, manifest};
 use crate::pods::{ContainerRef, exec_agent, log_tail, pod_events};
@@ -39,7 +39,7 @@ pub struct HelperPod {
 
 impl HelperPod {
     /// Creates the pod, or reuses a running one with that name. It is removed if it fails to start, and
-    /// when the program exits unless [`Self::keep`] is called.
+    /// when the program exits unless [`Self::keep_after_exit`] is called.
     pub async fn start(
         target: &Arc<KubeTarget>,
         spec: &HelperPodSpec,
@@ -54,7 +54,7 @@ impl HelperPod {
         match helper.fetch().await? {
             Some(existing) if is_running(&existing) => {
                 cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
-                cleanup_list::mark_answered(&spec.namespace, &spec.name);
+                cleanup_list::mark_creation_finished(&spec.namespace, &spec.name);
                 return Ok(helper);
             }
             Some(_) => remove(target, &spec.namespace, &spec.name, &spec.node).await?,
@@ -72,7 +72,7 @@ impl HelperPod {
     }
 
     /// Leaves the pod running when the program exits.
-    pub fn keep(&self) {
+    pub fn keep_after_exit(&self) {
         cleanup_list::unregister(&self.namespace, &self.name);
     }
 
@@ -101,7 +101,7 @@ impl HelperPod {
 
     /// Starts the helper in the pod with the arguments `agent`, and connects to it. It retries while
     /// the API server is briefly unavailable.
-    pub async fn machine(
+    pub async fn connect_agent(
         &self,
         agent: &[&str],
         deadline: Duration,
@@ -194,7 +194,7 @@ impl HelperPod {
     }
 
     async fn fetch(&self) -> Result<Option<Pod>, HelperPodError> {
-        get(&self.target, &self.namespace, &self.name).await
+        get_pod(&self.target, &self.namespace, &self.name).await
     }
 
     async fn create(
@@ -204,11 +204,12 @@ impl HelperPod {
         program: &[u8],
     ) -> Result<(), HelperPodError> {
         if spec.config_map == spec.name {
-            let map = manifest::config_map(&spec.namespace, &spec.config_map, &spec.run, program);
+            let map =
+                manifest::config_map(&spec.namespace, &spec.config_map, &spec.run_id, program);
             self.create_config_map(&spec.config_map, map).await?;
         }
         let created = self.post_pod(pod_manifest, &PostParams::default()).await;
-        cleanup_list::mark_answered(&self.namespace, &self.name);
+        cleanup_list::mark_creation_finished(&self.namespace, &self.name);
         match created {
             // A conflict means that an earlier attempt succeeded and its response was lost.
             Ok(_) | Err(KubeError::Answered { code: 409, .. }) => {}

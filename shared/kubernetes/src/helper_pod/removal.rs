@@ -46,7 +46,7 @@ async fn remove_within(
         |what| move |e| HelperPodError::from_request(e, "delete", what, namespace, node);
     let began = Instant::now();
     let mut timed_out = false;
-    while let Some(pod) = get(target, namespace, name).await? {
+    while let Some(pod) = get_pod(target, namespace, name).await? {
         delete(target, namespace, name, &pod)
             .await
             .map_err(deletion_error("pods"))?;
@@ -181,7 +181,7 @@ fn ignore_missing<T>(result: Result<T, KubeError>) -> Result<(), KubeError> {
     }
 }
 
-pub(super) async fn get(
+pub(super) async fn get_pod(
     target: &Arc<KubeTarget>,
     namespace: &str,
     name: &str,
@@ -201,7 +201,7 @@ pub(super) fn awaits_kubelet(pod: &Pod) -> bool {
 /// Returns each pod that could not be removed, with the reason.
 pub async fn remove_all() -> Vec<(String, HelperPodError)> {
     let entries = cleanup_list::take();
-    if entries.iter().any(|entry| !entry.answered) {
+    if entries.iter().any(|entry| !entry.is_creation_finished) {
         // A creation request was interrupted, so its pod may still appear.
         tokio::time::sleep(CREATION_GRACE).await;
     }

@@ -11,7 +11,7 @@ use super::EtcdPod;
 #[derive(Clone, Debug, PartialEq)]
 pub struct EtcdDeployment {
     /// A description for messages, such as "kubeadm static pods".
-    pub what: String,
+    pub description: String,
     pub distribution: Option<Distribution>,
     pub placement: Placement,
     pub pods: Vec<EtcdPod>,
@@ -38,7 +38,7 @@ pub enum Placement {
 impl EtcdDeployment {
     pub(crate) fn without_pods(what: impl Into<String>, placement: Placement) -> Self {
         Self {
-            what: what.into(),
+            description: what.into(),
             distribution: None,
             placement,
             pods: Vec::new(),
@@ -64,7 +64,7 @@ impl EtcdDeployment {
             }
         }
         Self {
-            what: what.into(),
+            description: what.into(),
             distribution: None,
             placement,
             pods,

@@ -23,7 +23,7 @@ pub struct ApiObjects {
 
 impl ApiObjects {
     /// Returns the pods in a namespace that have a label.
-    pub fn labelled<'a>(
+    pub fn pods_with_label<'a>(
         &'a self,
         namespace: &'a str,
         label: &'a str,

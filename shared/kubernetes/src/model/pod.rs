@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use diagnosis::model::{
     EtcdConfig, PodFacts, Probe, ProcessKind, ProcessObservation, ProcessState, Termination,
 };
-use etcd_api::config::{certificate_paths, endpoints_of};
+use etcd_api::config::{certificate_paths, endpoints_from_config};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, ContainerStatus, Pod};
@@ -35,7 +35,7 @@ pub struct EtcdPod {
     /// The container's environment variables whose values the API shows.
     pub environment: BTreeMap<String, String>,
     /// The client URLs in kubeadm's annotation.
-    pub advertised: Vec<String>,
+    pub annotated_client_urls: Vec<String>,
 }
 
 impl EtcdPod {
@@ -57,12 +57,12 @@ impl EtcdPod {
 
     /// Returns the client endpoints from the flags, kubeadm's annotation or else the pod's address.
     pub fn endpoints(&self, port: u16) -> Vec<Endpoint> {
-        let from_flags = endpoints_of(&self.process.config);
+        let from_flags = endpoints_from_config(&self.process.config);
         if !from_flags.is_empty() {
             return from_flags;
         }
         let advertised: Vec<Endpoint> = self
-            .advertised
+            .annotated_client_urls
             .iter()
             .filter_map(|url| Endpoint::parse(url, true).ok())
             .collect();
@@ -81,14 +81,14 @@ impl EtcdPod {
     }
 
     /// Returns the hosts that the member advertises, and the addresses of its pod and node.
-    pub fn own_hosts(&self) -> Vec<String> {
+    pub fn hosts(&self) -> Vec<String> {
         let config = &self.process.config;
         let flags = ["advertise-client-urls", "listen-client-urls"];
         let urls = flags
             .iter()
             .filter_map(|flag| config.get(flag))
             .flat_map(|urls| urls.split(','))
-            .chain(self.advertised.iter().map(String::as_str));
+            .chain(self.annotated_client_urls.iter().map(String::as_str));
         let mut hosts: Vec<String> = urls
             .filter_map(|url| Endpoint::parse(url, true).ok())
             .map(|endpoint| endpoint.host)
@@ -115,11 +115,11 @@ pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
         .iter()
         .find(|c| c.name == "etcd")
         .or_else(|| spec.containers.iter().find(|c| runs_etcd(c)))?;
-    etcd_in(pod, container)
+    etcd_pod_with_container(pod, container)
 }
 
 /// Interprets a pod whose etcd container is known.
-pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
+pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let mut environment = command_line::environment(pod, container);
     let words = command_line::etcd_arguments(container, &mut environment);
@@ -194,7 +194,7 @@ pub(crate) fn etcd_in(pod: &Pod, container: &Container) -> Option<EtcdPod> {
         host_address: status.and_then(|s| s.host_ip.clone()),
         pod_address: status.and_then(|s| s.pod_ip.clone()),
         environment,
-        advertised: annotations
+        annotated_client_urls: annotations
             .and_then(|a| a.get(CLIENT_URLS_ANNOTATION))
             .map(|urls| urls.split(',').map(|url| url.trim().to_owned()).collect())
             .unwrap_or_default(),

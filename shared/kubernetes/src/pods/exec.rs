@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
-use machine::{Machine, over_agent};
+use machine::{Machine, connect_to_agent};
 use tokio::io::{AsyncReadExt as _, DuplexStream};
 use tokio::time::timeout;
 
@@ -91,7 +91,7 @@ async fn start(
     command: &[&str],
     stdin: bool,
 ) -> Result<AttachedProcess, KubeError> {
-    let pods: Api<Pod> = Api::namespaced(target.streams.clone(), container.namespace);
+    let pods: Api<Pod> = Api::namespaced(target.streaming_client.clone(), container.namespace);
     let params = AttachParams::default()
         .container(container.container)
         .stdin(stdin)
@@ -149,7 +149,7 @@ pub async fn exec_agent(
         let status = process.take_status();
         let (stdout, stdin) = tokio::io::split(pipe(process));
         let name = format!("pod {}/{}", container.namespace, container.pod);
-        match over_agent(name, stdout, stdin).await {
+        match connect_to_agent(name, stdout, stdin).await {
             Ok(machine) => Ok(machine),
             Err(error) => Err(KubeError::Other {
                 server: target.server.clone(),

@@ -23,7 +23,7 @@ pub async fn port_forward(
     port: u16,
 ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, KubeError> {
     let what = format!("a port-forward to pod {namespace}/{pod}");
-    let pods: Api<Pod> = Api::namespaced(target.streams.clone(), namespace);
+    let pods: Api<Pod> = Api::namespaced(target.streaming_client.clone(), namespace);
     let mut session = pods
         .portforward(pod, &[port])
         .await

@@ -7,11 +7,11 @@ use diagnosis::saved::{Answer, EtcdctlOutput};
 use etcd_logs::{LogError, MAX_MEMBERS, sanitize};
 use memchr::memmem;
 
-use super::row::{Row, alarm_kind, alarms_in};
+use super::row::{Row, alarm_kind, parse_alarms};
 use super::{json, text};
 
 /// Whether `text` may contain etcdctl's output. This quick test rules out almost every log.
-pub(crate) fn may_be_output(text: &[u8]) -> bool {
+pub(crate) fn may_be_etcdctl_output(text: &[u8]) -> bool {
     const MARKERS: &[&str] = &[
         "started, ",
         "started |",
@@ -38,7 +38,7 @@ pub(crate) fn may_be_output(text: &[u8]) -> bool {
 /// Adds the results in `text` to `output`, and returns the text with their lines left blank. If every
 /// request failed, it returns `None`, because the log signatures explain etcdctl's errors.
 pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<String> {
-    if !may_be_output(text.as_bytes()) {
+    if !may_be_etcdctl_output(text.as_bytes()) {
         return None;
     }
     let (mut rows, mut retries, mut has_json) = (Vec::new(), Vec::new(), false);
@@ -75,7 +75,7 @@ fn parse_json_document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)
     }
     let mut documents = serde_json::Deserializer::from_str(text).into_iter();
     Some((
-        json::rows(&documents.next()?.ok()?)?,
+        json::parse_rows(&documents.next()?.ok()?)?,
         documents.byte_offset(),
     ))
 }
@@ -121,7 +121,7 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retries: &[&str]) {
             let mut status = status.map_err(|error| explain(&endpoint, error));
             if let Ok(status) = &mut status {
                 let errors = status.errors.join(" ");
-                output.alarms.extend(alarms_in(&errors));
+                output.alarms.extend(parse_alarms(&errors));
                 if errors.contains("no leader") {
                     status.leader = MemberId(0);
                 }

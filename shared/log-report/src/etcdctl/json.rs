@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::row::{Row, alarm_kind};
 
 /// Parses the results in a document, or returns `None` if etcdctl did not write it.
-pub(super) fn rows(document: &Value) -> Option<Vec<Row>> {
+pub(super) fn parse_rows(document: &Value) -> Option<Vec<Row>> {
     if let Some(members) = document["members"].as_array() {
         members.iter().map(parse_member).collect()
     } else if let Some(alarms) = document["alarms"].as_array() {

@@ -8,4 +8,4 @@ mod json;
 mod row;
 mod text;
 
-pub(crate) use extract::{extract, may_be_output, merge};
+pub(crate) use extract::{extract, may_be_etcdctl_output, merge};

@@ -22,7 +22,7 @@ pub(super) fn alarm_kind(text: &str) -> AlarmKind {
 }
 
 /// Finds each `memberID:123 alarm:NOSPACE`. etcd leaves out an ID of 0.
-pub(super) fn alarms_in(text: &str) -> Vec<Alarm> {
+pub(super) fn parse_alarms(text: &str) -> Vec<Alarm> {
     let (mut alarms, mut member_id) = (Vec::new(), MemberId(0));
     for word in text.split([' ', ',']) {
         if let Some(id) = word.strip_prefix("memberID:") {

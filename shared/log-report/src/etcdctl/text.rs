@@ -6,7 +6,7 @@ use diagnosis::model::{ListedMember, MemberId, ResponseHeader, Status};
 use diagnosis::saved::UNNAMED_LEADER;
 use etcd_logs::sanitize;
 
-use super::row::{Row, alarms_in};
+use super::row::{Row, parse_alarms};
 
 /// Some builds, such as Debian's etcdctl 3.5.30, draw tables with box-drawing characters.
 const BARS: [char; 2] = ['|', '│'];
@@ -27,7 +27,7 @@ pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
             _ => rows.push(parse_columns(&cells)?),
         }
     } else if line.starts_with("memberID:") || line.starts_with("alarm:CORRUPT") {
-        rows.extend(alarms_in(line).into_iter().map(Row::Alarm));
+        rows.extend(parse_alarms(line).into_iter().map(Row::Alarm));
     } else if !line.starts_with("+--") && !line.starts_with(['┌', '├', '└']) {
         let cells = || {
             Vec::from_iter(

@@ -18,7 +18,7 @@ fn diagnose_with_appended_line(mut files: Files, members: &[usize], line: &str) 
     members
         .iter()
         .for_each(|member| files[member - 1].1.extend(line.bytes()));
-    as_files(&files).unwrap()
+    diagnose_files(&files).unwrap()
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn recovery_is_advised_only_if_a_majority_has_crashed() {
 
 #[test]
 fn the_log_of_a_killed_member_is_not_sound() {
-    let report = as_files(&ONE_LOST.logs("@.log")).unwrap();
+    let report = diagnose_files(&ONE_LOST.logs("@.log")).unwrap();
     assert!(
         report.text().contains("m3.log): unknown"),
         "{}",
@@ -66,13 +66,13 @@ fn the_log_of_a_killed_member_is_not_sound() {
 
 #[test]
 fn a_member_without_evidence_is_unknown() {
-    let report = as_files(&HEALTHY.logs("@.log")[..2].to_vec()).unwrap();
+    let report = diagnose_files(&HEALTHY.logs("@.log")[..2].to_vec()).unwrap();
     assert_eq!(
         outcome(&report),
         (Verdict::Unknown, vec![Unknown, Working, Working])
     );
     assert_eq!(report.exit_code(), 0);
-    let bundle = as_directory(&HEALTHY.logs("@.log")[..2].to_vec()).unwrap();
+    let bundle = diagnose_directory(&HEALTHY.logs("@.log")[..2].to_vec()).unwrap();
     assert_unknown(&bundle, 1, "does not show the state");
 }
 
@@ -80,14 +80,18 @@ fn a_member_without_evidence_is_unknown() {
 fn the_leader_of_another_cluster_does_not_count() {
     let mut files = TWO_LOST.logs("@.log");
     files.push(file("other.log", "2040-01-01 00:00:00.000000 I | etcdserver: starting member 5e1f in cluster 7a2c\n2040-01-01 00:00:01.000000 I | embed: ready to serve client requests\n"));
-    assert_eq!(outcome(&as_files(&files).unwrap()).0, Verdict::QuorumLost);
+    assert_eq!(
+        outcome(&diagnose_files(&files).unwrap()).0,
+        Verdict::QuorumLost
+    );
     files[..3].clone_from_slice(&HEALTHY.logs("@.log"));
-    assert_unknown(&as_directory(&files).unwrap(), 1, "another cluster");
+    assert_unknown(&diagnose_directory(&files).unwrap(), 1, "another cluster");
 }
 
 #[test]
 fn a_status_that_contradicts_the_log_is_neither_healthy_nor_a_lost_quorum() {
-    let report = as_file(TWO_LOST.log(1) + &HEALTHY.output("endpoint-status.table")).unwrap();
+    let report =
+        diagnose_file(TWO_LOST.log(1) + &HEALTHY.etcdctl_output("endpoint-status.table")).unwrap();
     assert_eq!(
         (outcome(&report).0, report.exit_code()),
         (Verdict::Unknown, 4)
@@ -99,7 +103,10 @@ fn a_status_that_contradicts_the_log_is_neither_healthy_nor_a_lost_quorum() {
 fn etcdctl_on_an_isolated_node_does_not_mean_a_lost_quorum() {
     let mut files = HEALTHY.logs("@.log");
     files[0].1 = TWO_LOST.log(1).into();
-    files.push(file("status", TWO_LOST.output("endpoint-status.json")));
+    files.push(file(
+        "status",
+        TWO_LOST.etcdctl_output("endpoint-status.json"),
+    ));
     let report =
         diagnose_with_appended_line(files, &[2, 3], &last_line("info", "compact tree index"));
     assert_unknown(&report, 4, "disagree about m2, m3");

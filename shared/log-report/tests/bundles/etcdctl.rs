@@ -9,19 +9,19 @@ fn every_output_format_gives_the_same_conclusion() {
     for stage in [HEALTHY, ONE_LOST, TWO_LOST] {
         for format in ["simple", "table", "json"] {
             let outputs = ["endpoint-status", "member-list", "endpoint-health"]
-                .map(|command| stage.output(&format!("{command}.{format}")));
-            stage.check(&as_file(outputs[0].clone()).unwrap());
-            stage.check(&as_file(outputs.join("$ etcdctl COMMAND\n")).unwrap());
+                .map(|command| stage.etcdctl_output(&format!("{command}.{format}")));
+            stage.assert_conclusion(&diagnose_file(outputs[0].clone()).unwrap());
+            stage.assert_conclusion(&diagnose_file(outputs.join("$ etcdctl COMMAND\n")).unwrap());
         }
     }
     let status: serde_json::Value =
-        serde_json::from_str(&HEALTHY.output("endpoint-status.json")).unwrap();
-    HEALTHY.check(&as_file(format!("{status:#}")).unwrap());
+        serde_json::from_str(&HEALTHY.etcdctl_output("endpoint-status.json")).unwrap();
+    HEALTHY.assert_conclusion(&diagnose_file(format!("{status:#}")).unwrap());
 }
 
 #[test]
 fn a_member_list_alone_does_not_show_health() {
-    let report = as_file(HEALTHY.output("member-list.table")).unwrap();
+    let report = diagnose_file(HEALTHY.etcdctl_output("member-list.table")).unwrap();
     assert_eq!(
         (outcome(&report).0, report.exit_code()),
         (Verdict::Unknown, 1)
@@ -33,10 +33,10 @@ fn an_etcdctl_that_reaches_nothing_is_neither_healthy_nor_a_lost_quorum() {
     let mut files = HEALTHY.logs("@.log");
     files.push(file(
         "etcd/endpointhealth",
-        TWO_LOST.output("endpoint-health.simple"),
+        TWO_LOST.etcdctl_output("endpoint-health.simple"),
     ));
     assert_unknown(
-        &as_directory(&files).unwrap(),
+        &diagnose_directory(&files).unwrap(),
         1,
         "etcdctl reached no member",
     );
@@ -72,7 +72,7 @@ fn the_rules_of_a_live_check_apply() {
             "db-near-quota",
         ),
     ] {
-        let report = as_file(format!("{leader}{more}\n")).unwrap();
+        let report = diagnose_file(format!("{leader}{more}\n")).unwrap();
         assert!(
             report.exit_code() >= 3 && report.text().contains(&format!("[{id}]")),
             "{}",
@@ -87,18 +87,21 @@ fn tables_with_box_drawing_characters_are_read() {
         let files = ["endpoint-status.table", "member-list.table"].map(|name| {
             file(
                 name,
-                stage.output(name).replace('|', "│").replace("+--", "├──"),
+                stage
+                    .etcdctl_output(name)
+                    .replace('|', "│")
+                    .replace("+--", "├──"),
             )
         });
-        stage.check(&as_directory(&files.to_vec()).unwrap());
+        stage.assert_conclusion(&diagnose_directory(&files.to_vec()).unwrap());
     }
 }
 
 #[test]
 fn a_status_without_its_stderr_does_not_hide_a_lost_member() {
-    let output = ONE_LOST.output("endpoint-status.json");
+    let output = ONE_LOST.etcdctl_output("endpoint-status.json");
     assert_unknown(
-        &as_file(output.lines().last().unwrap()).unwrap(),
+        &diagnose_file(output.lines().last().unwrap()).unwrap(),
         1,
         "there may be others",
     );
@@ -108,7 +111,14 @@ fn a_status_without_its_stderr_does_not_hide_a_lost_member() {
 fn output_from_another_time_does_not_override_the_logs() {
     for (logs, output, exit_code) in [(HEALTHY, TWO_LOST, 1), (ONE_LOST, HEALTHY, 3)] {
         let mut files = logs.logs("@.log");
-        files.push(file("status", output.output("endpoint-status.json")));
-        assert_unknown(&as_files(&files).unwrap(), exit_code, "disagree about");
+        files.push(file(
+            "status",
+            output.etcdctl_output("endpoint-status.json"),
+        ));
+        assert_unknown(
+            &diagnose_files(&files).unwrap(),
+            exit_code,
+            "disagree about",
+        );
     }
 }

@@ -11,7 +11,7 @@ fn bundles(stage: &Stage) -> Vec<Files> {
     let bundle = |log: &str, other: &str, outputs: &[(&str, &str)]| {
         let outputs = outputs
             .iter()
-            .map(|(path, name)| file(path, stage.output(name)));
+            .map(|(path, name)| file(path, stage.etcdctl_output(name)));
         stage
             .logs(log)
             .into_iter()
@@ -83,20 +83,20 @@ fn bundles(stage: &Stage) -> Vec<Files> {
 #[test]
 fn every_layout_and_archive_format_gives_the_same_conclusion() {
     for stage in [HEALTHY, ONE_LOST, TWO_LOST] {
-        stage.check(&as_files(&stage.logs("@.log")).unwrap());
+        stage.assert_conclusion(&diagnose_files(&stage.logs("@.log")).unwrap());
         for files in bundles(&stage) {
             for report in [
-                as_directory(&files),
-                as_file(gzip(&tar(&files))),
-                as_file(zip(&files)),
+                diagnose_directory(&files),
+                diagnose_file(gzip(&tar(&files))),
+                diagnose_file(zip(&files)),
             ] {
                 let report = report.unwrap();
-                stage.check(&report);
+                stage.assert_conclusion(&report);
                 assert_eq!(report.members.len(), 3, "{}", report.text());
             }
         }
     }
-    TWO_LOST.check(&as_file(include_bytes!("../data/two-lost.tar.xz")).unwrap());
+    TWO_LOST.assert_conclusion(&diagnose_file(include_bytes!("../data/two-lost.tar.xz")).unwrap());
 }
 
 #[test]
@@ -109,12 +109,12 @@ fn the_bundles_of_several_nodes_are_read_together() {
     };
     let nodes = ONE_LOST.logs("@").into_iter().map(node).collect();
     for report in [
-        as_files(&nodes),
-        as_directory(&nodes),
-        as_file(tar(&nodes)),
-        as_file(zip(&nodes)),
+        diagnose_files(&nodes),
+        diagnose_directory(&nodes),
+        diagnose_file(tar(&nodes)),
+        diagnose_file(zip(&nodes)),
     ] {
-        ONE_LOST.check(&report.unwrap());
+        ONE_LOST.assert_conclusion(&report.unwrap());
     }
 }
 
@@ -125,12 +125,12 @@ fn the_crash_of_a_previous_container_is_history() {
         "podlogs/kube-system-etcd-m1-previous",
         UNRELATED_CRASH,
     ));
-    HEALTHY.check(&as_directory(&files).unwrap());
+    HEALTHY.assert_conclusion(&diagnose_directory(&files).unwrap());
 }
 
 #[test]
 fn a_bundle_without_etcd_logs_is_an_error_that_says_where_we_looked() {
-    let error = as_file(tar(&vec![file("systeminfo/hostname", "worker-1")])).unwrap_err();
+    let error = diagnose_file(tar(&vec![file("systeminfo/hostname", "worker-1")])).unwrap_err();
     assert!(error.message().starts_with("found no etcd logs in"));
     assert!(error.hints()[0].contains("service-logs/etcd.log"));
 }

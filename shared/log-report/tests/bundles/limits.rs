@@ -20,7 +20,7 @@ fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
             tar(&vec![file("inner.tar", inner)])
         })
     };
-    HEALTHY.check(&as_file(nested(3)).unwrap());
+    HEALTHY.assert_conclusion(&diagnose_file(nested(3)).unwrap());
     let zeros = gzip(&vec![0; 1 << 20]).repeat(100);
     let line = HEALTHY.log(1).lines().last().unwrap().to_owned();
     for (input, limit) in [
@@ -37,15 +37,15 @@ fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
         ),
         (tar(&vec![file("etcd.log", line); 1001]), "1000 files"),
     ] {
-        let error = as_file(input).unwrap_err();
+        let error = diagnose_file(input).unwrap_err();
         assert!(error.causes()[0].contains(limit), "{error:?}");
     }
 }
 
 #[test]
 fn directories_are_read_to_a_depth_of_64() {
-    let nested = |levels| as_directory(&HEALTHY.logs(&("d/".repeat(levels) + "@.log")));
-    HEALTHY.check(&nested(64).unwrap());
+    let nested = |levels| diagnose_directory(&HEALTHY.logs(&("d/".repeat(levels) + "@.log")));
+    HEALTHY.assert_conclusion(&nested(64).unwrap());
     let error = nested(65).unwrap_err();
     assert!(
         error.causes()[0].contains("64 levels of directories"),
@@ -64,10 +64,10 @@ fn incomplete_input_is_never_sound() {
         tar(&files)[..9000].to_vec(),
         log.clone(),
     ] {
-        assert!(as_file(input).is_err());
+        assert!(diagnose_file(input).is_err());
     }
     files.push(file("\u{9b}etcd.log.gz", log));
-    let report = as_directory(&files).unwrap();
+    let report = diagnose_directory(&files).unwrap();
     assert_eq!((report.exit_code(), report.unread.len()), (1, 1));
     assert!(!report.text().contains('\u{9b}'));
 }

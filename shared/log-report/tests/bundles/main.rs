@@ -62,12 +62,12 @@ impl Stage {
             .collect()
     }
 
-    fn output(&self, name: &str) -> String {
+    fn etcdctl_output(&self, name: &str) -> String {
         recorded(&format!("{}/{name}", self.name))
     }
 
     #[track_caller]
-    fn check(&self, report: &Report) {
+    fn assert_conclusion(&self, report: &Report) {
         let text = report.text();
         assert_eq!(
             outcome(report),
@@ -132,11 +132,11 @@ fn write(files: &Files) -> tempfile::TempDir {
     directory
 }
 
-fn as_directory(files: &Files) -> Result<Report, ShownError> {
+fn diagnose_directory(files: &Files) -> Result<Report, ShownError> {
     log_report::diagnose(&[write(files).path().to_owned()], &|_| ())
 }
 
-fn as_files(files: &Files) -> Result<Report, ShownError> {
+fn diagnose_files(files: &Files) -> Result<Report, ShownError> {
     let directory = write(files);
     log_report::diagnose(
         &Vec::from_iter(files.iter().map(|(path, _)| directory.path().join(path))),
@@ -144,8 +144,8 @@ fn as_files(files: &Files) -> Result<Report, ShownError> {
     )
 }
 
-fn as_file(contents: impl Into<Vec<u8>>) -> Result<Report, ShownError> {
-    as_files(&vec![file("input", contents)])
+fn diagnose_file(contents: impl Into<Vec<u8>>) -> Result<Report, ShownError> {
+    diagnose_files(&vec![file("input", contents)])
 }
 
 fn tar(files: &Files) -> Vec<u8> {

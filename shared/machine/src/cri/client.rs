@@ -34,7 +34,11 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a container with these labels is running. Returns `None` if no CRI runtime answers on the
 /// socket, which includes Docker's own containerd.
-pub async fn runs(machine: &dyn Machine, socket: &str, labels: &[(&str, &str)]) -> Option<bool> {
+pub async fn is_running(
+    machine: &dyn Machine,
+    socket: &str,
+    labels: &[(&str, &str)],
+) -> Option<bool> {
     let query = async { list(&connect(machine, socket).await?, RUNNING, labels).await };
     Some(!timeout(TIMEOUT, query).await.ok()??.containers.is_empty())
 }

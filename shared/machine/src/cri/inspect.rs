@@ -18,7 +18,7 @@ use crate::Machine;
 pub struct Inspection {
     pub last_termination: Option<Termination>,
     /// Whether the sandbox of that container is still running.
-    pub has_kept_sandbox: bool,
+    pub is_sandbox_running: bool,
     /// The driver in effect, which a configuration file may not show. Only containerd reports it here.
     pub cgroup_driver: Option<CgroupDriver>,
     /// Whether the runtime tells the kubelet its driver, as containerd 2 does.
@@ -61,7 +61,7 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
                 finished_at: time(status.finished_at),
                 ..Termination::default()
             }),
-        has_kept_sandbox: sandbox
+        is_sandbox_running: sandbox
             .and_then(|response| response.status)
             .is_some_and(|status| status.state == SANDBOX_READY),
         cgroup_driver: status.and_then(|status| parse_driver(status.info.get("config")?)),

@@ -151,7 +151,7 @@ impl LoginError {
                 "copy the plugin to the node and run it there with `--via local`".to_owned(),
             ),
         };
-        ShownError::new(kind, message).hinted(hint)
+        ShownError::new(kind, message).with_hint(hint)
     }
 }
 

@@ -177,7 +177,7 @@ async fn connect(
 /// Completes after the connect timeout if the login uses a connection that the user has open. ssh
 /// applies neither that timeout nor our keepalives to it, and it can be dead after a network change.
 async fn shared_connection_timeout(destination: &Destination, options: SshOptions) {
-    if options.may_share {
+    if options.may_share_connection {
         // An ssh that connects by itself reports its own timeout first.
         tokio::time::sleep(options.connect_timeout + Duration::from_secs(1)).await;
         let check = Command::new("ssh")
@@ -248,7 +248,7 @@ impl RemoteShell {
     async fn start_agent(&mut self, helper: &HelperSource) -> Result<(), LoginError> {
         let failed = |text: String| LoginError::HelperFailed(last_line(&text));
         let architecture = self.read_until(&["\n"]).await?.map_err(failed)?;
-        let binary = helper.program(&last_line(&architecture));
+        let binary = helper.load_binary(&last_line(&architecture));
         let binary = binary.map_err(LoginError::NoHelper)?;
         let length = format!("{}\n", binary.len());
         self.write(&[length.as_bytes(), &binary].concat()).await;

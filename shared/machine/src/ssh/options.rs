@@ -17,7 +17,7 @@ pub(super) struct SshOptions {
     pub connect_timeout: Duration,
     pub is_interactive: bool,
     /// Whether a connection that the user has open (`ControlPath`) is used.
-    pub may_share: bool,
+    pub may_share_connection: bool,
     /// Only set when needed, because clients before OpenSSH 7.6 reject the option.
     clears_remote_command: bool,
 }
@@ -27,7 +27,7 @@ impl SshOptions {
         Self {
             connect_timeout,
             is_interactive: false,
-            may_share: true,
+            may_share_connection: true,
             clears_remote_command: false,
         }
     }
@@ -38,12 +38,14 @@ impl SshOptions {
             LoginError::RemoteCommand if !self.clears_remote_command => {
                 self.clears_remote_command = true;
             }
-            LoginError::SharedConnectionSilent if self.may_share => self.may_share = false,
+            LoginError::SharedConnectionSilent if self.may_share_connection => {
+                self.may_share_connection = false
+            }
             LoginError::Denied(_) | LoginError::NeedsPrompt | LoginError::ProxyFailed(_)
                 if may_prompt && !self.is_interactive =>
             {
                 self.is_interactive = true;
-                self.may_share = false;
+                self.may_share_connection = false;
                 self.connect_timeout += PROMPT_TIMEOUT;
             }
             _ => return None,
@@ -67,7 +69,7 @@ impl SshOptions {
                 self.connect_timeout.as_secs().max(1)
             ))
             .args((!self.is_interactive).then_some("-oBatchMode=yes"))
-            .args((!self.may_share).then_some("-oControlPath=none"))
+            .args((!self.may_share_connection).then_some("-oControlPath=none"))
             .args(self.clears_remote_command.then_some("-oRemoteCommand=none"))
             .args(destination.arguments());
         command

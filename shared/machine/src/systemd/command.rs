@@ -6,18 +6,18 @@ use std::io::ErrorKind;
 
 use futures_util::future::try_join_all;
 
-use super::syntax::{environment_file, exec_start_lines, expand, split_words};
+use super::syntax::{exec_start_lines, expand_variables, parse_environment_file, split_words};
 use super::{Unit, UnitError};
 use crate::Machine;
 
-pub(super) struct Command {
+pub(super) struct UnitCommand {
     /// The binary and its arguments.
     pub words: Vec<String>,
     /// `NAME=value`. A later pair overrides an earlier one.
     pub environment: Vec<String>,
 }
 
-impl Command {
+impl UnitCommand {
     pub async fn load(machine: &dyn Machine, unit: &Unit) -> Result<Self, UnitError> {
         if unit.get("LoadState") != "loaded" {
             return Err(UnitError::new(
@@ -33,7 +33,7 @@ impl Command {
         }));
         let (files, environment) = tokio::try_join!(files, environment(machine, unit))?;
         let words = exec_start(unit, &files)?;
-        let words = expand(&words, &environment)
+        let words = expand_variables(&words, &environment)
             .ok_or_else(|| exec_start_error("uses a variable in an unsupported way"))?;
         Ok(Self {
             words: without_shell(words, &environment)?,
@@ -60,7 +60,7 @@ async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, 
             return Err(UnitError::new(setting, "is a pattern"));
         }
         match machine.read_text(path).await {
-            Ok(text) => pairs.extend(environment_file(&text)),
+            Ok(text) => pairs.extend(parse_environment_file(&text)),
             Err(error) if error.kind() == ErrorKind::NotFound && is_optional => {}
             Err(error) => return Err(UnitError::unreadable(setting, &error)),
         }
@@ -131,7 +131,7 @@ fn without_shell(words: Vec<String>, environment: &[String]) -> Result<Vec<Strin
     split_words(script)
         // A shell and systemd agree on `$NAME` only if it is an unquoted word.
         .filter(|_| is_plain(script) || !script.contains(['"', '\'', '\\', '\n']))
-        .and_then(|words| expand(&words, environment))
+        .and_then(|words| expand_variables(&words, environment))
         .filter(|words| words.iter().all(|word| is_plain(word)))
         .ok_or_else(|| exec_start_error("is a shell script"))
 }

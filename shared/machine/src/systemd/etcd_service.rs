@@ -5,7 +5,7 @@
 use diagnosis::model::EtcdConfig;
 use etcd_api::config::parse_config_file;
 
-use super::command::{Command, file_name};
+use super::command::{UnitCommand, file_name};
 use super::{Unit, UnitError};
 use crate::Machine;
 
@@ -51,7 +51,7 @@ impl EtcdService {
 
     /// Reads the unit's files. It fails unless the unit certainly runs an etcd server.
     pub async fn load(machine: &dyn Machine, unit: &Unit) -> Result<Self, UnitError> {
-        let Command { words, environment } = Command::load(machine, unit).await?;
+        let UnitCommand { words, environment } = UnitCommand::load(machine, unit).await?;
         let first = words.first().map_or("", |word| file_name(word));
         let position = words.iter().position(|word| file_name(word) == "etcd");
         let position = position.filter(|index| *index == 0 || LAUNCHERS.contains(&first));

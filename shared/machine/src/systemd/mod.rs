@@ -14,8 +14,8 @@ mod tests;
 mod unit;
 
 pub use etcd_service::EtcdService;
-pub use rancher::{RancherServer, Source};
+pub use rancher::{RancherServer, SettingSource};
 pub use rancher_join::Mismatch;
 pub use rancher_reset::ResetCommand;
-pub use syntax::environment_file;
+pub use syntax::parse_environment_file;
 pub use unit::{GUARD_DROP_IN, Unit, UnitError};

@@ -9,9 +9,9 @@ use diagnosis::model::{Distribution, EtcdConfig};
 use etcd_api::config::parse_config_file;
 use serde_json::{Map, Value};
 
-use super::command::{Command, file_name};
+use super::command::{UnitCommand, file_name};
 use super::rancher_reset::is_credential;
-use super::syntax::variable;
+use super::syntax::variable_value;
 use super::{Unit, UnitError};
 use crate::Machine;
 
@@ -31,13 +31,13 @@ const RANCHER_CONFIG: &str = "50-rancher.yaml";
 
 /// Where a setting is made. A greater source overrides a lesser one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum SettingSource {
     Environment,
     File(String),
     Flag,
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for SettingSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Environment => "the unit's environment",
@@ -60,7 +60,7 @@ pub struct RancherServer {
     /// The unit's `K3S_*` or `RKE2_*` variables, as `NAME=value`.
     pub(super) variables: Vec<String>,
     /// The key, value and source of every assignment, including overridden ones.
-    pub(super) settings: Vec<(String, String, Source)>,
+    pub(super) settings: Vec<(String, String, SettingSource)>,
 }
 
 impl RancherServer {
@@ -73,7 +73,7 @@ impl RancherServer {
         let mut server = Self::with_defaults(distribution);
         let program = server.program();
         if let Some(unit) = unit {
-            let Command { words, environment } = Command::load(machine, unit).await?;
+            let UnitCommand { words, environment } = UnitCommand::load(machine, unit).await?;
             if !matches!(&words[..], [binary, role, ..] if file_name(binary) == program && role == "server")
             {
                 return Err(UnitError::new(
@@ -86,8 +86,8 @@ impl RancherServer {
             let prefixed = environment.iter().filter(|pair| pair.starts_with(&prefix));
             server.variables = prefixed.cloned().collect();
             for (key, name) in VARIABLES {
-                if let Some(value) = variable(&environment, &format!("{prefix}{name}")) {
-                    server.set(key, value, Source::Environment);
+                if let Some(value) = variable_value(&environment, &format!("{prefix}{name}")) {
+                    server.set(key, value, SettingSource::Environment);
                 }
             }
             let mut words = words.iter().map(String::as_str).peekable();
@@ -98,7 +98,7 @@ impl RancherServer {
                     let value = words.next_if(|next| has_value || !next.starts_with('-'));
                     (flag, value.unwrap_or("true"))
                 });
-                server.set(key.trim_start_matches('-'), value, Source::Flag);
+                server.set(key.trim_start_matches('-'), value, SettingSource::Flag);
             }
         }
         let main_file = server.get("config").map_or_else(
@@ -127,13 +127,16 @@ impl RancherServer {
                     other => other.to_string(),
                 };
                 // `key+` appends to the list from the earlier files.
-                if let Some(earlier) = key.strip_suffix('+').and_then(|key| server.in_files(key)) {
+                if let Some(earlier) = key
+                    .strip_suffix('+')
+                    .and_then(|key| server.value_from_files(key))
+                {
                     value = format!("{earlier},{value}");
                 }
                 server.set(
                     key.trim_end_matches('+'),
                     &value,
-                    Source::File(path.clone()),
+                    SettingSource::File(path.clone()),
                 );
             }
         }
@@ -152,7 +155,7 @@ impl RancherServer {
         }
     }
 
-    fn set(&mut self, key: &str, value: &str, source: Source) {
+    fn set(&mut self, key: &str, value: &str, source: SettingSource) {
         let key = match key {
             "s" => "server",
             "t" => "token",
@@ -170,21 +173,21 @@ impl RancherServer {
     }
 
     /// Returns every value of a setting, including overridden ones.
-    pub fn occurrences(&self, key: &'static str) -> impl Iterator<Item = (&str, &Source)> {
+    pub fn occurrences(&self, key: &'static str) -> impl Iterator<Item = (&str, &SettingSource)> {
         let matching = self.settings.iter().filter(move |(name, ..)| name == key);
         matching.map(|(_, value, source)| (value.as_str(), source))
     }
 
     /// Returns the last value that a configuration file gives.
-    pub(super) fn in_files(&self, key: &str) -> Option<&str> {
+    pub(super) fn value_from_files(&self, key: &str) -> Option<&str> {
         let mut settings = self.settings.iter();
-        let last =
-            settings.rfind(|(name, _, source)| name == key && matches!(source, Source::File(_)));
+        let last = settings
+            .rfind(|(name, _, source)| name == key && matches!(source, SettingSource::File(_)));
         last.map(|(_, value, _)| value.as_str())
     }
 
     /// Returns the value in effect, which can be empty, and its source.
-    pub fn setting(&self, key: &'static str) -> Option<(&str, &Source)> {
+    pub fn setting(&self, key: &'static str) -> Option<(&str, &SettingSource)> {
         self.occurrences(key).max_by_key(|(_, source)| *source)
     }
 
@@ -196,7 +199,7 @@ impl RancherServer {
     }
 
     /// Returns a path below `data-dir`.
-    pub fn path(&self, relative: &str) -> String {
+    pub fn data_path(&self, relative: &str) -> String {
         match self.get("data-dir") {
             Some(directory) => format!("{}/{relative}", directory.trim_end_matches('/')),
             None => format!("/var/lib/rancher/{}/{relative}", self.program()),
@@ -219,7 +222,7 @@ impl RancherServer {
     /// The etcd configuration that the server generated last. While `server/db/etcd` is moved aside,
     /// the newest moved copy still identifies the member.
     pub async fn etcd_config(&self, machine: &dyn Machine) -> Option<EtcdConfig> {
-        let directory = self.path("server/db");
+        let directory = self.data_path("server/db");
         let mut names = machine.list(&directory).await.ok()?;
         names.retain(|name| name.starts_with("etcd.before-") || name.starts_with("etcd-backup-"));
         names.push("etcd".to_owned());

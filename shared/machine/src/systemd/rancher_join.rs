@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use diagnosis::model::Distribution;
 
-use super::{RancherServer, Source};
+use super::{RancherServer, SettingSource};
 
 /// Settings with their defaults. A default of `false` marks a boolean.
 const COMMON_SETTINGS: [(&str, &str); 6] = [
@@ -99,9 +99,9 @@ impl RancherServer {
     fn list(&self, key: &'static str) -> Vec<&str> {
         let flags = self
             .occurrences(key)
-            .filter(|(_, source)| **source == Source::Flag);
+            .filter(|(_, source)| **source == SettingSource::Flag);
         let values = self
-            .in_files(key)
+            .value_from_files(key)
             .into_iter()
             .chain(flags.map(|(value, _)| value));
         let entries = values.flat_map(|value| value.split(['[', ']', '"', ',', ' ']));

@@ -2,7 +2,7 @@
 
 //! The command that resets an RKE2 or k3s cluster to one member, in a form that can be printed.
 
-use super::{RancherServer, Source};
+use super::{RancherServer, SettingSource};
 
 /// The command line to run as root, and what was left out of it.
 pub struct ResetCommand {
@@ -37,7 +37,8 @@ impl RancherServer {
         // The reset fails while `server` is set. An empty flag overrides the configuration files.
         words.extend([&self.binary, "server", "--cluster-reset", "--server="].map(str::to_owned));
         let flags = self.settings.iter();
-        let flags = flags.filter(|(key, _, source)| *source == Source::Flag && key != "server");
+        let flags =
+            flags.filter(|(key, _, source)| *source == SettingSource::Flag && key != "server");
         words.extend(flags.filter_map(|(key, value, _)| printable(&format!("--{key}"), value)));
         ResetCommand { words, omitted }
     }

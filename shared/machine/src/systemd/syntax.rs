@@ -58,7 +58,7 @@ pub(super) fn split_words(line: &str) -> Option<Vec<String>> {
 
 /// The `NAME=value` pairs of an environment file. As in systemd, `export NAME=value` sets nothing
 /// and a `#` after a value is part of the value.
-pub fn environment_file(text: &str) -> Vec<String> {
+pub fn parse_environment_file(text: &str) -> Vec<String> {
     let text = text.replace("\r\n", "\n");
     let mut chars = text.chars().peekable();
     let mut pairs = Vec::new();
@@ -115,7 +115,7 @@ fn is_variable_name(text: &str) -> bool {
 }
 
 /// The last value of a variable.
-pub(super) fn variable<'a>(environment: &'a [String], name: &str) -> Option<&'a str> {
+pub(super) fn variable_value<'a>(environment: &'a [String], name: &str) -> Option<&'a str> {
     environment
         .iter()
         .rev()
@@ -123,9 +123,9 @@ pub(super) fn variable<'a>(environment: &'a [String], name: &str) -> Option<&'a 
 }
 
 /// Substitutes `${NAME}` inside a word, and `$NAME` if it is a word of its own.
-pub(super) fn expand(words: &[String], environment: &[String]) -> Option<Vec<String>> {
+pub(super) fn expand_variables(words: &[String], environment: &[String]) -> Option<Vec<String>> {
     let value = |name: &str| {
-        is_variable_name(name).then(|| variable(environment, name).unwrap_or_default())
+        is_variable_name(name).then(|| variable_value(environment, name).unwrap_or_default())
     };
     let mut expanded = Vec::new();
     for word in words {

@@ -32,7 +32,7 @@ fn node(written: &str, shown: &str, files: Files<'_>) -> (LocalMachine, Unit, Te
          ExecStart={{ path={} ; argv[]={shown} ; ignore_errors=no ; pid=0 }}",
         shown.split(' ').next().unwrap()
     ));
-    (LocalMachine::below(root.path()), unit, root)
+    (LocalMachine::with_root(root.path()), unit, root)
 }
 
 #[tokio::test]
@@ -83,7 +83,7 @@ async fn an_uncertain_command_is_an_error_that_names_the_setting() {
 fn environment_files_follow_the_rules_of_systemd() {
     let text = "# it's A=0\r\n A = 1 \r\nexport B=2\nC=\"x \\\n\\\"y\\\" \"\nD=a # b\nE='1\n2'\nF=a,\\\nb\nG=--x=\"y\"\nH=";
     assert_eq!(
-        environment_file(text),
+        parse_environment_file(text),
         [
             "A=1",
             "C=x \"y\" ",
@@ -100,7 +100,7 @@ fn environment_files_follow_the_rules_of_systemd() {
 fn a_crash_loop_is_reported_with_its_count_and_exit_status() {
     let text = "Id=etcd.service\nActiveState=activating\nSubState=auto-restart\nResult=exit-code\nNRestarts=7\n\
                 ExecMainCode=1\nExecMainStatus=2\nExecMainExitTimestamp=Thu 1970-01-01 00:01:00 UTC";
-    let process = Unit(text.to_owned()).process("here");
+    let process = Unit(text.to_owned()).to_process_observation("here");
     assert_eq!(
         (process.state, process.restart_count, process.exit_code),
         (ProcessState::Restarting, Some(7), Some(2))
@@ -136,7 +136,7 @@ async fn k3s_flags_override_files_and_files_override_variables() {
         let command = format!("/bin/k3s server{flags}");
         let (machine, unit, _root) = node(&command, &command, &files[..count]);
         let server = RancherServer::load(&machine, Distribution::K3s, Some(&unit)).await;
-        assert_eq!(server.unwrap().path("x"), expected);
+        assert_eq!(server.unwrap().data_path("x"), expected);
     }
 }
 

@@ -122,7 +122,7 @@ impl Unit {
     }
 
     /// Converts the unit's state to an observation, without etcd's configuration and log.
-    pub fn process(&self, seen_on: &str) -> ProcessObservation {
+    pub fn to_process_observation(&self, seen_on: &str) -> ProcessObservation {
         let (active, detail) = (self.get("ActiveState"), self.get("SubState"));
         let state = match detail.contains("auto-restart") {
             true => ProcessState::Restarting,

@@ -14,12 +14,12 @@ use std::collections::BTreeMap;
 use machine::HELPER_INPUT;
 use node_helper::{Kind, Outcome, Stat};
 
-use super::aside_dir::uncopyable;
+use super::aside_dir::uncopyable_reason;
 use super::db_lock::lock_aside_database;
 use super::names;
-use super::places::Places;
-use crate::transport::{HelperRunner, check};
-use crate::{Leftover, LeftoverKind, NodeError, Watch};
+use super::places::DataPaths;
+use crate::transport::{HelperRunner, ensure_success};
+use crate::{Leftover, LeftoverKind, NodeError, ProgressCallback};
 
 /// The bytes that one request copies or compares. A slow disk must finish them within the timeout.
 const PART_BYTES: u64 = 64 << 20;
@@ -57,33 +57,33 @@ impl Task {
 ///
 /// # Errors
 /// A copy fails or differs, another process has locked the database, or `progress` returns false.
-pub async fn copy_away(
+pub async fn copy_to_aside_dir(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
     since: &str,
-    progress: Watch<'_>,
+    progress: ProgressCallback<'_>,
 ) -> Result<Vec<(String, String)>, NodeError> {
-    let Some(aside) = &paths.aside else {
+    let Some(aside) = &paths.aside_dir else {
         return Ok(Vec::new());
     };
     let mut copied = Vec::new();
     for (stamp, sources) in find_sources(runner, paths, since).await? {
         if let Some(member) = sources
             .iter()
-            .find(|source| source.name == names::IN_COPY[0])
+            .find(|source| source.name == names::COPY_SUBDIRECTORIES[0])
         {
-            lock_aside_database(runner, &paths.inside(&member.from, "snap/db")).await?;
+            lock_aside_database(runner, &paths.in_member_dir(&member.from, "snap/db")).await?;
         }
-        let final_path = aside.copy(&stamp);
-        let stat = check(
-            runner.place(),
+        let final_path = aside.copy_path(&stamp);
+        let stat = ensure_success(
+            runner.description(),
             runner.run(&["stat", &final_path], None).await?,
         )?;
         let is_absent =
             |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent);
         let is_new = stat.iter().any(is_absent);
         let target = if is_new {
-            format!("{final_path}{}", names::PARTIAL)
+            format!("{final_path}{}", names::PARTIAL_SUFFIX)
         } else {
             final_path.clone()
         };
@@ -100,18 +100,18 @@ pub async fn copy_away(
             );
             copied.push((
                 source.from.clone(),
-                aside.named_on_node(&format!("{final_path}/{}", source.name)),
+                aside.to_node_path(&format!("{final_path}/{}", source.name)),
             ));
         }
         if is_new {
             // A partial copy from an interrupted run is not trusted.
             let args = ["remove-aside", &target, "--", "mkdir", &target];
-            check(runner.place(), runner.run(&args, None).await?)?;
+            ensure_success(runner.description(), runner.run(&args, None).await?)?;
             let origin_file = format!("{target}/{ORIGIN_FILE}");
             let args = ["write", &origin_file, "--from", HELPER_INPUT];
-            let text = format!("{}\n", aside.origin);
+            let text = format!("{}\n", aside.source_data_dir);
             let lines = runner.run(&args, Some(text.as_bytes())).await?;
-            check(runner.place(), lines)?;
+            ensure_success(runner.description(), lines)?;
             copy_tasks.append(&mut verify_tasks);
         }
         // A copy gets its final name only after it was verified. If it already has that name, verify it
@@ -120,26 +120,26 @@ pub async fn copy_away(
         run_tasks(runner, &tasks, progress).await?;
         if is_new {
             let lines = runner.run(&["rename", &target, &final_path], None).await?;
-            check(runner.place(), lines)?;
+            ensure_success(runner.description(), lines)?;
         }
     }
     Ok(copied)
 }
 
-/// Removes the files that [`copy_away`] has just verified, while holding etcd's database lock. It fails
+/// Removes the files that [`copy_to_aside_dir`] has just verified, while holding etcd's database lock. It fails
 /// at a file that has no copy of the same size, and leaves the rest.
 pub async fn remove_copied(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
     since: &str,
 ) -> Result<(), NodeError> {
-    let Some(aside) = &paths.aside else {
+    let Some(aside) = &paths.aside_dir else {
         return Ok(());
     };
     for (stamp, sources) in find_sources(runner, paths, since).await? {
         let (mut files, mut folders) = (Vec::new(), Vec::new());
         for source in &sources {
-            let copy = format!("{}/{}", aside.copy(&stamp), source.name);
+            let copy = format!("{}/{}", aside.copy_path(&stamp), source.name);
             folders.push(Task::new(["remove-copied", &source.from, &copy]));
             for stat in list_entries(runner, source).await? {
                 let rest = stat.path.strip_prefix(&source.from).unwrap_or_default();
@@ -147,7 +147,10 @@ pub async fn remove_copied(
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else {
-                    files.push((stat.path == paths.inside(&source.from, "snap/db"), task));
+                    files.push((
+                        stat.path == paths.in_member_dir(&source.from, "snap/db"),
+                        task,
+                    ));
                 }
             }
         }
@@ -162,30 +165,33 @@ pub async fn remove_copied(
 }
 
 /// This member's copies in `--aside-dir`, including unfinished ones.
-pub async fn copies(runner: &dyn HelperRunner, paths: &Places) -> Result<Vec<Leftover>, NodeError> {
-    let Some(aside) = &paths.aside else {
+pub async fn list_copies(
+    runner: &dyn HelperRunner,
+    paths: &DataPaths,
+) -> Result<Vec<Leftover>, NodeError> {
+    let Some(aside) = &paths.aside_dir else {
         return Ok(Vec::new());
     };
-    let args = ["tree", &aside.path, "--flat"];
-    let lines = check(runner.place(), runner.run(&args, None).await?)?;
+    let args = ["tree", &aside.helper_path, "--flat"];
+    let lines = ensure_success(runner.description(), runner.run(&args, None).await?)?;
     let mut found = Vec::new();
     for line in &lines {
         let Outcome::Entry(stat) = line else {
             continue;
         };
-        if !names::is_copy(stat.path.rsplit('/').next().unwrap_or_default()) {
+        if !names::is_copy_dir_name(stat.path.rsplit('/').next().unwrap_or_default()) {
             continue;
         }
         // The directory may also hold copies of another member on the same node.
         let origin_file = format!("{}/{ORIGIN_FILE}", stat.path);
         let args = ["read", &origin_file, "--if-there"];
-        let output = check(runner.place(), runner.run(&args, None).await?)?;
+        let output = ensure_success(runner.description(), runner.run(&args, None).await?)?;
         let text = node_helper::read_content(&output, &origin_file).unwrap_or_default();
-        if text.trim_ascii_end() == aside.origin.as_bytes() {
+        if text.trim_ascii_end() == aside.source_data_dir.as_bytes() {
             found.push(Leftover {
                 kind: LeftoverKind::Data,
                 what: "the copy in".to_owned(),
-                name: aside.named_on_node(&stat.path),
+                name: aside.to_node_path(&stat.path),
                 inner_path: stat.path.clone(),
             });
         }
@@ -196,7 +202,7 @@ pub async fn copies(runner: &dyn HelperRunner, paths: &Places) -> Result<Vec<Lef
 /// The directories that were set aside under `since` or later, by stamp.
 async fn find_sources(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
     since: &str,
 ) -> Result<BTreeMap<String, Vec<SourceDirectory>>, NodeError> {
     let parent = paths.wal_parent();
@@ -204,12 +210,16 @@ async fn find_sources(
     if let Some(parent) = parent.as_deref().filter(|p| *p != paths.data_dir) {
         args.extend(["--", "tree", parent, "--flat"]);
     }
-    let lines = check(runner.place(), runner.run(&args, None).await?)?;
+    let lines = ensure_success(runner.description(), runner.run(&args, None).await?)?;
     let mut found: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
-    for (path, name) in paths.to_set_aside().iter().zip(names::IN_COPY) {
+    for (path, name) in paths
+        .dirs_to_set_aside()
+        .iter()
+        .zip(names::COPY_SUBDIRECTORIES)
+    {
         for line in &lines {
             if let Outcome::Entry(stat) = line
-                && let Some(stamp) = names::stamp_of(&stat.path, path)
+                && let Some(stamp) = names::set_aside_stamp(&stat.path, path)
                 && stamp >= since
             {
                 found
@@ -231,12 +241,12 @@ async fn list_entries(
     source: &SourceDirectory,
 ) -> Result<Vec<Stat>, NodeError> {
     let args = ["tree", &source.from];
-    let lines = check(runner.place(), runner.run(&args, None).await?)?;
+    let lines = ensure_success(runner.description(), runner.run(&args, None).await?)?;
     let mut found = Vec::new();
     for line in lines {
         match line {
             Outcome::Entry(stat) => {
-                if let Some(why) = uncopyable(&stat) {
+                if let Some(why) = uncopyable_reason(&stat) {
                     return Err(unexpected(runner, format!("{why}: it is not copied")));
                 }
                 found.push(stat);
@@ -319,7 +329,7 @@ fn batches(tasks: &[Task]) -> Vec<&[Task]> {
 async fn run_tasks(
     runner: &dyn HelperRunner,
     tasks: &[Task],
-    progress: Watch<'_>,
+    progress: ProgressCallback<'_>,
 ) -> Result<(), NodeError> {
     let total_bytes = tasks.iter().map(|task| task.bytes).sum();
     let mut done_bytes = 0;
@@ -342,7 +352,7 @@ async fn run_tasks(
             );
             return Err(unexpected(runner, why));
         }
-        check(runner.place(), lines)?;
+        ensure_success(runner.description(), lines)?;
         done_bytes += batch.iter().map(|task| task.bytes).sum::<u64>();
     }
     Ok(())
@@ -350,7 +360,7 @@ async fn run_tasks(
 
 fn unexpected(runner: &dyn HelperRunner, why: String) -> NodeError {
     NodeError::Unexpected {
-        place: runner.place().to_owned(),
+        place: runner.description().to_owned(),
         why,
     }
 }

@@ -14,12 +14,15 @@ use async_trait::async_trait;
 use diagnosis::model::RefusalId;
 use node_helper::Outcome;
 
-use super::{AsideDir, Places, copies, copy_away, inspect, remove_aside, remove_copied, set_aside};
+use super::{
+    AsideDir, DataPaths, copy_to_aside_dir, inspect, list_copies, remove_aside, remove_copied,
+    set_aside,
+};
 use crate::transport::HelperRunner;
-use crate::{NodeError, Watch};
+use crate::{NodeError, ProgressCallback};
 
 const STAMP: &str = "20261122T101530Z";
-const NEVER_STOP: Watch<'_> = &|_, _| true;
+const NEVER_STOP: ProgressCallback<'_> = &|_, _| true;
 
 /// The binary is written before any process starts. It cannot be executed while a forked child has it
 /// open for writing.
@@ -78,7 +81,7 @@ impl Drop for TestRunner {
 
 #[async_trait(?Send)]
 impl HelperRunner for TestRunner {
-    fn place(&self) -> &str {
+    fn description(&self) -> &str {
         "here"
     }
 
@@ -127,7 +130,7 @@ impl HelperRunner for TestRunner {
 /// A member with a separate WAL directory, and a directory for the copy.
 struct Fixture {
     folder: tempfile::TempDir,
-    paths: Places,
+    paths: DataPaths,
     /// The original contents, by their path in the copy.
     files: Vec<(String, Vec<u8>)>,
 }
@@ -157,16 +160,16 @@ impl Fixture {
                 .unwrap();
         }
         fs::create_dir(path("there")).unwrap();
-        let paths = Places {
+        let paths = DataPaths {
             is_nested: false,
             data_dir: path("data"),
             wal_dir: Some(path("data/wal")),
             certificates: Vec::new(),
             tls_files: Vec::new(),
-            aside: Some(AsideDir {
-                path: path("there"),
-                on_node: "/mnt/b".to_owned(),
-                origin: "/var/lib/etcd".to_owned(),
+            aside_dir: Some(AsideDir {
+                helper_path: path("there"),
+                node_path: "/mnt/b".to_owned(),
+                source_data_dir: "/var/lib/etcd".to_owned(),
             }),
         };
         Self {
@@ -192,7 +195,7 @@ impl Fixture {
     /// Runs the complete set-aside step.
     async fn move_data(&self, runner: &TestRunner) -> Result<Vec<(String, String)>, NodeError> {
         set_aside(runner, &self.paths, STAMP).await?;
-        let copied = copy_away(runner, &self.paths, STAMP, NEVER_STOP).await?;
+        let copied = copy_to_aside_dir(runner, &self.paths, STAMP, NEVER_STOP).await?;
         remove_copied(runner, &self.paths, STAMP).await?;
         Ok(copied)
     }
@@ -261,7 +264,7 @@ async fn a_folder_on_the_datas_own_disk_is_refused() {
     assert!(inspection.view.member_present && inspection.view.wal_present);
     assert!(inspection.view.aside.unwrap().copy_bytes > 300_000);
 
-    fixture.paths.aside.as_mut().unwrap().path = fixture.path("nowhere");
+    fixture.paths.aside_dir.as_mut().unwrap().helper_path = fixture.path("nowhere");
     let inspection = inspect(&runner, &fixture.paths).await.unwrap();
     assert!(
         inspection.obstacles[0].sentence.contains("is not there"),
@@ -285,14 +288,14 @@ async fn data_is_removed_after_its_copy_is_verified() {
     assert!(runner.holder.borrow().is_none(), "the room is free");
 
     // The copy can be removed by name, and another member's copy is not listed.
-    let found = copies(&runner, &fixture.paths).await.unwrap();
+    let found = list_copies(&runner, &fixture.paths).await.unwrap();
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].name, format!("/mnt/b/etcd-before-{STAMP}"));
     let mut others = fixture.paths.clone();
-    others.aside.as_mut().unwrap().origin = "/var/lib/etcd-2".to_owned();
-    assert_eq!(copies(&runner, &others).await.unwrap(), []);
+    others.aside_dir.as_mut().unwrap().source_data_dir = "/var/lib/etcd-2".to_owned();
+    assert_eq!(list_copies(&runner, &others).await.unwrap(), []);
     remove_aside(&runner, &found[0].inner_path).await.unwrap();
-    assert_eq!(copies(&runner, &fixture.paths).await.unwrap(), []);
+    assert_eq!(list_copies(&runner, &fixture.paths).await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -325,7 +328,7 @@ async fn the_original_is_kept_if_the_copy_differs() {
     let fixture = Fixture::new();
     let runner = fixture.runner(KillPoint::Never);
     set_aside(&runner, &fixture.paths, STAMP).await.unwrap();
-    copy_away(&runner, &fixture.paths, STAMP, NEVER_STOP)
+    copy_to_aside_dir(&runner, &fixture.paths, STAMP, NEVER_STOP)
         .await
         .unwrap();
     let copy = fixture.copy("member/snap/db");
@@ -348,7 +351,7 @@ async fn copying_stops_on_interruption_or_a_locked_database() {
     let fixture = Fixture::new();
     let runner = fixture.runner(KillPoint::Never);
     set_aside(&runner, &fixture.paths, STAMP).await.unwrap();
-    let stopped = copy_away(&runner, &fixture.paths, STAMP, &|_, _| false).await;
+    let stopped = copy_to_aside_dir(&runner, &fixture.paths, STAMP, &|_, _| false).await;
     assert!(matches!(stopped, Err(NodeError::Stopped)), "{stopped:?}");
     fixture.assert_nothing_is_lost("stopped");
 

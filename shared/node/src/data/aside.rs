@@ -7,26 +7,26 @@ use jiff::Timestamp;
 use node_helper::{Kind, Outcome};
 
 use super::names;
-use super::places::Places;
+use super::places::DataPaths;
 use crate::NodeError;
-use crate::transport::{HelperRunner, check};
+use crate::transport::{HelperRunner, ensure_success};
 
 /// Renames the member's data in place. Returns the old and new paths, including those that an
 /// interrupted run had already renamed.
 pub async fn set_aside(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
     stamp: &str,
 ) -> Result<Vec<(String, String)>, NodeError> {
     let mut renames = Vec::new();
-    for path in paths.to_set_aside() {
-        let mut to = names::aside(&path, stamp);
-        let copy = paths.aside.as_ref().map(|aside| aside.copy(stamp));
+    for path in paths.dirs_to_set_aside() {
+        let mut to = names::set_aside_path(&path, stamp);
+        let copy = paths.aside_dir.as_ref().map(|aside| aside.copy_path(stamp));
         let mut args = vec!["stat", &path, "--", "stat", &to];
         if let Some(copy) = &copy {
             args.extend(["--", "stat", copy]);
         }
-        let lines = check(runner.place(), runner.run(&args, None).await?)?;
+        let lines = ensure_success(runner.description(), runner.run(&args, None).await?)?;
         let is_absent = |wanted: &str| {
             lines.iter().any(|line| {
                 matches!(line, Outcome::Stat(stat)
@@ -36,11 +36,11 @@ pub async fn set_aside(
         let is_taken = !is_absent(&to) || copy.as_ref().is_some_and(|copy| !is_absent(copy));
         if !is_absent(&path) && is_taken {
             // An interrupted run set the first data aside already; what is there now is newer.
-            to = names::aside(&path, &base::stamp::stamp(Timestamp::now()));
+            to = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
         }
         if !is_absent(&path) {
             let lines = runner.run(&["rename", &path, &to], None).await?;
-            check(runner.place(), lines)?;
+            ensure_success(runner.description(), lines)?;
         }
         renames.push((path, to));
     }
@@ -50,5 +50,5 @@ pub async fn set_aside(
 /// Permanently removes something that was set aside. The helper refuses any other path.
 pub async fn remove_aside(runner: &dyn HelperRunner, path: &str) -> Result<(), NodeError> {
     let lines = runner.run(&["remove-aside", path], None).await?;
-    check(runner.place(), lines).map(drop)
+    ensure_success(runner.description(), lines).map(drop)
 }

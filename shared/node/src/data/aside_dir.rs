@@ -7,7 +7,7 @@ use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
 use super::names;
-use super::places::{AsideDir, Places};
+use super::places::{AsideDir, DataPaths};
 use crate::view::{AsideView, Obstacle};
 
 /// Space for directories and file system metadata, in addition to the data.
@@ -17,37 +17,37 @@ const BLOCK_BYTES: u64 = 4096;
 
 impl AsideDir {
     /// The helper's path of the copy for this stamp.
-    pub fn copy(&self, stamp: &str) -> String {
-        format!("{}/{}", self.path, names::copy(stamp))
+    pub fn copy_path(&self, stamp: &str) -> String {
+        format!("{}/{}", self.helper_path, names::copy_dir_name(stamp))
     }
 
     /// Converts a helper's path in this directory to the path on the node.
-    pub(crate) fn named_on_node(&self, path: &str) -> String {
-        let rest = path.strip_prefix(&self.path).unwrap_or_default();
-        format!("{}{rest}", self.on_node)
+    pub(crate) fn to_node_path(&self, path: &str) -> String {
+        let rest = path.strip_prefix(&self.helper_path).unwrap_or_default();
+        format!("{}{rest}", self.node_path)
     }
 
     pub(crate) fn is_inside_data(&self) -> bool {
-        let rest = self.on_node.strip_prefix(&self.origin);
+        let rest = self.node_path.strip_prefix(&self.source_data_dir);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
     /// The helper commands that inspect the directory.
-    pub(super) fn commands<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
+    pub(super) fn inspection_commands<'a>(&'a self, member: &'a str) -> [Vec<&'a str>; 3] {
         [
-            vec!["stat", &self.path],
-            vec!["space", &self.path],
-            vec!["probe", &self.path, "--like", member],
+            vec!["stat", &self.helper_path],
+            vec!["space", &self.helper_path],
+            vec!["probe", &self.helper_path, "--like", member],
         ]
     }
 
     /// Whether a line is the result of one of those commands.
-    pub(super) fn is_result(&self, line: &Outcome) -> bool {
+    pub(super) fn is_inspection_result(&self, line: &Outcome) -> bool {
         match line {
-            Outcome::Stat(stat) => stat.path == self.path,
+            Outcome::Stat(stat) => stat.path == self.helper_path,
             Outcome::Space { path, .. }
             | Outcome::Probe { path, .. }
-            | Outcome::Failed { path, .. } => *path == self.path,
+            | Outcome::Failed { path, .. } => *path == self.helper_path,
             _ => false,
         }
     }
@@ -123,7 +123,7 @@ const MISSING_REMEDY: &str =
 /// Returns the size of the copy and the obstacles to it. Both lists of lines are helper output.
 pub(super) fn check(
     aside: &AsideDir,
-    paths: &Places,
+    paths: &DataPaths,
     data_lines: &[Outcome],
     directory_lines: &[Outcome],
     place: &str,
@@ -132,7 +132,7 @@ pub(super) fn check(
         Outcome::Stat(stat) if stat.path == paths.data_dir => Some(stat.device),
         _ => None,
     });
-    let data_paths = paths.to_set_aside();
+    let data_paths = paths.dirs_to_set_aside();
     let entries: Vec<&Stat> = data_lines
         .iter()
         .filter_map(|line| match line {
@@ -148,7 +148,7 @@ pub(super) fn check(
         })
         .collect();
     let view = AsideView {
-        folder: aside.on_node.clone(),
+        folder: aside.node_path.clone(),
         copy_bytes: entries.iter().map(|stat| copy_size(stat)).sum(),
         freed_bytes: entries
             .iter()
@@ -158,8 +158,8 @@ pub(super) fn check(
     };
     let unfit = aside
         .find_problem(directory_lines, device, view.copy_bytes)
-        .map(|(what, remedy)| unfit(place, &aside.on_node, &what, remedy));
-    let uncopyable_file = entries.iter().find_map(|stat| uncopyable(stat));
+        .map(|(what, remedy)| unfit(place, &aside.node_path, &what, remedy));
+    let uncopyable_file = entries.iter().find_map(|stat| uncopyable_reason(stat));
     let uncopyable_file = uncopyable_file.map(|what| Obstacle {
         refusal: RefusalId::DataNotCopyable,
         sentence: format!("{place}: {what}, so `--aside-dir` cannot copy the data faithfully"),
@@ -193,7 +193,7 @@ fn copy_size(stat: &Stat) -> u64 {
 }
 
 /// Why a file cannot be copied faithfully, or cannot be removed afterwards.
-pub(super) fn uncopyable(stat: &Stat) -> Option<String> {
+pub(super) fn uncopyable_reason(stat: &Stat) -> Option<String> {
     let what = match stat.kind {
         // Invalid UTF-8 in the helper's output is replaced with this character.
         _ if stat.path.contains(char::REPLACEMENT_CHARACTER) => {
@@ -230,21 +230,25 @@ mod tests {
         folder: &str,
     ) -> (AsideView, Vec<(RefusalId, String)>) {
         let aside = AsideDir {
-            path: "/there".to_owned(),
-            on_node: folder.to_owned(),
-            origin: "/var/lib/etcd".to_owned(),
+            helper_path: "/there".to_owned(),
+            node_path: folder.to_owned(),
+            source_data_dir: "/var/lib/etcd".to_owned(),
         };
-        let paths = Places {
+        let paths = DataPaths {
             is_nested: false,
             data_dir: "/d".to_owned(),
             wal_dir: None,
             certificates: Vec::new(),
             tls_files: Vec::new(),
-            aside: Some(aside.clone()),
+            aside_dir: Some(aside.clone()),
         };
         let data_lines = node_helper::parse(&format!("{DATA}\n{more}")).unwrap();
         let directory_lines = node_helper::parse(directory_lines).unwrap();
-        assert!(directory_lines.iter().all(|line| aside.is_result(line)));
+        assert!(
+            directory_lines
+                .iter()
+                .all(|line| aside.is_inspection_result(line))
+        );
         let (view, found) = check(&aside, &paths, &data_lines, &directory_lines, "here");
         let found = found.into_iter().map(|o| (o.refusal, o.sentence));
         (view, found.collect())

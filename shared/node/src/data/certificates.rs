@@ -7,11 +7,11 @@ use node_helper::Outcome;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::places::Places;
+use super::places::DataPaths;
 use crate::view::OwnCertificate;
 
 /// The certificates in the helper's output. Unreadable ones are skipped.
-pub(super) fn from_output(lines: &[Outcome], paths: &Places) -> Vec<OwnCertificate> {
+pub(super) fn from_output(lines: &[Outcome], paths: &DataPaths) -> Vec<OwnCertificate> {
     let read = |(setting, path): &(String, String)| {
         let text = node_helper::read_content(lines, path)?;
         // etcd's own certificate comes first, followed by the intermediates.

@@ -6,13 +6,13 @@
 use diagnosis::model::{Refusal, RefusalId};
 use node_helper::{Kind, Outcome};
 
-use super::places::Places;
+use super::places::DataPaths;
 use crate::NodeError;
-use crate::transport::{HelperRunner, check};
+use crate::transport::{HelperRunner, ensure_success};
 
 /// Takes etcd's exclusive lock on the database, if there is one, in a process that outlives this one. A
 /// lock held by another process causes a refusal.
-pub async fn lock_database(runner: &dyn HelperRunner, paths: &Places) -> Result<(), NodeError> {
+pub async fn lock_database(runner: &dyn HelperRunner, paths: &DataPaths) -> Result<(), NodeError> {
     if runner.has_lock_holder().await? {
         return Ok(());
     }
@@ -48,17 +48,17 @@ async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), N
                 RefusalId::DataInUse,
                 format!(
                     "another process holds the database \"{database}\" of {}",
-                    runner.place()
+                    runner.description()
                 ),
                 "find it on the node with `fuser` or `lsof` on that file and stop it; then check again, because the member may not need replacing",
             ))))
         }
         _ => {
-            let failed = check(runner.place(), output);
+            let failed = ensure_success(runner.description(), output);
             runner.stop_lock_holder().await?;
             failed?;
             Err(NodeError::Unexpected {
-                place: runner.place().to_owned(),
+                place: runner.description().to_owned(),
                 why: "the lock on the database could not be taken".to_owned(),
             })
         }
@@ -78,17 +78,17 @@ mod tests {
     async fn the_lock_is_held_in_a_process_of_its_own_until_it_is_ended() {
         let machine = Arc::new(machine::LocalMachine::new(Default::default()));
         let runner = MachineRunner {
-            place: "here".to_owned(),
+            description: "here".to_owned(),
             machine,
         };
         let folder = tempfile::tempdir().unwrap();
-        let paths = Places {
+        let paths = DataPaths {
             is_nested: false,
             data_dir: folder.path().display().to_string(),
             wal_dir: None,
             certificates: Vec::new(),
             tls_files: Vec::new(),
-            aside: None,
+            aside_dir: None,
         };
         let database = folder.path().join("member/snap/db");
         fs::create_dir_all(database.parent().unwrap()).unwrap();

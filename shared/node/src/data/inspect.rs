@@ -6,7 +6,7 @@
 use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
 
-use super::places::Places;
+use super::places::DataPaths;
 use super::{aside_dir, certificates, identity, names, run_files, tls_files};
 use crate::transport::HelperRunner;
 use crate::view::{DataView, LockHolder, Obstacle};
@@ -28,12 +28,12 @@ pub struct DataInspection {
 /// Inspects the data and the other files that etcd needs. Fails if the helper cannot be run.
 pub async fn inspect(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
 ) -> Result<DataInspection, NodeError> {
-    let (member, wal, parent) = (paths.member(), paths.wal(), paths.wal_parent());
+    let (member, wal, parent) = (paths.member_dir(), paths.wal(), paths.wal_parent());
     let (lock, record) = (
-        paths.beside(names::LOCK_FILE),
-        paths.beside(names::RECORD_FILE),
+        paths.in_data_dir(names::LOCK_FILE),
+        paths.in_data_dir(names::RECORD_FILE),
     );
     let data_dir = paths.data_dir.as_str();
     let mut commands: Vec<Vec<&str>> = vec![vec!["stat", data_dir], vec!["stat", &member]];
@@ -61,9 +61,9 @@ pub async fn inspect(
         commands.push(vec!["space", parent]);
     }
     // A directory inside the data directory needs no separate check.
-    let aside = paths.aside.as_ref().filter(|dir| !dir.is_inside_data());
+    let aside = paths.aside_dir.as_ref().filter(|dir| !dir.is_inside_data());
     if let Some(aside) = aside {
-        commands.extend(aside.commands(&member));
+        commands.extend(aside.inspection_commands(&member));
     }
     for (_, path) in &paths.certificates {
         commands.push(vec!["read", path, "--if-there"]);
@@ -71,8 +71,8 @@ pub async fn inspect(
     let lines = runner.run(&commands.join(&"--"), None).await?;
     let (aside_lines, lines): (Vec<_>, Vec<_>) = lines
         .into_iter()
-        .partition(|line| aside.is_some_and(|aside| aside.is_result(line)));
-    let mut inspection = interpret_output(&lines, paths, runner.place());
+        .partition(|line| aside.is_some_and(|aside| aside.is_inspection_result(line)));
+    let mut inspection = interpret_output(&lines, paths, runner.description());
     // A directory that was moved away is created again in its parent.
     if inspection.view.total_bytes == 0
         && let Some((parent_dir, _)) = data_dir.rsplit_once('/')
@@ -92,17 +92,18 @@ pub async fn inspect(
             }
         }
     }
-    if let Some(aside) = &paths.aside {
-        let aside_check = aside_dir::check(aside, paths, &lines, &aside_lines, runner.place());
+    if let Some(aside) = &paths.aside_dir {
+        let aside_check =
+            aside_dir::check(aside, paths, &lines, &aside_lines, runner.description());
         inspection.view.aside = Some(aside_check.0);
         inspection.obstacles.extend(aside_check.1);
     }
     inspection
         .obstacles
-        .extend(tls_files::missing(runner, &paths.tls_files).await?);
+        .extend(tls_files::check_missing(runner, &paths.tls_files).await?);
     // An unreadable lock still counts as held.
     inspection.lock =
-        node_helper::read_content(&lines, &lock).map(|bytes| run_files::read_lock(&bytes));
+        node_helper::read_content(&lines, &lock).map(|bytes| run_files::parse_lock(&bytes));
     inspection.view.certificates = certificates::from_output(&lines, paths);
     inspection.record = node_helper::read_content(&lines, &record)
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -124,8 +125,8 @@ pub async fn inspect(
     Ok(inspection)
 }
 
-fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspection {
-    let member = paths.member();
+fn interpret_output(lines: &[Outcome], paths: &DataPaths, place: &str) -> DataInspection {
+    let member = paths.member_dir();
     let mut inspection = DataInspection {
         view: DataView {
             data_dir: paths.data_dir.clone(),
@@ -179,8 +180,11 @@ fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspe
                     .map(|p| p.trim_end_matches('/'));
                 if stat.path.starts_with(&format!("{member}/")) {
                     inspection.view.disk_bytes += stat.disk_bytes;
-                } else if names::is_aside(&stat.path, &member)
-                    || names::is_aside(&stat.path, &paths.beside(crate::RECOVERY_DIRECTORY))
+                } else if names::is_set_aside_path(&stat.path, &member)
+                    || names::is_set_aside_path(
+                        &stat.path,
+                        &paths.in_data_dir(crate::RECOVERY_DIRECTORY),
+                    )
                 {
                     inspection.view.set_aside.push(stat.path.clone());
                 }
@@ -189,7 +193,7 @@ fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspe
                     .as_deref()
                     .and_then(|wal| wal.rsplit_once('/'))
                     && parent == Some(folder)
-                    && names::is_aside(name, base)
+                    && names::is_set_aside_path(name, base)
                 {
                     inspection.view.set_aside.push(stat.path.clone());
                 }
@@ -243,7 +247,7 @@ fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspe
                     .push(failed_command_obstacle(place, command, path, tried, *errno));
             }
             // A rename works on a full disk, but the old data must then be moved elsewhere.
-            Outcome::Probe { path, full: true } if paths.aside.is_none() => {
+            Outcome::Probe { path, full: true } if paths.aside_dir.is_none() => {
                 inspection.obstacles.push(failed_command_obstacle(
                     place, "probe", path, "write", ENOSPC,
                 ));
@@ -256,9 +260,9 @@ fn interpret_output(lines: &[Outcome], paths: &Places, place: &str) -> DataInspe
 
 /// Whether a mount below the data directory is inside a directory that is renamed, or above one, where
 /// the helper's walk does not enter. Any other, such as one for snapshots, is left alone.
-fn hides_data(mount: &str, paths: &Places) -> bool {
+fn hides_data(mount: &str, paths: &DataPaths) -> bool {
     let is_inside = |path: &str, directory: &str| path.starts_with(&format!("{directory}/"));
-    let mut renamed = paths.to_set_aside().into_iter();
+    let mut renamed = paths.dirs_to_set_aside().into_iter();
     is_inside(mount, &paths.data_dir)
         && renamed.any(|path| is_inside(mount, &path) || is_inside(&path, mount))
 }
@@ -276,7 +280,7 @@ fn split_data_obstacle(place: &str, mount: &str) -> Obstacle {
 
 /// Reports a file system mounted inside `path`. It would stay in place when that is renamed, and the
 /// new member would find its content.
-pub fn mount_inside(place: &str, path: &str) -> Obstacle {
+pub fn nested_mount_obstacle(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,
         sentence: format!("{place}: another file system is mounted inside \"{path}\""),
@@ -285,7 +289,7 @@ pub fn mount_inside(place: &str, path: &str) -> Obstacle {
 }
 
 /// Reports that a path cannot be renamed because it is a mount point.
-pub fn mount_point(place: &str, path: &str) -> Obstacle {
+pub fn mount_point_obstacle(place: &str, path: &str) -> Obstacle {
     Obstacle {
         refusal: RefusalId::DataMountPoint,
         sentence: format!("{place}: \"{path}\" is a mount point and cannot be renamed"),
@@ -330,7 +334,7 @@ fn failed_command_obstacle(
 
 fn stat_obstacle(
     stat: &Stat,
-    paths: &Places,
+    paths: &DataPaths,
     parent_device: Option<u64>,
     place: &str,
 ) -> Option<Obstacle> {
@@ -352,7 +356,7 @@ fn stat_obstacle(
             remedy: "inspect that path on the node".to_owned(),
         }),
         // The data directory may be a mount point, because only its contents are renamed.
-        Kind::Folder if !is_data_dir && is_mount => Some(mount_point(place, &stat.path)),
+        Kind::Folder if !is_data_dir && is_mount => Some(mount_point_obstacle(place, &stat.path)),
         _ => None,
     }
 }
@@ -364,7 +368,8 @@ mod tests {
     #[test]
     fn only_a_mount_that_holds_a_part_of_the_data_is_an_obstacle() {
         let flags = ["--data-dir=/d", "--wal-dir=/d/disk/wal"];
-        let paths = Places::of(&diagnosis::model::EtcdConfig::from_command(flags, []), "/");
+        let paths =
+            DataPaths::from_config(&diagnosis::model::EtcdConfig::from_command(flags, []), "/");
         for (mount, obstacles) in [("/d/snapshots", 0), ("/d/member/snap", 1), ("/d/disk", 1)] {
             let lines = node_helper::parse(&format!(
                 "{}\n{}\n",
@@ -378,13 +383,13 @@ mod tests {
 
     #[test]
     fn obstacles_are_read_from_the_helpers_lines() {
-        let paths = Places {
+        let paths = DataPaths {
             is_nested: false,
             data_dir: "/d".to_owned(),
             wal_dir: None,
             certificates: Vec::new(),
             tls_files: Vec::new(),
-            aside: None,
+            aside_dir: None,
         };
         let lines = node_helper::parse(concat!(
             "{\"did\":\"stat\",\"path\":\"/d\",\"kind\":\"folder\",\"mount_point\":true,\"ok\":true}\n",

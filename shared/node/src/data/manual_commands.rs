@@ -9,17 +9,17 @@ use crate::view::DataView;
 
 /// Returns commands that rename each directory to `PATH.before-STAMP` and, with `--aside-dir`, move
 /// it there.
-pub fn set_aside_by_hand(data: &DataView, stamp: &str) -> Vec<String> {
+pub fn set_aside_commands(data: &DataView, stamp: &str) -> Vec<String> {
     let renamed = data.paths_on_node.iter().map(|path| {
-        let to = names::aside(path, stamp);
+        let to = names::set_aside_path(path, stamp);
         format!("mv -nT {} {}", quote(path), quote(&to))
     });
     let mut commands: Vec<String> = renamed.collect();
     if let Some(aside) = &data.aside {
-        let copy = format!("{}/{}", aside.folder, names::copy(stamp));
+        let copy = format!("{}/{}", aside.folder, names::copy_dir_name(stamp));
         commands.push(format!("mkdir -m 700 {}", quote(&copy)));
-        for (path, name) in data.paths_on_node.iter().zip(names::IN_COPY) {
-            let from = quote(&names::aside(path, stamp));
+        for (path, name) in data.paths_on_node.iter().zip(names::COPY_SUBDIRECTORIES) {
+            let from = quote(&names::set_aside_path(path, stamp));
             let to = quote(&format!("{copy}/{name}"));
             commands.push(format!(
                 "cp -a {from} {to} && sync && diff -r {from} {to} && rm -r {from}"

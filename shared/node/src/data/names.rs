@@ -10,35 +10,35 @@ pub const LOCK_FILE: &str = ".kubectl-etcd-replace.lock";
 pub const RECORD_FILE: &str = ".kubectl-etcd-replace.run";
 
 /// Returns the path to which `path` is renamed instead of being deleted.
-pub fn aside(path: &str, stamp: &str) -> String {
+pub fn set_aside_path(path: &str, stamp: &str) -> String {
     format!("{}.before-{stamp}", path.trim_end_matches('/'))
 }
 
 /// The names, in a copy, of the directories that `DataPaths::dirs_to_set_aside` returns.
-pub(crate) const IN_COPY: [&str; 2] = ["member", "wal"];
+pub(crate) const COPY_SUBDIRECTORIES: [&str; 2] = ["member", "wal"];
 
 /// The suffix of an unfinished copy.
-pub(crate) const PARTIAL: &str = ".partial";
+pub(crate) const PARTIAL_SUFFIX: &str = ".partial";
 
 /// Returns the name of the directory in `--aside-dir` that receives a copy of the data.
-pub fn copy(stamp: &str) -> String {
+pub fn copy_dir_name(stamp: &str) -> String {
     format!("etcd-before-{stamp}")
 }
 
 /// Whether a file name is that of a copy, finished or not.
-pub fn is_copy(name: &str) -> bool {
-    let name = name.strip_suffix(PARTIAL).unwrap_or(name);
+pub fn is_copy_dir_name(name: &str) -> bool {
+    let name = name.strip_suffix(PARTIAL_SUFFIX).unwrap_or(name);
     name.strip_prefix("etcd-before-").is_some_and(is_stamp)
 }
 
 /// The stamp in `aside`, if that is a name under which `path` was set aside.
-pub(crate) fn stamp_of<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
+pub(crate) fn set_aside_stamp<'a>(aside: &'a str, path: &str) -> Option<&'a str> {
     let stamp = aside.strip_prefix(path)?.strip_prefix(".before-")?;
     is_stamp(stamp).then_some(stamp)
 }
 
-pub fn is_aside(name: &str, original: &str) -> bool {
-    stamp_of(name, original).is_some()
+pub fn is_set_aside_path(name: &str, original: &str) -> bool {
+    set_aside_stamp(name, original).is_some()
 }
 
 #[cfg(test)]
@@ -47,13 +47,16 @@ mod tests {
 
     #[test]
     fn a_set_aside_path_needs_the_exact_name_and_a_valid_stamp() {
-        assert!(is_aside(&aside("member/", "20261122T101530Z"), "member"));
+        assert!(is_set_aside_path(
+            &set_aside_path("member/", "20261122T101530Z"),
+            "member"
+        ));
         for name in [
             "member",
             "member.before-upgrade",
             "members.before-20261122T101530Z",
         ] {
-            assert!(!is_aside(name, "member"), "{name}");
+            assert!(!is_set_aside_path(name, "member"), "{name}");
         }
     }
 }

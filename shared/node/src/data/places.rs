@@ -22,11 +22,11 @@ fn certificate_paths(config: &EtcdConfig) -> Vec<(String, String)> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsideDir {
     /// The path that the helper uses.
-    pub path: String,
+    pub helper_path: String,
     /// The path on the node.
-    pub on_node: String,
+    pub node_path: String,
     /// The path of the data directory on the node, which is recorded in each copy.
-    pub origin: String,
+    pub source_data_dir: String,
 }
 
 /// etcd's default where `--data-dir` is not given (server/embed/config.go).
@@ -37,7 +37,7 @@ fn default_data_dir(config: &EtcdConfig) -> String {
 /// The paths of etcd's files as the helper sees them. In a Docker container these are the paths in
 /// etcd's settings. Otherwise they are paths on the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Places {
+pub struct DataPaths {
     pub data_dir: String,
     /// Whether etcd's data directory is `data_dir/etcd` and is set aside whole, as on RKE2 and k3s.
     pub is_nested: bool,
@@ -47,12 +47,12 @@ pub struct Places {
     pub certificates: Vec<(String, String)>,
     /// The certificates, keys and CA files that must exist. Only paths that the helper can see belong here.
     pub tls_files: Vec<String>,
-    pub aside: Option<AsideDir>,
+    pub aside_dir: Option<AsideDir>,
 }
 
-impl Places {
+impl DataPaths {
     /// Relative paths in the settings are resolved against `working_dir`.
-    pub fn of(config: &EtcdConfig, working_dir: &str) -> Self {
+    pub fn from_config(config: &EtcdConfig, working_dir: &str) -> Self {
         let absolute = |path: &str| {
             let path = path.trim_end_matches('/');
             if path.starts_with('/') {
@@ -73,18 +73,18 @@ impl Places {
             data_dir,
             is_nested: false,
             certificates: certificate_paths(config),
-            tls_files: tls_files::required(config),
-            aside: None,
+            tls_files: tls_files::required_paths(config),
+            aside_dir: None,
         }
     }
 
     /// The directory that is set aside: `member/`, or the one that contains it.
-    pub fn member(&self) -> String {
-        self.beside(if self.is_nested { "etcd" } else { "member" })
+    pub fn member_dir(&self) -> String {
+        self.in_data_dir(if self.is_nested { "etcd" } else { "member" })
     }
 
-    /// A path below `member/`, given [`Self::member`] or its name after it was set aside.
-    pub(super) fn inside(&self, directory: &str, path: &str) -> String {
+    /// A path below `member/`, given [`Self::member_dir`] or its name after it was set aside.
+    pub(super) fn in_member_dir(&self, directory: &str, path: &str) -> String {
         format!(
             "{directory}{}/{path}",
             if self.is_nested { "/member" } else { "" }
@@ -92,29 +92,29 @@ impl Places {
     }
 
     /// The path of an entry in the data directory.
-    pub fn beside(&self, name: &str) -> String {
+    pub fn in_data_dir(&self, name: &str) -> String {
         format!("{}/{name}", self.data_dir)
     }
 
     pub fn database(&self) -> String {
-        self.inside(&self.member(), "snap/db")
+        self.in_member_dir(&self.member_dir(), "snap/db")
     }
 
     pub fn wal(&self) -> String {
         self.wal_dir
             .clone()
-            .unwrap_or_else(|| self.inside(&self.member(), "wal"))
+            .unwrap_or_else(|| self.in_member_dir(&self.member_dir(), "wal"))
     }
 
     /// Returns the member directory and, if it is separate, the WAL directory.
-    pub(crate) fn to_set_aside(&self) -> Vec<String> {
-        std::iter::once(self.member())
+    pub(crate) fn dirs_to_set_aside(&self) -> Vec<String> {
+        std::iter::once(self.member_dir())
             .chain(self.wal_dir.clone())
             .collect()
     }
 
     /// Changes the path of the data directory, and of a WAL inside it, to an equivalent one.
-    pub(crate) fn move_data_dir(&mut self, to: String) {
+    pub(crate) fn rebase_data_dir(&mut self, to: String) {
         let inside = format!("{}/", self.data_dir);
         if let Some(wal) = &mut self.wal_dir
             && let Some(rest) = wal.strip_prefix(&inside)
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn paths_follow_the_settings() {
         let config = EtcdConfig::from_command(["etcd", "--name=a"], []);
-        let paths = Places::of(&config, "/");
+        let paths = DataPaths::from_config(&config, "/");
         assert_eq!(paths.database(), "/a.etcd/member/snap/db");
         let config = EtcdConfig::from_command(
             [
@@ -149,12 +149,15 @@ mod tests {
             ],
             [],
         );
-        let paths = Places::of(&config, "/");
-        assert_eq!(paths.member(), "/var/lib/rancher/etcd/member");
+        let paths = DataPaths::from_config(&config, "/");
+        assert_eq!(paths.member_dir(), "/var/lib/rancher/etcd/member");
         assert_eq!(paths.wal(), "/wal/etcd");
         assert_eq!(paths.wal_parent().as_deref(), Some("/wal"));
         let config =
             EtcdConfig::from_command(["etcd", "--data-dir=/d", "--wal-dir=/d/member/wal"], []);
-        assert_eq!(Places::of(&config, "/").to_set_aside(), ["/d/member"]);
+        assert_eq!(
+            DataPaths::from_config(&config, "/").dirs_to_set_aside(),
+            ["/d/member"]
+        );
     }
 }

@@ -8,25 +8,28 @@ use machine::HELPER_INPUT;
 use node_helper::Outcome;
 
 use super::names;
-use super::places::Places;
-use crate::transport::{HelperRunner, check};
+use super::places::DataPaths;
+use crate::transport::{HelperRunner, ensure_success};
 use crate::view::LockHolder;
 use crate::{NodeError, RunRecord};
 
 /// Writes the lock file in the data directory. The lock file of another run causes a refusal.
 pub async fn write_lock(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
     holder: &LockHolder,
 ) -> Result<(), NodeError> {
     let content = serde_json::to_vec(holder).map_err(|error| unexpected(runner, &error))?;
     if write(runner, paths, names::LOCK_FILE, &content, true).await? {
         return Ok(());
     }
-    let path = paths.beside(names::LOCK_FILE);
-    let lines = check(runner.place(), runner.run(&["read", &path], None).await?)?;
+    let path = paths.in_data_dir(names::LOCK_FILE);
+    let lines = ensure_success(
+        runner.description(),
+        runner.run(&["read", &path], None).await?,
+    )?;
     let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
-    let existing = read_lock(&bytes);
+    let existing = parse_lock(&bytes);
     if existing.run == holder.run {
         // An earlier process of this run left it. The caller has checked that that process has exited.
         let written = write(runner, paths, names::LOCK_FILE, &content, false).await;
@@ -36,7 +39,7 @@ pub async fn write_lock(
         RefusalId::AnotherReplace,
         format!(
             "{} has the lock file of a replacement started by {} at {} (run {})",
-            runner.place(),
+            runner.description(),
             existing.who,
             existing.since,
             existing.run
@@ -47,7 +50,10 @@ pub async fn write_lock(
 
 /// Creates the directory for the lock file if it was moved away, or if etcd has never run. It gets the
 /// owner of its parent, in which etcd would have created it.
-pub async fn create_data_dir(runner: &dyn HelperRunner, paths: &Places) -> Result<(), NodeError> {
+pub async fn create_data_dir(
+    runner: &dyn HelperRunner,
+    paths: &DataPaths,
+) -> Result<(), NodeError> {
     let path = paths.data_dir.as_str();
     let lines = runner.run(&["stat", path], None).await?;
     let is_absent = |line: &Outcome| matches!(line, Outcome::Stat(stat) if stat.kind == node_helper::Kind::Absent);
@@ -56,11 +62,11 @@ pub async fn create_data_dir(runner: &dyn HelperRunner, paths: &Places) -> Resul
     }
     let parent = format!("{path}/..");
     let args = ["mkdir", path, "--", "like", &parent, path, "--private"];
-    check(runner.place(), runner.run(&args, None).await?).map(drop)
+    ensure_success(runner.description(), runner.run(&args, None).await?).map(drop)
 }
 
 /// Parses a lock file. One that cannot be parsed still counts as a lock.
-pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
+pub(crate) fn parse_lock(bytes: &[u8]) -> LockHolder {
     serde_json::from_slice(bytes).unwrap_or_else(|_| LockHolder {
         run: "unknown".to_owned(),
         who: "an unknown user".to_owned(),
@@ -71,7 +77,7 @@ pub(crate) fn read_lock(bytes: &[u8]) -> LockHolder {
 
 pub async fn write_record(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
     record: &RunRecord,
 ) -> Result<(), NodeError> {
     let content = serde_json::to_vec(record).map_err(|error| unexpected(runner, &error))?;
@@ -81,25 +87,28 @@ pub async fn write_record(
 }
 
 /// Removes the lock file and the run record.
-pub async fn release(runner: &dyn HelperRunner, paths: &Places) -> Result<(), NodeError> {
+pub async fn remove_run_files(
+    runner: &dyn HelperRunner,
+    paths: &DataPaths,
+) -> Result<(), NodeError> {
     let (lock, record) = (
-        paths.beside(names::LOCK_FILE),
-        paths.beside(names::RECORD_FILE),
+        paths.in_data_dir(names::LOCK_FILE),
+        paths.in_data_dir(names::RECORD_FILE),
     );
     let args = ["release", &lock, "--", "release", &record];
     let lines = runner.run(&args, None).await?;
-    check(runner.place(), lines).map(drop)
+    ensure_success(runner.description(), lines).map(drop)
 }
 
 /// Writes a private file beside the data. Returns false if `must_be_new` is set and the file already exists.
 async fn write(
     runner: &dyn HelperRunner,
-    paths: &Places,
+    paths: &DataPaths,
     name: &str,
     content: &[u8],
     must_be_new: bool,
 ) -> Result<bool, NodeError> {
-    let path = paths.beside(name);
+    let path = paths.in_data_dir(name);
     let mut args = vec!["write", &path, "--from", HELPER_INPUT, "--mode", "600"];
     if must_be_new {
         args.push("--new");
@@ -117,7 +126,7 @@ async fn write(
     };
     if lines.iter().any(is_full) {
         return Err(NodeError::Full {
-            place: runner.place().to_owned(),
+            place: runner.description().to_owned(),
             path,
         });
     }
@@ -128,12 +137,12 @@ async fn write(
     if exists {
         return Ok(false);
     }
-    check(runner.place(), lines).map(|_| true)
+    ensure_success(runner.description(), lines).map(|_| true)
 }
 
 fn unexpected(runner: &dyn HelperRunner, why: &dyn std::fmt::Display) -> NodeError {
     NodeError::Unexpected {
-        place: runner.place().to_owned(),
+        place: runner.description().to_owned(),
         why: why.to_string(),
     }
 }

@@ -7,7 +7,7 @@ use node_helper::{Kind, Outcome};
 
 use super::names;
 use crate::NodeError;
-use crate::transport::{HelperRunner, check};
+use crate::transport::{HelperRunner, ensure_success};
 
 /// Atomically replaces etcd's config file with `text`, keeping its owner and mode. Returns the path of
 /// the backup.
@@ -17,9 +17,9 @@ pub async fn replace_settings_file(
     text: &str,
     stamp: &str,
 ) -> Result<String, NodeError> {
-    let backup_path = names::aside(path, stamp);
-    let lines = check(
-        runner.place(),
+    let backup_path = names::set_aside_path(path, stamp);
+    let lines = ensure_success(
+        runner.description(),
         runner
             .run(&["stat", path, "--", "stat", &backup_path], None)
             .await?,
@@ -32,7 +32,7 @@ pub async fn replace_settings_file(
     };
     if kind_of(path) != Some(Kind::File) {
         return Err(NodeError::Unexpected {
-            place: runner.place().to_owned(),
+            place: runner.description().to_owned(),
             why: format!("\"{path}\" is not a regular file"),
         });
     }
@@ -50,10 +50,10 @@ pub async fn replace_settings_file(
             "--new",
         ];
         let lines = runner.run(&args, None).await?;
-        check(runner.place(), lines)?;
+        ensure_success(runner.description(), lines)?;
     }
     let args = ["write", path, "--from", HELPER_INPUT];
     let lines = runner.run(&args, Some(text.as_bytes())).await?;
-    check(runner.place(), lines)?;
+    ensure_success(runner.description(), lines)?;
     Ok(backup_path)
 }

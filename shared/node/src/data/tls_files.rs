@@ -15,7 +15,7 @@ const CLIENT_SETTINGS: [&str; 3] = ["cert-file", "key-file", "trusted-ca-file"];
 const PEER_SETTINGS: [&str; 3] = ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file"];
 
 /// The files without which etcd does not start, as far as their paths are certain.
-pub(super) fn required(config: &EtcdConfig) -> Vec<String> {
+pub(super) fn required_paths(config: &EtcdConfig) -> Vec<String> {
     // etcd always loads the peer files, but it loads the client files only for a listener with TLS.
     let urls = config.urls("listen-client-urls");
     let serves_tls = urls.iter().any(|url| url.starts_with("https://"));
@@ -31,7 +31,7 @@ pub(super) fn required(config: &EtcdConfig) -> Vec<String> {
 
 /// The obstacle for those of the files that are known to be missing. This is a separate run of the
 /// helper, because a run ends at its first error and the data directory may be missing too.
-pub(super) async fn missing(
+pub(super) async fn check_missing(
     runner: &dyn HelperRunner,
     files: &[String],
 ) -> Result<Option<Obstacle>, NodeError> {
@@ -41,7 +41,7 @@ pub(super) async fn missing(
     }
     let commands: Vec<_> = paths.into_iter().map(|path| ["stat", path]).collect();
     let lines = runner.run(&commands.join(&"--"), None).await?;
-    Ok(obstacle(&lines, files, runner.place()))
+    Ok(obstacle(&lines, files, runner.description()))
 }
 
 /// `/a`, `/a/b` and `/a/b/c` for the path `/a/b/c`.
@@ -96,7 +96,7 @@ mod tests {
                 "--peer-key-file=/pki/../peer.key",
                 "--peer-trusted-ca-file=/pki/ca.crt",
             ];
-            required(&EtcdConfig::from_command(args, []))
+            required_paths(&EtcdConfig::from_command(args, []))
         };
         assert_eq!(
             required_for("https://0.0.0.0:2379"),

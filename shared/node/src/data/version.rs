@@ -12,7 +12,7 @@ pub async fn etcd_version(runner: &dyn HelperRunner, program: &str) -> Option<Ve
 }
 
 /// The version that etcd logged at its latest start.
-pub fn logged_version(lines: &[String]) -> Option<Version> {
+pub fn version_from_log(lines: &[String]) -> Option<Version> {
     lines.iter().rev().find_map(|line| {
         let after = |mark: &str| line.split_once(mark).map(|(_, rest)| rest);
         // 3.4 in plain text (etcdmain/etcd.go), 3.5 and newer in JSON.
@@ -23,7 +23,7 @@ pub fn logged_version(lines: &[String]) -> Option<Version> {
 }
 
 /// The version in the tag of an image named `etcd`, such as `registry.k8s.io/etcd:3.5.21-0`.
-pub fn tagged_version(image: &str) -> Option<Version> {
+pub fn version_from_image_tag(image: &str) -> Option<Version> {
     let (image, _) = image.split_once('@').unwrap_or((image, ""));
     let (name, tag) = image.rsplit('/').next()?.split_once(':')?;
     let version = tag.trim_start_matches('v').split('-').next()?;
@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn the_version_is_read_from_an_images_tag() {
-        let version_of = |image: &str| tagged_version(image).map(|version| version.to_string());
+        let version_of =
+            |image: &str| version_from_image_tag(image).map(|version| version.to_string());
         let wanted = Some("3.5.21".to_owned());
         assert_eq!(version_of("registry.k8s.io/etcd:3.5.21-0"), wanted);
         assert_eq!(
@@ -62,7 +63,7 @@ mod tests {
             "2026-11-25 00:21:17 I | etcdmain: etcd Version: 3.4.23",
             "{\"level\":\"info\",\"msg\":\"starting\",\"etcd-version\":\"3.4.23\",\"git-sha\":\"x\"}",
         ] {
-            let version = logged_version(&[line.to_owned(), "other".to_owned()]);
+            let version = version_from_log(&[line.to_owned(), "other".to_owned()]);
             assert_eq!(version.unwrap().to_string(), "3.4.23");
         }
     }

@@ -14,26 +14,26 @@ const CONCURRENCY: usize = 8;
 
 /// The containers of an engine that matter for one member.
 #[derive(Clone, Debug, Default)]
-pub struct Containers {
+pub struct MemberContainers {
     /// Inspect data of the container that has the member's name.
     pub current: Option<Value>,
     /// Inspect data of the newest container that a run set aside.
-    pub kept: Option<Value>,
-    pub kept_name: Option<String>,
+    pub newest_set_aside: Option<Value>,
+    pub newest_set_aside_name: Option<String>,
     /// The names of all containers that runs set aside.
     pub set_aside_names: Vec<String>,
     /// The ID of the running container that holds the database lock.
-    pub holder: Option<String>,
+    pub lock_holder: Option<String>,
     /// The ID of a lock holder that has exited.
-    pub exited_holder: Option<String>,
+    pub exited_lock_holder: Option<String>,
     /// Names of other containers that refer to the current one, and how.
-    pub referring: Vec<String>,
+    pub dependents: Vec<String>,
 }
 
-impl Containers {
+impl MemberContainers {
     /// The container that a new one is based on.
     pub fn template(&self) -> Option<&Value> {
-        self.current.as_ref().or(self.kept.as_ref())
+        self.current.as_ref().or(self.newest_set_aside.as_ref())
     }
 }
 
@@ -43,14 +43,14 @@ pub async fn find(
     engine: &Engine,
     name: &str,
     with_references: bool,
-) -> Result<Containers, EngineError> {
+) -> Result<MemberContainers, EngineError> {
     let all = engine
         .list_containers(&ListFilter {
             all: true,
             filters: Vec::new(),
         })
         .await?;
-    let mut found = Containers::default();
+    let mut found = MemberContainers::default();
     let mut newest_name: Option<String> = None;
     let mut others = Vec::new();
     for listed in &all {
@@ -67,13 +67,13 @@ pub async fn find(
         for listed_name in listed_names {
             if listed_name == name {
                 found.current = inspect(engine, &id).await?;
-            } else if listed_name == helper_names::holder(name) {
+            } else if listed_name == helper_names::lock_holder_name(name) {
                 if listed["State"].as_str() == Some("running") {
-                    found.holder = Some(id.clone());
+                    found.lock_holder = Some(id.clone());
                 } else {
-                    found.exited_holder = Some(id.clone());
+                    found.exited_lock_holder = Some(id.clone());
                 }
-            } else if names::is_kept(listed_name, name) {
+            } else if names::is_set_aside_name(listed_name, name) {
                 found.set_aside_names.push(listed_name.to_owned());
                 if newest_name
                     .as_deref()
@@ -87,8 +87,8 @@ pub async fn find(
         }
     }
     if let Some(newest_name) = newest_name {
-        found.kept = inspect(engine, &newest_name).await?;
-        found.kept_name = Some(newest_name);
+        found.newest_set_aside = inspect(engine, &newest_name).await?;
+        found.newest_set_aside_name = Some(newest_name);
     }
     if let Some(current) = found.current.as_ref().filter(|_| with_references) {
         let id = current["Id"].as_str().unwrap_or_default().to_owned();
@@ -98,7 +98,7 @@ pub async fn find(
             let inspects = futures_util::future::try_join_all(requests).await?;
             for ((other, _), inspect) in batch.iter().zip(inspects) {
                 if let Some(how) = inspect.and_then(|inspect| reference_kind(&inspect, name, &id)) {
-                    found.referring.push(format!("\"{other}\" ({how})"));
+                    found.dependents.push(format!("\"{other}\" ({how})"));
                 }
             }
         }

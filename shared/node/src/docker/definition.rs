@@ -3,51 +3,61 @@
 //! Builds the request that re-creates a member's container, as `docker-inspect-run` does, with new etcd
 //! settings.
 
-use containers::inspect::{ProcessConfig, Request, Source, process_config, set_process_config};
+use containers::inspect::{
+    CreateRequest, InspectSource, ProcessConfig, process_config, set_process_config,
+};
 use serde_json::Value;
 
-use crate::NewStart;
-use crate::command_line::{CommandLine, ShellCommand};
+use crate::JoinSettings;
+use crate::command_line::{CommandLine, ShellCommandError};
 
 /// Why a definition cannot be changed safely.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotEditable {
     #[error(transparent)]
-    ShellCommand(#[from] ShellCommand),
+    ShellCommand(#[from] ShellCommandError),
     /// The inspect data lacks a field that a create request needs.
     #[error("the container's inspect has no \"{key}\"")]
     Incomplete { key: &'static str },
 }
 
 /// The request that re-creates the container with the new settings.
-pub fn request(source: &Source, join: &NewStart) -> Result<Request, NotEditable> {
+pub fn request_to_join(
+    source: &InspectSource,
+    join: &JoinSettings,
+) -> Result<CreateRequest, NotEditable> {
     let mut source = source.clone();
-    edit(&mut source, |words| words.change(join))?;
+    edit(&mut source, |words| words.apply_join_settings(join))?;
     request_unchanged(&source)
 }
 
-pub fn request_with_quota(source: &Source, bytes: u64) -> Result<Request, NotEditable> {
+pub fn request_with_quota(
+    source: &InspectSource,
+    bytes: u64,
+) -> Result<CreateRequest, NotEditable> {
     let mut source = source.clone();
     edit(&mut source, |words| words.set_quota(bytes))?;
     request_unchanged(&source)
 }
 
 /// The request that re-creates the container unchanged. Anonymous volumes are reused by name.
-pub(crate) fn request_unchanged(source: &Source) -> Result<Request, NotEditable> {
+pub(crate) fn request_unchanged(source: &InspectSource) -> Result<CreateRequest, NotEditable> {
     check_complete(&source.container)?;
-    let mut request = Request::from_source(source);
-    request.keep_volumes();
+    let mut request = CreateRequest::from_source(source);
+    request.reuse_volumes();
     Ok(request)
 }
 
 /// Checks from the inspect data alone that the container can be re-created with new settings.
-pub(crate) fn editable(inspect: &Value) -> Result<(), NotEditable> {
+pub(crate) fn check_editable(inspect: &Value) -> Result<(), NotEditable> {
     check_complete(inspect)?;
-    let mut source = Source {
+    let mut source = InspectSource {
         container: inspect.clone(),
-        ..Source::default()
+        ..InspectSource::default()
     };
-    edit(&mut source, |words| words.change(&NewStart::default()))
+    edit(&mut source, |words| {
+        words.apply_join_settings(&JoinSettings::default())
+    })
 }
 
 fn check_complete(inspect: &Value) -> Result<(), NotEditable> {
@@ -60,8 +70,8 @@ fn check_complete(inspect: &Value) -> Result<(), NotEditable> {
 }
 
 fn edit(
-    source: &mut Source,
-    change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommand>,
+    source: &mut InspectSource,
+    change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommandError>,
 ) -> Result<(), NotEditable> {
     let ProcessConfig {
         entrypoint,
@@ -90,27 +100,29 @@ mod tests {
     use super::*;
     use containers::inspect::EngineFacts;
 
-    fn join_settings() -> NewStart {
-        NewStart {
+    fn join_settings() -> JoinSettings {
+        JoinSettings {
             initial_cluster: "a=https://1:2380,b=https://2:2380".to_owned(),
             removed: vec!["force-new-cluster".to_owned(), "discovery".to_owned()],
         }
     }
 
     /// A container on the host's network whose image is gone, as in a journal.
-    fn source(config: Value) -> Source {
-        Source {
+    fn source(config: Value) -> InspectSource {
+        InspectSource {
             container: json!({
                 "Id": "0123456789abcdef", "Config": config,
                 "HostConfig": { "NetworkMode": "host", "Binds": ["/var/lib/etcd:/d:z"] },
                 "NetworkSettings": { "Networks": { "host": { "Aliases": null } } }
             }),
-            ..Source::default()
+            ..InspectSource::default()
         }
     }
 
-    fn body(source: &Source) -> Value {
-        request(source, &join_settings()).unwrap().body(true)
+    fn body(source: &InspectSource) -> Value {
+        request_to_join(source, &join_settings())
+            .unwrap()
+            .body(true)
     }
 
     #[test]
@@ -183,10 +195,10 @@ mod tests {
     #[test]
     fn a_shell_command_is_not_touched() {
         let data = source(json!({ "Cmd": ["sh", "-c", "exec etcd --name a"], "Env": [] }));
-        let error = request(&data, &join_settings()).unwrap_err();
+        let error = request_to_join(&data, &join_settings()).unwrap_err();
         assert!(matches!(error, NotEditable::ShellCommand(_)));
-        assert_eq!(editable(&data.container), Err(error));
-        let error = editable(&json!({ "Config": {} })).unwrap_err();
+        assert_eq!(check_editable(&data.container), Err(error));
+        let error = check_editable(&json!({ "Config": {} })).unwrap_err();
         assert!(matches!(
             error,
             NotEditable::Incomplete { key: "HostConfig" }
@@ -238,7 +250,7 @@ mod tests {
                 "IPAMConfig": { "IPv4Address": "10.1.0.9" }, "DriverOpts": { "a": "b" },
             },
         });
-        let created = request(&data, &join_settings()).unwrap();
+        let created = request_to_join(&data, &join_settings()).unwrap();
         assert_eq!(
             created.body(true)["NetworkingConfig"]["EndpointsConfig"],
             json!({
@@ -288,7 +300,7 @@ mod tests {
         // The tag now names another image, and the etcd version must not change with it.
         data.image = Some(json!({ "Id": "sha256:1", "RepoTags": [], "Config": {} }));
         data.container["Image"] = json!("sha256:1");
-        data.image_now = Some("sha256:2".to_owned());
+        data.current_image_id = Some("sha256:2".to_owned());
         assert_eq!(body(&data)["Image"], "sha256:1");
     }
 }

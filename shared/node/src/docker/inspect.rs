@@ -11,10 +11,10 @@ use serde_json::Value;
 use super::node::{DockerNode, Template};
 use super::{mounts, settings_file, view};
 use crate::NodeError;
-use crate::command_line::forbidden;
-use crate::data::{self, DataInspection, Places};
+use crate::command_line::flags_to_remove;
+use crate::data::{self, DataInspection, DataPaths};
 use crate::fatal_line::{exit_log_line, fatal_line};
-use crate::runtime::{restarted_recently, runtime, runtime_text};
+use crate::runtime::{restarted_recently, runtime_state, runtime_text};
 use crate::view::{DataView, NodeView, Obstacle, RuntimeState};
 
 /// The number of log lines that are searched for the reason of an exit.
@@ -27,7 +27,7 @@ impl DockerNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let containers = self.containers().await?;
         let mut view = NodeView {
-            place: self.name(),
+            place: self.display_name(),
             terms: view::terms(&self.container),
             runtime: RuntimeState::Absent,
             runtime_text: "there is no such container".to_owned(),
@@ -38,7 +38,7 @@ impl DockerNode {
             exit_log_line: None,
             lock: None,
             obstacles: Vec::new(),
-            set_aside_definition: containers.kept_name.clone(),
+            set_aside_definition: containers.newest_set_aside_name.clone(),
             has_current_definition: containers.current.is_some(),
             restart_policy: String::new(),
             forbidden_flags: Vec::new(),
@@ -53,22 +53,22 @@ impl DockerNode {
         let process = process_from_inspect(&inspect, self.engine.host());
         let has_current = containers.current.is_some();
         if has_current {
-            view.runtime = runtime(&process, Timestamp::now());
+            view.runtime = runtime_state(&process, Timestamp::now());
             view.runtime_text = runtime_text(&process);
         }
         let policy = process.restart_policy.clone().unwrap_or_default();
         view.restarts_by_itself = has_current && !matches!(policy.as_str(), "" | "no");
         if view.restarts_by_itself {
-            self.cache.borrow_mut().restart = Some(view::restart(&inspect));
+            self.cache.borrow_mut().restart_policy = Some(view::restart_policy_argument(&inspect));
         }
         view.restart_policy = policy;
         view.obstacles = view::obstacles(&containers, &view.place);
-        let template = self.template_of(containers, inspect).await;
-        view.forbidden_flags = forbidden(&template.config);
-        let data = self.data(&template).await?;
-        if let (Some(file), Some(path)) = (&template.file, &template.config.config_file) {
+        let template = self.build_template(containers, inspect).await;
+        view.forbidden_flags = flags_to_remove(&template.config);
+        let data = self.inspect_data(&template).await?;
+        if let (Some(file), Some(path)) = (&template.settings_file, &template.config.config_file) {
             let in_layer = data.view.in_container_layer;
-            let obstacle = settings_file::obstacle(file, path, in_layer, &view.place);
+            let obstacle = settings_file::edit_obstacle(file, path, in_layer, &view.place);
             view.obstacles.extend(obstacle);
         }
         view.etcd_version = self.etcd_version(&template.inspect).await;
@@ -88,20 +88,23 @@ impl DockerNode {
         }
         view.settings = template.config;
         view.data = data.view;
-        view.data.locked_by_us = template.containers.holder.is_some();
+        view.data.locked_by_us = template.containers.lock_holder.is_some();
         view.lock = data.lock;
         view.record = data.record;
         view.obstacles.extend(data.obstacles);
         Ok(view)
     }
 
-    pub(super) async fn data(&self, template: &Template) -> Result<DataInspection, NodeError> {
+    pub(super) async fn inspect_data(
+        &self,
+        template: &Template,
+    ) -> Result<DataInspection, NodeError> {
         if let Some(inspection) = &self.cache.borrow().data {
             return Ok(inspection.clone());
         }
-        let paths = &template.places;
-        let all_mounts = mounts::mounts(&template.inspect);
-        let data_mounts = mounts::of_places(&all_mounts, paths);
+        let paths = &template.paths;
+        let all_mounts = mounts::from_inspect(&template.inspect);
+        let data_mounts = mounts::data_mounts(&all_mounts, paths);
         let mut inspection = DataInspection {
             view: DataView {
                 data_dir: paths.data_dir.clone(),
@@ -113,10 +116,10 @@ impl DockerNode {
         if data_mounts.is_empty() {
             inspection.view.in_container_layer = true;
             inspection.view.member_present = true;
-            inspection.obstacles.extend(paths.aside.as_ref().map(|aside| {
+            inspection.obstacles.extend(paths.aside_dir.as_ref().map(|aside| {
                 let what = "cannot take the data, which is in the container's own layer and stays with \
                             the old container";
-                data::aside_dir_unfit(&self.name(), &aside.on_node, what, "leave `--aside-dir` out")
+                data::aside_dir_unfit(&self.display_name(), &aside.node_path, what, "leave `--aside-dir` out")
             }));
         } else if let Some(volatile) = data_mounts
             .iter()
@@ -126,13 +129,13 @@ impl DockerNode {
                 refusal: RefusalId::DataMountPoint,
                 sentence: format!(
                     "{}: its data is on a mount of type {}, which is lost when the container stops",
-                    self.name(),
+                    self.display_name(),
                     volatile.kind
                 ),
                 remedy: "move the data to a host directory or a volume first".to_owned(),
             });
         } else {
-            match self.program().await {
+            match self.helper_binary().await {
                 Err(why) => inspection.obstacles.push(Obstacle {
                     refusal: RefusalId::NoHelper,
                     sentence: why,
@@ -140,8 +143,8 @@ impl DockerNode {
                         .to_owned(),
                 }),
                 Ok(program) => {
-                    let inspect_paths = async |paths: &Places| {
-                        let mounts = mounts::requests(&all_mounts, &data_mounts, paths);
+                    let inspect_paths = async |paths: &DataPaths| {
+                        let mounts = mounts::helper_mount_specs(&all_mounts, &data_mounts, paths);
                         let runner = self.runner_with(&template.inspect, program.clone(), mounts);
                         data::inspect(&runner, paths).await
                     };
@@ -156,16 +159,16 @@ impl DockerNode {
                 }
             }
             let inside = paths
-                .to_set_aside()
+                .dirs_to_set_aside()
                 .into_iter()
                 .find(|path| all_mounts.iter().any(|mount| mount.is_inside(path)));
             if let Some(path) = inside {
                 inspection
                     .obstacles
-                    .push(data::mount_inside(&self.name(), &path));
+                    .push(data::nested_mount_obstacle(&self.display_name(), &path));
             }
             // Before Linux 5.8, only Docker reports mount points.
-            let mut renamed = paths.to_set_aside().into_iter();
+            let mut renamed = paths.dirs_to_set_aside().into_iter();
             let is_reported = |inspection: &data::DataInspection| {
                 let mut obstacles = inspection.obstacles.iter();
                 obstacles.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint)
@@ -176,13 +179,13 @@ impl DockerNode {
             {
                 inspection
                     .obstacles
-                    .push(data::mount_point(&self.name(), &path));
+                    .push(data::mount_point_obstacle(&self.display_name(), &path));
             }
         }
         inspection.view.paths_on_node = paths
-            .to_set_aside()
+            .dirs_to_set_aside()
             .iter()
-            .filter_map(|path| Some(mounts::covering(&all_mounts, path)?.on_node(path)))
+            .filter_map(|path| Some(mounts::containing(&all_mounts, path)?.to_node_path(path)))
             .collect();
         self.cache.borrow_mut().data = Some(inspection.clone());
         Ok(inspection)
@@ -192,21 +195,21 @@ impl DockerNode {
     /// An engine does not create a container that mounts a missing directory.
     async fn inspect_or_blame_aside_dir(
         &self,
-        paths: &Places,
-        inspect_paths: impl AsyncFn(&Places) -> Result<DataInspection, NodeError>,
+        paths: &DataPaths,
+        inspect_paths: impl AsyncFn(&DataPaths) -> Result<DataInspection, NodeError>,
     ) -> Result<DataInspection, NodeError> {
         let result = inspect_paths(paths).await;
-        let (Err(_), Some(aside)) = (&result, &paths.aside) else {
+        let (Err(_), Some(aside)) = (&result, &paths.aside_dir) else {
             return result;
         };
-        let without_aside_dir = Places {
-            aside: None,
+        let without_aside_dir = DataPaths {
+            aside_dir: None,
             ..paths.clone()
         };
         let Ok(mut inspection) = inspect_paths(&without_aside_dir).await else {
             return result;
         };
-        let obstacle = data::aside_dir_missing(&self.name(), &aside.on_node);
+        let obstacle = data::aside_dir_missing(&self.display_name(), &aside.node_path);
         inspection.obstacles.push(obstacle);
         Ok(inspection)
     }
@@ -215,7 +218,7 @@ impl DockerNode {
         if let Some(cached) = self.cache.borrow().version {
             return cached;
         }
-        let program = self.program().await.ok()?;
+        let program = self.helper_binary().await.ok()?;
         let runner = self.runner_with(inspect, program, Vec::new());
         let version = data::etcd_version(&runner, &view::etcd_program(inspect)).await;
         self.cache.borrow_mut().version = Some(version);

@@ -20,7 +20,7 @@ pub struct Docker;
 
 #[async_trait(?Send)]
 impl NodeKind for Docker {
-    fn is_for(&self, request: &NodeRequest<'_>) -> bool {
+    fn matches(&self, request: &NodeRequest<'_>) -> bool {
         request.process.is_some_and(|process| {
             // The kubelet would immediately re-create a pod's container.
             process.kind == ProcessKind::DockerContainer && !process.name.starts_with("k8s_")
@@ -33,14 +33,17 @@ impl NodeKind for Docker {
             .ok_or_else(|| ShownError::failed("there is no container to open"))?;
         let engine = connect_engine(request.settings, process).await?;
         // A container that was set aside is identified by its original name.
-        let container = names::base(&process.name);
+        let container = names::original_name(&process.name);
         let node = DockerNode::new(engine, container, request);
         Ok(Box::new(node) as Box<dyn MemberManager>)
     }
 
     /// If every engine responds and one has no etcd container, the target's container was deleted.
-    fn missing(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
-        let (name, engine_notes) = (request.named, &request.observation.access.without_process);
+    fn missing_process_refusal(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
+        let (name, engine_notes) = (
+            request.target_name,
+            &request.observation.access.without_process,
+        );
         let reports_no_container = |note: &String| note.contains("has no etcd container");
         let note = engine_notes
             .iter()
@@ -64,7 +67,7 @@ impl NodeKind for Docker {
             format!("there is no etcd container for \"{name}\": {note}"),
             remedy,
         );
-        Some(refusal.with(request.removal().filter(|_| has_current_list)))
+        Some(refusal.with_commands(request.remove_command().filter(|_| has_current_list)))
     }
 }
 
@@ -74,7 +77,7 @@ async fn connect_engine(
 ) -> Result<Engine, ShownError> {
     if let Some(machine) = settings.nodes.machine(&process.seen_on) {
         return machine.docker_engine().await.ok_or_else(|| {
-            ShownError::unknown(format!("Docker is not responding on {}", machine.name())).hinted(
+            ShownError::unknown(format!("Docker is not responding on {}", machine.name())).with_hint(
                 "start it on the node, then run the command again:\n  sudo systemctl start docker",
             )
         });

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::access::process_from_inspect;
-use containers::inspect::Source;
+use containers::inspect::InspectSource;
 use containers::recreate::{
-    connect_missing, create, ensure_restart_policy, restart_policy, restarts,
+    connect_missing_networks, create, ensure_restart_policy, is_auto_restart, restart_policy,
 };
 use diagnosis::model::ProcessState;
 use docker_client::{EngineError, ListFilter};
@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use machine::Machine;
 use serde_json::Value;
 
-use super::containers::Containers;
+use super::containers::MemberContainers;
 use super::node::{DockerNode, Template};
 use super::{definition, mounts, names, script};
 use crate::command_line;
@@ -29,7 +29,7 @@ use crate::transport::docker::cleanup;
 use crate::transport::docker::names as helper_names;
 use crate::view::NodeView;
 use crate::{
-    DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
+    DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager,
     NodeError, NodeStep,
 };
 
@@ -41,12 +41,12 @@ const ABANDONED_SECONDS: i64 = 3600;
 
 #[async_trait(?Send)]
 impl MemberManager for DockerNode {
-    fn place(&self) -> String {
-        self.name()
+    fn description(&self) -> String {
+        self.display_name()
     }
 
     fn set_run_id(&mut self, run: &str) {
-        run.clone_into(&mut self.run);
+        run.clone_into(&mut self.run_id);
     }
 
     async fn observe(&self) -> Result<NodeView, NodeError> {
@@ -54,32 +54,32 @@ impl MemberManager for DockerNode {
     }
 
     fn clear_cache(&self) {
-        self.invalidate();
-        self.cache.borrow_mut().referring = None;
+        self.invalidate_data_cache();
+        self.cache.borrow_mut().dependents = None;
     }
 
-    async fn definition(&self, join: &NewStart) -> Result<MemberDefinition, NodeError> {
+    async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let template = self.template().await?;
-        let has_file = template.file.is_some();
+        let has_file = template.settings_file.is_some();
         let template = template.inspect;
         let process = process_from_inspect(&template, self.engine.host());
         let policy = &template["HostConfig"]["RestartPolicy"];
-        let source = self.source_of(&template).await?;
+        let source = self.fetch_source(&template).await?;
         let unchanged = definition::request_unchanged(&source);
         let before = unchanged.map_err(|error| self.unexpected(error))?;
         let after = if has_file {
             // The settings are in the config file, so the container does not change.
             before.clone()
         } else {
-            definition::request(&source, join).map_err(|error| self.unexpected(error))?
+            definition::request_to_join(&source, join).map_err(|error| self.unexpected(error))?
         };
         // Before API 1.44, a create request can name only one network.
         let all_networks = source.engine.supports_api(1, 44);
         Ok(MemberDefinition {
             name: self.container.clone(),
             id: process.id.clone(),
-            rescue_before: script::create(&self.container, &before, all_networks),
-            rescue_after: script::create(&self.container, &after, all_networks),
+            rescue_before: script::rescue_script(&self.container, &before, all_networks),
+            rescue_after: script::rescue_script(&self.container, &after, all_networks),
             restart_policy: policy["Name"].as_str().unwrap_or("no").to_owned(),
             restart_maximum: policy["MaximumRetryCount"].as_i64().unwrap_or(0),
             was_running: matches!(
@@ -92,14 +92,14 @@ impl MemberManager for DockerNode {
 
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let template = self.template().await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         let runner = self.runner(&template).await?;
         if let Some(runner) = runner.as_ref().filter(|_| access == DataAccess::Lock) {
-            data::create_data_dir(runner, &template.places).await?;
+            data::create_data_dir(runner, &template.paths).await?;
         }
         Ok(runner.map(|runner| MemberData {
             runner: Rc::new(runner),
-            places: template.places,
+            paths: template.paths,
         }))
     }
 
@@ -110,17 +110,17 @@ impl MemberManager for DockerNode {
         let Some(inspect) = containers.template().cloned() else {
             return Ok(());
         };
-        let template = self.template_of(containers, inspect).await;
-        self.invalidate();
+        let template = self.build_template(containers, inspect).await;
+        self.invalidate_data_cache();
         match self.runner(&template).await? {
-            Some(runner) => data::release(&runner, &template.places).await,
+            Some(runner) => data::remove_run_files(&runner, &template.paths).await,
             None => Ok(()),
         }
     }
 
     async fn stop(&self) -> Result<(), NodeError> {
         let template = self.template().await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         // A new helper container sees anything that was mounted or moved since the first inspection. It
         // starts while etcd is stopping.
         self.connections.close_all();
@@ -134,17 +134,17 @@ impl MemberManager for DockerNode {
         let (stopped, ()) = futures_util::join!(self.stop_container(&template), ready);
         stopped?;
         match &runner {
-            Some(runner) => data::lock_database(runner, &template.places).await,
+            Some(runner) => data::lock_database(runner, &template.paths).await,
             None => Ok(()),
         }
     }
 
-    async fn write_start(&self, join: &NewStart, stamp: &str) -> Result<(), NodeError> {
+    async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
         let full_template = self.template().await?;
         let containers = &full_template.containers;
         self.unlock_database(containers).await?;
-        if full_template.file.is_some() && containers.current.is_some() {
-            self.invalidate();
+        if full_template.settings_file.is_some() && containers.current.is_some() {
+            self.invalidate_data_cache();
             return self.write_settings(&full_template, join, stamp).await;
         }
         let template = containers
@@ -153,15 +153,15 @@ impl MemberManager for DockerNode {
         let process = process_from_inspect(template, self.engine.host());
         // If the data is in the container's own layer, only a container that this run created is free of
         // it, even if another one has the right settings.
-        let all = mounts::mounts(&full_template.inspect);
-        let is_data_in_layer = mounts::of_places(&all, &full_template.places).is_empty();
+        let all = mounts::from_inspect(&full_template.inspect);
+        let is_data_in_layer = mounts::data_mounts(&all, &full_template.paths).is_empty();
         let has_no_old_data = !is_data_in_layer
             || containers
                 .set_aside_names
                 .contains(&names::set_aside_name(&self.container, stamp));
         if containers.current.is_some()
             && has_no_old_data
-            && command_line::is_new(&process.config.flags, join)
+            && command_line::has_join_settings(&process.config.flags, join)
         {
             return Ok(());
         }
@@ -170,13 +170,18 @@ impl MemberManager for DockerNode {
             return Err(self.unexpected("someone has started the stopped container again"));
         }
         // Build the request first, so that nothing has changed if that fails.
-        let source = self.source_of(template).await?;
-        let request = definition::request(&source, join).map_err(|error| self.unexpected(error))?;
+        let source = self.fetch_source(template).await?;
+        let request =
+            definition::request_to_join(&source, join).map_err(|error| self.unexpected(error))?;
         if let Some(current) = &containers.current {
             let id = current["Id"].as_str().unwrap_or_default();
             let now = base::stamp::stamp(Timestamp::now());
-            let backup_name =
-                names::unused_kept_name(&self.container, stamp, &containers.set_aside_names, &now);
+            let backup_name = names::unused_set_aside_name(
+                &self.container,
+                stamp,
+                &containers.set_aside_names,
+                &now,
+            );
             self.engine.rename_container(id, &backup_name).await?;
         }
         let created = create(
@@ -186,7 +191,7 @@ impl MemberManager for DockerNode {
             source.engine.supports_api(1, 44),
         )
         .await;
-        self.invalidate();
+        self.invalidate_data_cache();
         match created {
             Ok(_) => Ok(()),
             Err(error) => Err(error.into()),
@@ -201,22 +206,26 @@ impl MemberManager for DockerNode {
             .ok_or_else(|| self.unexpected("the container is gone"))?;
         let id = current["Id"].as_str().unwrap_or_default();
         // An interrupted run may have created the container without connecting all its networks.
-        let old = Source {
+        let old = InspectSource {
             container: saved.definition.clone(),
-            ..Source::default()
+            ..InspectSource::default()
         };
         if saved.id.as_deref() != Some(id)
             && let Ok(request) = definition::request_unchanged(&old)
         {
-            connect_missing(&self.engine, id, &request).await?;
+            connect_missing_networks(&self.engine, id, &request).await?;
         }
         let wanted = (&*saved.restart_policy, saved.restart_maximum);
         ensure_restart_policy(&self.engine, &current, wanted).await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         Ok(self.engine.start_container(id).await?)
     }
 
-    async fn undo_start(&self, saved: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
+    async fn undo_join_settings(
+        &self,
+        saved: &MemberDefinition,
+        stamp: &str,
+    ) -> Result<(), NodeError> {
         self.undo_definition(saved, stamp).await
     }
 
@@ -230,12 +239,12 @@ impl MemberManager for DockerNode {
                 .is_some_and(|i| i["Id"].as_str() == Some(id))
         };
         if !has_id(&containers.current) {
-            if containers.current.is_some() || !has_id(&containers.kept) {
+            if containers.current.is_some() || !has_id(&containers.newest_set_aside) {
                 return Err(self.unexpected("another container now has its name"));
             }
             self.engine.rename_container(id, &self.container).await?;
         }
-        self.invalidate();
+        self.invalidate_data_cache();
         if saved.was_running {
             if containers
                 .current
@@ -264,7 +273,7 @@ impl MemberManager for DockerNode {
         change: &QuotaChange,
         direction: Direction,
     ) -> Result<(), NodeError> {
-        self.restart_with(change, direction).await
+        self.restart_with_quota(change, direction).await
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
@@ -277,8 +286,8 @@ impl MemberManager for DockerNode {
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let template = self.template().await?;
-        let mounted = mounts::mounts(&template.inspect);
-        let is_data_in_layer = mounts::of_places(&mounted, &template.places).is_empty();
+        let mounted = mounts::from_inspect(&template.inspect);
+        let is_data_in_layer = mounts::data_mounts(&mounted, &template.paths).is_empty();
         let what = if is_data_in_layer {
             "the stopped container, with the old data in it,"
         } else {
@@ -295,10 +304,11 @@ impl MemberManager for DockerNode {
                 inner_path: String::new(),
             })
             .collect();
-        self.invalidate();
-        let DataInspection { view, .. } = self.data(&template).await?;
+        self.invalidate_data_cache();
+        let DataInspection { view, .. } = self.inspect_data(&template).await?;
         for path in view.set_aside {
-            let on_node = mounts::covering(&mounted, &path).map(|mount| mount.on_node(&path));
+            let on_node =
+                mounts::containing(&mounted, &path).map(|mount| mount.to_node_path(&path));
             all.push(Leftover {
                 kind: LeftoverKind::Data,
                 what: "the data in".to_owned(),
@@ -307,7 +317,7 @@ impl MemberManager for DockerNode {
             });
         }
         if let Some(runner) = self.runner(&template).await? {
-            all.extend(data::copies(&runner, &template.places).await?);
+            all.extend(data::list_copies(&runner, &template.paths).await?);
         }
         Ok(all)
     }
@@ -324,20 +334,20 @@ impl MemberManager for DockerNode {
         Ok(())
     }
 
-    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+    async fn helper_container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
         match self.runner(&self.template().await?).await? {
-            Some(runner) => runner.machine().await.map(Some),
+            Some(runner) => runner.start_dedicated_helper().await.map(Some),
             None => Ok(None),
         }
     }
 
-    fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
+    fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let cache = self.cache.borrow();
         let manual = script::ManualCommands {
             container: &self.container,
             host: self.engine.host(),
             settings_file: cache.settings_file.as_deref(),
-            restart: cache.restart.as_deref(),
+            restart_policy: cache.restart_policy.as_deref(),
             missing_flags: &cache.missing_flags,
         };
         manual.commands(step)
@@ -346,16 +356,16 @@ impl MemberManager for DockerNode {
 
 impl DockerNode {
     /// A container's inspect data, with what is available about its image and the engine.
-    pub(super) async fn source_of(&self, inspect: &Value) -> Result<Source, NodeError> {
+    pub(super) async fn fetch_source(&self, inspect: &Value) -> Result<InspectSource, NodeError> {
         let id = inspect["Id"].as_str().unwrap_or_default();
-        Ok(Source::fetch(&self.engine, id).await?)
+        Ok(InspectSource::fetch(&self.engine, id).await?)
     }
 
     /// Disables restarts, stops the container and waits until it has exited.
     pub(super) async fn stop_container(&self, template: &Template) -> Result<(), NodeError> {
         if let Some(current) = &template.containers.current {
             let id = template.current_id().unwrap_or_default();
-            let has_restart_policy = restarts(restart_policy(current).0);
+            let has_restart_policy = is_auto_restart(restart_policy(current).0);
             if has_restart_policy {
                 // An engine rejects this between two restarts (moby: "cannot update a stopped
                 // container"), so it is repeated after the stop.
@@ -369,7 +379,7 @@ impl DockerNode {
                 }
             }
             if current["State"]["Paused"].as_bool() == Some(true) {
-                let path = format!("/containers/{}/unpause", docker_client::segment(id));
+                let path = format!("/containers/{}/unpause", docker_client::escape_segment(id));
                 self.engine.post(&path).await?;
             }
             self.engine.stop_container(id, None).await?;
@@ -381,8 +391,11 @@ impl DockerNode {
         Ok(())
     }
 
-    pub(super) async fn unlock_database(&self, containers: &Containers) -> Result<(), NodeError> {
-        for id in [&containers.holder, &containers.exited_holder]
+    pub(super) async fn unlock_database(
+        &self,
+        containers: &MemberContainers,
+    ) -> Result<(), NodeError> {
+        for id in [&containers.lock_holder, &containers.exited_lock_holder]
             .into_iter()
             .flatten()
         {
@@ -400,7 +413,8 @@ impl DockerNode {
         };
         let now = Timestamp::now().as_second();
         for helper in self.engine.list_containers(&filter).await? {
-            let is_of_this_run = helper["Labels"][helper_names::LABEL].as_str() == Some(&self.run);
+            let is_of_this_run =
+                helper["Labels"][helper_names::LABEL].as_str() == Some(&self.run_id);
             let is_abandoned = helper["State"].as_str() == Some("created")
                 && helper["Created"]
                     .as_i64()
@@ -426,8 +440,8 @@ fn may_be_stopping(current: &Value, saved: &MemberDefinition) -> bool {
     // A paused container is unpaused before it is stopped.
     current["State"]["Running"].as_bool() == Some(true)
         && current["State"]["Paused"].as_bool() != Some(true)
-        && !restarts(restart_policy(current).0)
-        && restarts(&saved.restart_policy)
+        && !is_auto_restart(restart_policy(current).0)
+        && is_auto_restart(&saved.restart_policy)
 }
 
 #[cfg(test)]

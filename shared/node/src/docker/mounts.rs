@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use crate::data::Places;
+use crate::data::DataPaths;
 
 /// An entry of `Mounts` in a container's inspect data.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct Mount {
     pub subpath: String,
 }
 
-pub fn mounts(inspect: &Value) -> Vec<Mount> {
+pub fn from_inspect(inspect: &Value) -> Vec<Mount> {
     let list = inspect["Mounts"].as_array().into_iter().flatten();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let listed = list.map(|mount| Mount {
@@ -59,7 +59,7 @@ fn subpath(inspect: &Value, target: &Value) -> String {
 }
 
 /// The innermost mount that contains `path`.
-pub fn covering<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
+pub fn containing<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
     mounts
         .iter()
         .filter(|mount| is_below(path, &mount.destination))
@@ -67,12 +67,12 @@ pub fn covering<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
 }
 
 /// The distinct mounts that contain the member's data. Empty if it is in the container's own layer.
-pub(crate) fn of_places<'a>(mounts: &'a [Mount], paths: &Places) -> Vec<&'a Mount> {
+pub(crate) fn data_mounts<'a>(mounts: &'a [Mount], paths: &DataPaths) -> Vec<&'a Mount> {
     let mut found: Vec<&Mount> = Vec::new();
-    for path in paths.to_set_aside() {
+    for path in paths.dirs_to_set_aside() {
         // The parent is mounted too, so that the helper can detect a mount point at the path itself.
         for candidate in [paths.data_dir.clone(), path] {
-            if let Some(mount) = covering(mounts, &candidate)
+            if let Some(mount) = containing(mounts, &candidate)
                 && !found.contains(&mount)
             {
                 found.push(mount);
@@ -83,11 +83,11 @@ pub(crate) fn of_places<'a>(mounts: &'a [Mount], paths: &Places) -> Vec<&'a Moun
 }
 
 /// The mount point of `--aside-dir` in the helper container.
-pub(crate) const ASIDE: &str = "/.kubectl-etcd-aside";
+pub(crate) const ASIDE_DIR_TARGET: &str = "/.kubectl-etcd-aside";
 
 /// The mount through which the helper sees a file of the container, if there is one.
 pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) -> Option<&'a Mount> {
-    covering(mounts, path)
+    containing(mounts, path)
         .filter(|mount| matches!(mount.kind.as_str(), "bind" | "volume"))
         // A mount inside the data directory would look like data on another file system.
         .filter(|mount| !mount.is_inside(data_dir))
@@ -95,23 +95,23 @@ pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) ->
 
 /// The helper's mounts: the data, the TLS files (read-only) and `--aside-dir`. They are the same for
 /// every request, so that one helper container is enough.
-pub fn requests(mounts: &[Mount], needed: &[&Mount], paths: &Places) -> Vec<Value> {
+pub fn helper_mount_specs(mounts: &[Mount], needed: &[&Mount], paths: &DataPaths) -> Vec<Value> {
     let mut included = needed.to_vec();
-    let mut requests: Vec<Value> = needed.iter().map(|mount| mount.request()).collect();
+    let mut requests: Vec<Value> = needed.iter().map(|mount| mount.to_spec()).collect();
     let certificates = paths.certificates.iter().map(|(_, path)| path);
     for path in certificates.chain(&paths.tls_files) {
         if let Some(mount) = for_helper(mounts, path, &paths.data_dir)
             && !included.contains(&mount)
         {
             included.push(mount);
-            let mut request = mount.request();
+            let mut request = mount.to_spec();
             request["ReadOnly"] = json!(true);
             requests.push(request);
         }
     }
-    if let Some(aside) = &paths.aside {
+    if let Some(aside) = &paths.aside_dir {
         // With `Mounts`, a missing directory is an error and is never created.
-        let (from, to) = (&aside.on_node, &aside.path);
+        let (from, to) = (&aside.node_path, &aside.helper_path);
         requests.push(json!({ "Type": "bind", "Source": from, "Target": to }));
     }
     requests
@@ -127,7 +127,7 @@ pub fn is_below(path: &str, folder: &str) -> bool {
 
 impl Mount {
     /// An entry of `HostConfig.Mounts`. Unlike `Binds`, it never creates a missing directory.
-    pub fn request(&self) -> Value {
+    pub fn to_spec(&self) -> Value {
         let source = if self.kind == "volume" {
             &self.name
         } else {
@@ -156,7 +156,7 @@ impl Mount {
     }
 
     /// Converts a path in the container to the path on the node.
-    pub fn on_node(&self, path: &str) -> String {
+    pub fn to_node_path(&self, path: &str) -> String {
         let rest = path
             .strip_prefix(self.destination.trim_end_matches('/'))
             .unwrap_or_default();
@@ -180,8 +180,8 @@ mod tests {
             { "Type": "bind", "Source": "/wal", "Destination": "/var/lib/rancher/etcd/member/wal", "RW": true },
             { "Type": "volume", "Name": "v", "Source": "/x/_data", "Destination": "/var/lib/rancher2", "RW": true },
         ]});
-        let all = mounts(&inspect);
-        let mount_of = |path: &str| covering(&all, path).map(|m| m.source.as_str());
+        let all = from_inspect(&inspect);
+        let mount_of = |path: &str| containing(&all, path).map(|m| m.source.as_str());
         assert_eq!(mount_of("/var/lib/rancher/etcd/"), Some("/var/lib/etcd"));
         assert_eq!(
             mount_of("/var/lib/rancher/etcd/member"),
@@ -193,10 +193,10 @@ mod tests {
         );
         assert_eq!(mount_of("/var/lib/rancher/etcd-other"), None);
         assert_eq!(
-            all[0].on_node("/var/lib/rancher/etcd/member"),
+            all[0].to_node_path("/var/lib/rancher/etcd/member"),
             "/var/lib/etcd/member"
         );
-        assert_eq!(all[2].request()["Source"], "v");
+        assert_eq!(all[2].to_spec()["Source"], "v");
     }
 
     #[test]
@@ -211,15 +211,15 @@ mod tests {
                 }],
             },
         });
-        let all = mounts(&inspect);
-        let mount_of = |path: &str| covering(&all, path).unwrap();
+        let all = from_inspect(&inspect);
+        let mount_of = |path: &str| containing(&all, path).unwrap();
         assert_eq!(mount_of("/b/member").kind, "tmpfs");
         assert_eq!(
-            mount_of("/a/member").on_node("/a/member"),
+            mount_of("/a/member").to_node_path("/a/member"),
             "/x/_data/n1/etcd/member"
         );
         assert_eq!(
-            mount_of("/a").request()["VolumeOptions"]["Subpath"],
+            mount_of("/a").to_spec()["VolumeOptions"]["Subpath"],
             "n1/etcd"
         );
     }
@@ -234,13 +234,13 @@ mod tests {
             writable: true,
             subpath: String::new(),
         };
-        let paths = |certificate: &str| Places {
+        let paths = |certificate: &str| DataPaths {
             is_nested: false,
             data_dir: "/etcd".to_owned(),
             wal_dir: None,
             certificates: vec![("cert-file".to_owned(), certificate.to_owned())],
             tls_files: Vec::new(),
-            aside: None,
+            aside_dir: None,
         };
         let all = [
             mount("/data", "/etcd"),
@@ -249,7 +249,7 @@ mod tests {
         ];
         let mounted_sources = |certificate: &str| {
             let paths = paths(certificate);
-            let specs = requests(&all, &of_places(&all, &paths), &paths);
+            let specs = helper_mount_specs(&all, &data_mounts(&all, &paths), &paths);
             let sources = specs
                 .iter()
                 .map(|request| request["Source"].as_str().unwrap().to_owned());

@@ -3,12 +3,12 @@
 //! The names of containers that were set aside. A replacement keeps the old container as
 //! `NAME-before-STAMP`, where the stamp is a timestamp.
 
-pub use containers::recreate::kept_name as set_aside_name;
-use containers::recreate::parse_kept;
+pub use containers::recreate::final_old_name as set_aside_name;
+use containers::recreate::parse_final_old_name;
 
 /// The name for the old container. If an interrupted run has taken the usual name, it uses the stamp
 /// `now`.
-pub(crate) fn unused_kept_name(
+pub(crate) fn unused_set_aside_name(
     container: &str,
     stamp: &str,
     set_aside_names: &[String],
@@ -22,13 +22,13 @@ pub(crate) fn unused_kept_name(
 }
 
 /// Whether `name` is a name under which `container` was set aside.
-pub fn is_kept(name: &str, container: &str) -> bool {
-    base(name) == container && name != container
+pub fn is_set_aside_name(name: &str, container: &str) -> bool {
+    original_name(name) == container && name != container
 }
 
 /// The original name of a container that was set aside. Other names are returned unchanged.
-pub fn base(name: &str) -> &str {
-    parse_kept(name)
+pub fn original_name(name: &str) -> &str {
+    parse_final_old_name(name)
         .and_then(|(base, _)| name.get(..base.len()))
         .unwrap_or(name)
 }
@@ -41,21 +41,24 @@ mod tests {
     #[test]
     fn a_name_that_is_taken_gets_a_new_stamp() {
         let (stamp, now) = ("20261122T101530Z", "20261122T111530Z");
-        let first = unused_kept_name("etcd", stamp, &[], now);
+        let first = unused_set_aside_name("etcd", stamp, &[], now);
         assert_eq!(first, "etcd-before-20261122T101530Z");
-        let second = unused_kept_name("etcd", stamp, &[first], now);
+        let second = unused_set_aside_name("etcd", stamp, &[first], now);
         assert_eq!(second, "etcd-before-20261122T111530Z");
     }
 
     #[test]
     fn a_set_aside_name_needs_the_exact_name_and_a_valid_stamp() {
-        assert!(is_kept(&set_aside_name("etcd", "20261122T101530Z"), "etcd"));
+        assert!(is_set_aside_name(
+            &set_aside_name("etcd", "20261122T101530Z"),
+            "etcd"
+        ));
         for name in [
             "etcd-before-upgrade",
             "etcd",
             "etcd2-before-20261122T101530Z",
         ] {
-            assert!(!is_kept(name, "etcd"), "{name}");
+            assert!(!is_set_aside_name(name, "etcd"), "{name}");
         }
     }
 }

@@ -11,19 +11,19 @@ use docker_client::Engine;
 use node_helper::HelperSource;
 use serde_json::Value;
 
-use super::containers::{self, Containers};
+use super::containers::{self, MemberContainers};
 use super::mounts;
 use super::settings_file::{self, SettingsFile};
-use crate::data::{self, AsideDir, DataInspection, Places};
+use crate::data::{self, AsideDir, DataInspection, DataPaths};
 use crate::transport::Connections;
 use crate::transport::docker::{DockerRunner, HelperContainer};
-use crate::{NewStart, NodeError, NodeRequest, settings_text};
+use crate::{JoinSettings, NodeError, NodeRequest, settings_text};
 
 pub struct DockerNode {
     pub(super) engine: Engine,
     /// The container's name, which stays the same when it is re-created.
     pub(super) container: String,
-    pub(super) run: String,
+    pub(super) run_id: String,
     helper: HelperSource,
     aside_dir: Option<String>,
     pub(super) connections: Connections<HelperContainer>,
@@ -34,15 +34,15 @@ pub struct DockerNode {
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) data: Option<DataInspection>,
-    pub(super) referring: Option<Vec<String>>,
+    pub(super) dependents: Option<Vec<String>>,
     pub(super) version: Option<Option<Version>>,
     /// The node's path of etcd's config file. This and the next two fields are for printed commands.
     pub(super) settings_file: Option<String>,
     /// The restart policy, in the syntax of `docker update`.
-    pub(super) restart: Option<String>,
+    pub(super) restart_policy: Option<String>,
     /// The settings for joining that the container does not have yet.
     pub(super) missing_flags: Vec<&'static str>,
-    program: Option<Result<Vec<u8>, String>>,
+    helper_binary: Option<Result<Vec<u8>, String>>,
 }
 
 impl DockerNode {
@@ -50,7 +50,7 @@ impl DockerNode {
         Self {
             engine,
             container: container.trim_start_matches('/').to_owned(),
-            run: request.run.to_owned(),
+            run_id: request.run_id.to_owned(),
             helper: request.settings.helper.clone(),
             aside_dir: request.aside_dir.map(str::to_owned),
             connections: Connections::new(),
@@ -58,28 +58,28 @@ impl DockerNode {
         }
     }
 
-    pub(super) fn name(&self) -> String {
+    pub(super) fn display_name(&self) -> String {
         format!("container \"{}\" on {}", self.container, self.engine.host())
     }
 
     pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
         NodeError::Unexpected {
-            place: self.name(),
+            place: self.display_name(),
             why: why.to_string(),
         }
     }
 
     /// Discards the cached inspection of the data. Call it whenever the data changes.
-    pub(super) fn invalidate(&self) {
+    pub(super) fn invalidate_data_cache(&self) {
         self.cache.borrow_mut().data = None;
     }
 
-    pub(super) async fn containers(&self) -> Result<Containers, NodeError> {
-        let cached = self.cache.borrow().referring.clone();
+    pub(super) async fn containers(&self) -> Result<MemberContainers, NodeError> {
+        let cached = self.cache.borrow().dependents.clone();
         let mut found = containers::find(&self.engine, &self.container, cached.is_none()).await?;
         match cached {
-            Some(cached) => found.referring = cached,
-            None => self.cache.borrow_mut().referring = Some(found.referring.clone()),
+            Some(cached) => found.dependents = cached,
+            None => self.cache.borrow_mut().dependents = Some(found.dependents.clone()),
         }
         Ok(found)
     }
@@ -90,52 +90,59 @@ impl DockerNode {
             .template()
             .cloned()
             .ok_or_else(|| self.unexpected("the container is gone"))?;
-        Ok(self.template_of(containers, inspect).await)
+        Ok(self.build_template(containers, inspect).await)
     }
 
-    pub(super) async fn template_of(&self, containers: Containers, inspect: Value) -> Template {
+    pub(super) async fn build_template(
+        &self,
+        containers: MemberContainers,
+        inspect: Value,
+    ) -> Template {
         let config = process_from_inspect(&inspect, self.engine.host()).config;
         let file = SettingsFile::read(&self.engine, &inspect, &config).await;
-        let config = settings_file::settings(config, file.as_ref());
+        let config = settings_file::effective_settings(config, file.as_ref());
         let readable_file = file.as_ref().and_then(|file| file.as_ref().ok());
-        self.cache.borrow_mut().settings_file = readable_file.and_then(|file| file.on_node.clone());
+        self.cache.borrow_mut().settings_file =
+            readable_file.and_then(|file| file.node_path.clone());
         let mut missing_flags = vec!["initial-cluster-state", "initial-cluster"];
         missing_flags.retain(|flag| config.get(flag).is_none());
         self.cache.borrow_mut().missing_flags = missing_flags;
         let folder = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
-        let mut paths = Places::of(&config, if folder.is_empty() { "/" } else { folder });
-        let all_mounts = mounts::mounts(&inspect);
+        let mut paths =
+            DataPaths::from_config(&config, if folder.is_empty() { "/" } else { folder });
+        let all_mounts = mounts::from_inspect(&inspect);
         paths
             .tls_files
             .retain(|path| mounts::for_helper(&all_mounts, path, &paths.data_dir).is_some());
-        paths.aside = self.aside_dir.as_ref().map(|folder| {
-            let mount = mounts::covering(&all_mounts, &paths.data_dir);
+        paths.aside_dir = self.aside_dir.as_ref().map(|folder| {
+            let mount = mounts::containing(&all_mounts, &paths.data_dir);
             AsideDir {
-                path: mounts::ASIDE.to_owned(),
-                on_node: folder.clone(),
-                origin: mount.map_or_else(String::new, |mount| mount.on_node(&paths.data_dir)),
+                helper_path: mounts::ASIDE_DIR_TARGET.to_owned(),
+                node_path: folder.clone(),
+                source_data_dir: mount
+                    .map_or_else(String::new, |mount| mount.to_node_path(&paths.data_dir)),
             }
         });
         Template {
             containers,
-            places: paths,
+            paths,
             config,
-            file,
+            settings_file: file,
             inspect,
         }
     }
 
     /// The helper binary for the node's architecture.
-    pub(super) async fn program(&self) -> Result<Vec<u8>, String> {
-        if let Some(cached) = &self.cache.borrow().program {
+    pub(super) async fn helper_binary(&self) -> Result<Vec<u8>, String> {
+        if let Some(cached) = &self.cache.borrow().helper_binary {
             return cached.clone();
         }
         let architecture = match self.engine.info().await {
             Ok(info) => info["Architecture"].as_str().unwrap_or_default().to_owned(),
             Err(error) => return Err(error.to_string()),
         };
-        let program = self.helper.program(&architecture);
-        self.cache.borrow_mut().program = Some(program.clone());
+        let program = self.helper.load_binary(&architecture);
+        self.cache.borrow_mut().helper_binary = Some(program.clone());
         program
     }
 
@@ -144,13 +151,16 @@ impl DockerNode {
         &self,
         template: &Template,
     ) -> Result<Option<DockerRunner<'_>>, NodeError> {
-        let all_mounts = mounts::mounts(&template.inspect);
-        let data_mounts = mounts::of_places(&all_mounts, &template.places);
+        let all_mounts = mounts::from_inspect(&template.inspect);
+        let data_mounts = mounts::data_mounts(&all_mounts, &template.paths);
         if data_mounts.is_empty() {
             return Ok(None);
         }
-        let program = self.program().await.map_err(|why| self.unexpected(why))?;
-        let mounts = mounts::requests(&all_mounts, &data_mounts, &template.places);
+        let program = self
+            .helper_binary()
+            .await
+            .map_err(|why| self.unexpected(why))?;
+        let mounts = mounts::helper_mount_specs(&all_mounts, &data_mounts, &template.paths);
         Ok(Some(self.runner_with(&template.inspect, program, mounts)))
     }
 
@@ -167,12 +177,12 @@ impl DockerNode {
         DockerRunner {
             engine: &self.engine,
             connections: &self.connections,
-            place: self.name(),
+            description: self.display_name(),
             container: &self.container,
             image: inspect["Image"].as_str().unwrap_or_default().to_owned(),
-            path: path.unwrap_or_default().to_owned(),
-            run: &self.run,
-            program,
+            search_path: path.unwrap_or_default().to_owned(),
+            run_id: &self.run_id,
+            helper_binary: program,
             mounts,
         }
     }
@@ -181,20 +191,24 @@ impl DockerNode {
     pub(super) async fn write_settings(
         &self,
         template: &Template,
-        join: &NewStart,
+        join: &JoinSettings,
         stamp: &str,
     ) -> Result<(), NodeError> {
-        let Some(Ok(file)) = &template.file else {
+        let Some(Ok(file)) = &template.settings_file else {
             return Err(self.unexpected("etcd's config file cannot be read"));
         };
-        let text = settings_text::edit(&file.text, join).map_err(|error| self.unexpected(error))?;
-        let Some((mount, path)) = &file.mount else {
+        let text = settings_text::with_join_settings(&file.text, join)
+            .map_err(|error| self.unexpected(error))?;
+        let Some((mount, path)) = &file.helper_mount else {
             return Err(self.unexpected("etcd's config file is in the container's own layer"));
         };
         if text == file.text {
             return Ok(());
         }
-        let program = self.program().await.map_err(|why| self.unexpected(why))?;
+        let program = self
+            .helper_binary()
+            .await
+            .map_err(|why| self.unexpected(why))?;
         let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
         data::replace_settings_file(&runner, path, &text, stamp).await?;
         Ok(())
@@ -203,13 +217,13 @@ impl DockerNode {
 
 /// Everything that is needed to re-create a member's container.
 pub(super) struct Template {
-    pub(super) containers: Containers,
+    pub(super) containers: MemberContainers,
     /// Inspect data of the current container, or else of the one that was set aside.
     pub(super) inspect: Value,
     pub(super) config: EtcdConfig,
     /// etcd's config file, if it has one, or the reason why it cannot be read.
-    pub(super) file: Option<Result<SettingsFile, String>>,
-    pub(super) places: Places,
+    pub(super) settings_file: Option<Result<SettingsFile, String>>,
+    pub(super) paths: DataPaths,
 }
 
 impl Template {

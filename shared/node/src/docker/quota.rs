@@ -9,33 +9,33 @@ use machine::HELPER_INPUT;
 
 use super::node::{DockerNode, Template};
 use super::{definition, names};
-use crate::quota::{Direction, FileEdit, QuotaChange, QuotaPlan, edit_config, unsupported};
-use crate::transport::{HelperRunner as _, check};
-use crate::{MemberDefinition, MemberManager as _, NewStart, NodeError};
+use crate::quota::{
+    Direction, FileEdit, QuotaChange, QuotaPlan, quota_refusal, set_quota_in_config,
+};
+use crate::transport::{HelperRunner as _, ensure_success};
+use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError};
 
 impl DockerNode {
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let template = self.template().await?;
-        let change = match &template.file {
+        let change = match &template.settings_file {
             Some(file) => {
                 let edit = file.as_ref().ok().and_then(|file| {
                     Some(FileEdit {
-                        path: file.on_node.clone()?,
+                        path: file.node_path.clone()?,
                         before: Some(file.text.clone()),
-                        after: edit_config(&file.text, bytes)?,
+                        after: set_quota_in_config(&file.text, bytes)?,
                     })
                 });
-                QuotaChange::File(
-                    edit.ok_or_else(|| {
-                        unsupported(&self.name(), "its config file cannot be edited")
-                    })?,
-                )
+                QuotaChange::File(edit.ok_or_else(|| {
+                    quota_refusal(&self.display_name(), "its config file cannot be edited")
+                })?)
             }
             None => QuotaChange::Container {
                 old: Box::new(MemberDefinition {
                     // That script would join a cluster.
                     rescue_after: String::new(),
-                    ..self.definition(&NewStart::default()).await?
+                    ..self.definition(&JoinSettings::default()).await?
                 }),
                 kept: names::set_aside_name(&self.container, &base::stamp::stamp(Timestamp::now())),
                 bytes,
@@ -48,7 +48,7 @@ impl DockerNode {
         })
     }
 
-    pub(super) async fn restart_with(
+    pub(super) async fn restart_with_quota(
         &self,
         change: &QuotaChange,
         direction: Direction,
@@ -67,11 +67,12 @@ impl DockerNode {
         let new_id = template
             .current_id()
             .filter(|id| Some(*id) != old.id.as_deref());
-        let is_created_by_this_run = template.containers.kept_name.as_ref() == Some(backup_name)
+        let is_created_by_this_run = template.containers.newest_set_aside_name.as_ref()
+            == Some(backup_name)
             && template.config.get(FLAG) == Some(bytes.to_string().as_str());
         if new_id.is_some() && !is_created_by_this_run {
-            return Err(unsupported(
-                &self.name(),
+            return Err(quota_refusal(
+                &self.display_name(),
                 "someone else has replaced or removed a container during this run",
             ));
         }
@@ -83,7 +84,7 @@ impl DockerNode {
             return self.restore(old).await;
         }
         if new_id.is_none() {
-            let source = self.source_of(&old.definition).await?;
+            let source = self.fetch_source(&old.definition).await?;
             let request = definition::request_with_quota(&source, bytes)
                 .map_err(|error| self.unexpected(error))?;
             self.stop_container(&template).await?;
@@ -107,18 +108,28 @@ impl DockerNode {
         edit: &FileEdit,
         direction: Direction,
     ) -> Result<(), NodeError> {
-        let file = template.file.as_ref().and_then(|file| file.as_ref().ok());
-        let text = edit.content(direction, file.map(|file| file.text.as_str()), &self.name())?;
-        let mount = file.and_then(|file| file.mount.as_ref());
+        let file = template
+            .settings_file
+            .as_ref()
+            .and_then(|file| file.as_ref().ok());
+        let text = edit.target_content(
+            direction,
+            file.map(|file| file.text.as_str()),
+            &self.display_name(),
+        )?;
+        let mount = file.and_then(|file| file.helper_mount.as_ref());
         let (Some(text), Some((mount, path)), Some(id)) = (text, mount, template.current_id())
         else {
             return Err(self.unexpected("the container or its config file is gone"));
         };
-        let program = self.program().await.map_err(|why| self.unexpected(why))?;
+        let program = self
+            .helper_binary()
+            .await
+            .map_err(|why| self.unexpected(why))?;
         let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
         let words = ["write", path, "--from", HELPER_INPUT];
-        check(
-            runner.place(),
+        ensure_success(
+            runner.description(),
             runner.run(&words, Some(text.as_bytes())).await?,
         )?;
         self.engine.stop_container(id, None).await?;

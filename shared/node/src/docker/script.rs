@@ -4,17 +4,17 @@
 //! the manual equivalent of each step of a replacement.
 
 use base::shell::quote;
-use containers::inspect::Request;
+use containers::inspect::CreateRequest;
 use serde_json::{Value, json};
 
 use super::names;
-use crate::data::names::aside;
-use crate::data::set_aside_by_hand;
-use crate::{NewStart, NodeStep};
+use crate::data::names::set_aside_path;
+use crate::data::set_aside_commands;
+use crate::{JoinSettings, NodeStep};
 
 /// Builds a script that sends the create request with `curl`. `all_networks` says whether the engine
 /// accepts several networks in that request. If not, the others are connected afterwards.
-pub fn create(container: &str, request: &Request, all_networks: bool) -> String {
+pub fn rescue_script(container: &str, request: &CreateRequest, all_networks: bool) -> String {
     let create = post(
         &format!("containers/create?name={container}"),
         &request.body(all_networks),
@@ -24,7 +24,7 @@ pub fn create(container: &str, request: &Request, all_networks: bool) -> String 
         .filter(|_| !all_networks)
         .map(|endpoint| {
             let body = json!({ "Container": container, "EndpointConfig": endpoint.settings });
-            let network = docker_client::segment(&endpoint.network);
+            let network = docker_client::escape_segment(&endpoint.network);
             post(&format!("networks/{network}/connect"), &body)
         })
         .collect();
@@ -58,7 +58,7 @@ pub struct ManualCommands<'a> {
     /// The node's path of etcd's config file.
     pub settings_file: Option<&'a str>,
     /// The restart policy, in the syntax of `docker update`.
-    pub restart: Option<&'a str>,
+    pub restart_policy: Option<&'a str>,
     /// The settings for joining that the container does not have yet.
     pub missing_flags: &'a [&'static str],
 }
@@ -75,7 +75,7 @@ impl ManualCommands<'_> {
                 format!("{docker} stop {name}"),
             ],
             NodeStep::SetAside { view, stamp } => {
-                let commands = set_aside_by_hand(&view.data, stamp).into_iter();
+                let commands = set_aside_commands(&view.data, stamp).into_iter();
                 commands
                     .map(|command| self.wrap_for_node(&command))
                     .collect()
@@ -89,7 +89,7 @@ impl ManualCommands<'_> {
                     commands.push(format!("{docker} start {name}"));
                 }
                 // The stop disabled restarts, and the new container inherits that.
-                let restart = self.restart;
+                let restart = self.restart_policy;
                 let restart =
                     restart.map(|policy| format!("{docker} update --restart={policy} {name}"));
                 commands.extend(restart);
@@ -98,8 +98,8 @@ impl ManualCommands<'_> {
         }
     }
 
-    fn edit_file(&self, file: &str, new: &NewStart, stamp: &str) -> Vec<String> {
-        let backup = quote(&aside(file, stamp));
+    fn edit_file(&self, file: &str, new: &JoinSettings, stamp: &str) -> Vec<String> {
+        let backup = quote(&set_aside_path(file, stamp));
         let file = quote(file);
         let mut flags = new.removed.clone();
         flags.extend(["initial-cluster", "initial-cluster-state"].map(str::to_owned));
@@ -120,7 +120,7 @@ impl ManualCommands<'_> {
         .to_vec()
     }
 
-    fn recreate_commands(&self, new: &NewStart, stamp: &str) -> Vec<String> {
+    fn recreate_commands(&self, new: &JoinSettings, stamp: &str) -> Vec<String> {
         let (host, name) = (quote(self.host), quote(self.container));
         let backup = quote(&names::set_aside_name(self.container, stamp));
         let mut edit = format!("docker-inspect-run --host {host} {backup}");
@@ -167,7 +167,7 @@ mod tests {
     /// Run in sequence, the commands must have the same effect as the tool.
     #[test]
     fn manual_commands_restore_the_restart_policy_and_run_on_the_node() {
-        let new = NewStart {
+        let new = JoinSettings {
             initial_cluster: "a=https://1:2380".to_owned(),
             removed: Vec::new(),
         };
@@ -175,7 +175,7 @@ mod tests {
             container: "etcd",
             host,
             settings_file: None,
-            restart: Some("on-failure:5"),
+            restart_policy: Some("on-failure:5"),
             missing_flags: &["initial-cluster-state"],
         };
         let stamp = "20261122T101530Z";

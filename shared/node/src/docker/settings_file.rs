@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::mounts;
 use crate::view::Obstacle;
-use crate::{NewStart, settings_text};
+use crate::{JoinSettings, settings_text};
 
 const LIMIT_BYTES: u64 = 1 << 20;
 /// The mount point of the file's directory in the helper container.
@@ -20,9 +20,9 @@ pub(super) struct SettingsFile {
     /// The file's path in the container.
     pub(super) path: String,
     /// The file's path on the node, unless it is in the container's own layer.
-    pub(super) on_node: Option<String>,
+    pub(super) node_path: Option<String>,
     /// The entry of `HostConfig.Mounts` that gives the helper access, and the file's path there.
-    pub(super) mount: Option<(Value, String)>,
+    pub(super) helper_mount: Option<(Value, String)>,
     pub(super) text: String,
 }
 
@@ -47,11 +47,11 @@ impl SettingsFile {
         let Some(text) = text else {
             return Some(Err("it is not text".to_owned()));
         };
-        let all_mounts = mounts::mounts(inspect);
-        let mount = mounts::covering(&all_mounts, &path);
+        let all_mounts = mounts::from_inspect(inspect);
+        let mount = mounts::containing(&all_mounts, &path);
         Some(Ok(Self {
-            on_node: mount.map(|mount| mount.on_node(&path)),
-            mount: mount.and_then(|mount| helper_mount(mount, &path)),
+            node_path: mount.map(|mount| mount.to_node_path(&path)),
+            helper_mount: mount.and_then(|mount| helper_mount(mount, &path)),
             path,
             text,
         }))
@@ -63,19 +63,19 @@ impl SettingsFile {
 fn helper_mount(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
     match mount.kind.as_str() {
         "bind" => {
-            let on_node = mount.on_node(path);
+            let on_node = mount.to_node_path(path);
             let (folder, name) = on_node.rsplit_once('/')?;
             let folder = if folder.is_empty() { "/" } else { folder };
             let entry = json!({ "Type": "bind", "Source": folder, "Target": MOUNT_POINT });
             Some((entry, format!("{MOUNT_POINT}/{name}")))
         }
-        "volume" => Some((mount.request(), path.to_owned())),
+        "volume" => Some((mount.to_spec(), path.to_owned())),
         _ => None,
     }
 }
 
 /// The effective settings. With a config file, etcd ignores flags and the environment.
-pub(super) fn settings(
+pub(super) fn effective_settings(
     config: EtcdConfig,
     file: Option<&Result<SettingsFile, String>>,
 ) -> EtcdConfig {
@@ -86,7 +86,7 @@ pub(super) fn settings(
 }
 
 /// Why the file cannot be changed safely.
-pub(super) fn obstacle(
+pub(super) fn edit_obstacle(
     file: &Result<SettingsFile, String>,
     config_file: &str,
     data_in_layer: bool,
@@ -107,7 +107,7 @@ pub(super) fn obstacle(
         }
         Ok(file) => file,
     };
-    if file.mount.is_none() {
+    if file.helper_mount.is_none() {
         let why = "that is in the container's own layer".to_owned();
         return Some(obstacle_with(why, move_settings_remedy));
     }
@@ -118,11 +118,11 @@ pub(super) fn obstacle(
             "mount a directory of the node for the data first",
         ));
     }
-    let join = NewStart {
+    let join = JoinSettings {
         initial_cluster: "a=b".to_owned(),
         removed: Vec::new(),
     };
-    settings_text::edit(&file.text, &join)
+    settings_text::with_join_settings(&file.text, &join)
         .err()
         .map(|why| obstacle_with(why.to_string(), move_settings_remedy))
 }

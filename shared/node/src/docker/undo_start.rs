@@ -6,8 +6,8 @@ use node_helper::{Kind, Outcome};
 
 use super::names;
 use super::node::DockerNode;
-use crate::data::names::aside;
-use crate::transport::{HelperRunner as _, check};
+use crate::data::names::set_aside_path;
+use crate::transport::{HelperRunner as _, ensure_success};
 use crate::{MemberDefinition, NodeError};
 
 impl DockerNode {
@@ -19,19 +19,25 @@ impl DockerNode {
         stamp: &str,
     ) -> Result<(), NodeError> {
         let template = self.template().await?;
-        self.invalidate();
-        if let Some(Ok(file)) = &template.file
-            && let Some((mount, path)) = &file.mount
+        self.invalidate_data_cache();
+        if let Some(Ok(file)) = &template.settings_file
+            && let Some((mount, path)) = &file.helper_mount
         {
-            let program = self.program().await.map_err(|why| self.unexpected(why))?;
+            let program = self
+                .helper_binary()
+                .await
+                .map_err(|why| self.unexpected(why))?;
             let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
-            let backup = aside(path, stamp);
-            let lines = check(runner.place(), runner.run(&["stat", &backup], None).await?)?;
+            let backup = set_aside_path(path, stamp);
+            let lines = ensure_success(
+                runner.description(),
+                runner.run(&["stat", &backup], None).await?,
+            )?;
             if matches!(lines.first(), Some(Outcome::Stat(stat)) if stat.kind == Kind::File) {
                 let lines = runner
                     .run(&["write", path, "--from", &backup], None)
                     .await?;
-                check(runner.place(), lines)?;
+                ensure_success(runner.description(), lines)?;
             }
             return Ok(());
         }

@@ -7,12 +7,12 @@ use diagnosis::model::RefusalId;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::containers::Containers;
-use crate::view::{NodeTerms, Obstacle};
+use super::containers::MemberContainers;
+use crate::view::{NodeWording, Obstacle};
 
 /// The Docker-specific wording of remedies.
-pub fn terms(container: &str) -> NodeTerms {
-    NodeTerms {
+pub fn terms(container: &str) -> NodeWording {
+    NodeWording {
         process: "container".to_owned(),
         recreate: None,
         change_image: format!("docker-inspect-run --recreate {container} --image IMAGE"),
@@ -27,7 +27,7 @@ pub fn terms(container: &str) -> NodeTerms {
 }
 
 /// A container's restart policy as `docker update --restart` takes it.
-pub fn restart(inspect: &Value) -> String {
+pub fn restart_policy_argument(inspect: &Value) -> String {
     let policy = &inspect["HostConfig"]["RestartPolicy"];
     let name = policy["Name"].as_str().unwrap_or("no");
     match policy["MaximumRetryCount"].as_i64() {
@@ -36,7 +36,7 @@ pub fn restart(inspect: &Value) -> String {
     }
 }
 
-pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
+pub fn obstacles(containers: &MemberContainers, place: &str) -> Vec<Obstacle> {
     let mut found = Vec::new();
     let mut add = |refusal: RefusalId, sentence: String, remedy: &str| {
         found.push(Obstacle {
@@ -76,14 +76,14 @@ pub fn obstacles(containers: &Containers, place: &str) -> Vec<Obstacle> {
             "stop that service on the node (`systemctl stop etcd` on kubespray), wait half a minute, and start it again after the replacement. `docker create` gives a container the same settings, so if there is no such service, override this refusal",
         );
     }
-    if !containers.referring.is_empty() {
+    if !containers.dependents.is_empty() {
         add(
             RefusalId::ReferringContainers,
-            format!("{place} is used by {}", containers.referring.join(", ")),
+            format!("{place} is used by {}", containers.dependents.join(", ")),
             "stop them, and re-create them after the replacement",
         );
     }
-    if let Err(error) = super::definition::editable(template) {
+    if let Err(error) = super::definition::check_editable(template) {
         add(
             RefusalId::ConfigFile,
             format!("{place}: {error}"),

@@ -7,7 +7,7 @@ use machine::systemd::{EtcdService, RancherServer, UnitError};
 
 use super::drop_ins::{self, JOIN_DROP_IN};
 use super::state::{Program, Service};
-use crate::NewStart;
+use crate::JoinSettings;
 
 const REMAPS_PATHS: &str = "gives the service paths that differ from the node's";
 const UNSUPPORTED_PROPERTIES: [(&str, &str); 9] = [
@@ -86,7 +86,7 @@ fn check_etcd(
     }
     let is_temporary = ["/tmp/", "/var/tmp/"]
         .iter()
-        .any(|path| service.places.member().starts_with(path));
+        .any(|path| service.paths.member_dir().starts_with(path));
     if is_temporary && service.unit.get("PrivateTmp") != "no" {
         return Err(UnitError::new("PrivateTmp=", REMAPS_PATHS));
     }
@@ -106,7 +106,7 @@ fn check_etcd(
             ));
         }
     }
-    drop_ins::join_files(service.unit.name(), etcd, &NewStart::default()).map(drop)
+    drop_ins::join_files(service.unit.name(), etcd, &JoinSettings::default()).map(drop)
 }
 
 fn check_rancher(server: &RancherServer) -> Result<(), UnitError> {

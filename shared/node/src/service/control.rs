@@ -12,7 +12,7 @@ use machine::{HELPER_INPUT, Machine};
 
 use super::drop_ins::NewFile;
 use crate::NodeError;
-use crate::transport::{HelperRunner as _, MachineRunner, check};
+use crate::transport::{HelperRunner as _, MachineRunner, ensure_success};
 
 /// By default, systemd waits 90 s before it kills a service, and 90 s more for it to exit.
 const TIMEOUT: Duration = Duration::from_secs(240);
@@ -26,7 +26,10 @@ impl UnitControl {
     pub fn new(machine: Arc<dyn Machine>, name: String) -> Self {
         let place = format!("{name} on {}", machine.name());
         Self {
-            runner: MachineRunner { place, machine },
+            runner: MachineRunner {
+                description: place,
+                machine,
+            },
             name,
         }
     }
@@ -38,9 +41,9 @@ impl UnitControl {
     /// Builds an error from `why`, or reports a lost connection, which is then the real cause.
     pub fn error(&self, why: impl std::fmt::Display) -> NodeError {
         match self.machine().check_connection() {
-            Err(lost) => NodeError::of_machine(lost),
+            Err(lost) => NodeError::from_machine(lost),
             Ok(()) => NodeError::Unexpected {
-                place: self.runner.place.clone(),
+                place: self.runner.description.clone(),
                 why: why.to_string(),
             },
         }
@@ -97,7 +100,7 @@ impl UnitControl {
     }
 
     /// A shell command for the node, as the operator would type it where the plugin runs.
-    pub(crate) fn for_operator(&self, command: &str) -> String {
+    pub(crate) fn manual_command(&self, command: &str) -> String {
         let sudo = match self.machine().is_local() {
             true => "sudo".to_owned(),
             false => join(["ssh", self.machine().name(), "sudo"]),
@@ -123,8 +126,12 @@ impl UnitControl {
         }
     }
 
-    pub async fn helper(&self, args: &[&str], input: Option<&[u8]>) -> Result<(), NodeError> {
-        check(&self.runner.place, self.runner.run(args, input).await?).map(drop)
+    pub async fn run_helper(&self, args: &[&str], input: Option<&[u8]>) -> Result<(), NodeError> {
+        ensure_success(
+            &self.runner.description,
+            self.runner.run(args, input).await?,
+        )
+        .map(drop)
     }
 
     /// Writes each file atomically and durably, in order.
@@ -135,11 +142,11 @@ impl UnitControl {
                     .await?;
             }
             let [option, value] = file
-                .like
+                .permissions_from
                 .as_deref()
                 .map_or(["--mode", "644"], |like| ["--like", like]);
             let args = ["write", &file.path, "--from", HELPER_INPUT, option, value];
-            self.helper(&args, Some(file.text.as_bytes())).await?;
+            self.run_helper(&args, Some(file.text.as_bytes())).await?;
         }
         Ok(())
     }
@@ -149,7 +156,7 @@ impl UnitControl {
     }
 
     /// Removes files that the tool wrote, and their directory if it is then empty, and reloads systemd.
-    pub async fn remove(&self, paths: &[String]) -> Result<(), NodeError> {
+    pub async fn remove_and_reload(&self, paths: &[String]) -> Result<(), NodeError> {
         let directory = quote(&super::drop_ins::path(&self.name, ""));
         let paths = join(paths.iter().map(String::as_str));
         // The subshell finishes even if this command is killed, so systemd is not left with files

@@ -6,8 +6,8 @@
 use base::shell::{join, quote};
 use machine::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
 
-use crate::command_line::{CommandLine, flag_of};
-use crate::{NewStart, settings_text};
+use crate::command_line::{CommandLine, parse_flag};
+use crate::{JoinSettings, settings_text};
 
 pub(super) const JOIN_DROP_IN: &str = "zz-kubectl-etcd-join.conf";
 const JOIN_ENVIRONMENT: &str = "zz-kubectl-etcd-join.env";
@@ -17,7 +17,7 @@ pub(super) struct NewFile {
     pub path: String,
     pub text: String,
     /// The file whose owner and mode the new file gets.
-    pub like: Option<String>,
+    pub permissions_from: Option<String>,
 }
 
 impl NewFile {
@@ -25,7 +25,7 @@ impl NewFile {
         Self {
             path,
             text: format!("# Written by kubectl etcd-replace.\n{text}"),
-            like: None,
+            permissions_from: None,
         }
     }
 
@@ -39,7 +39,7 @@ impl NewFile {
     pub fn commands(&self) -> Vec<String> {
         let mut commands = vec![join(["mkdir", "-p", self.directory()])];
         commands.extend(
-            self.like
+            self.permissions_from
                 .as_ref()
                 .map(|like| join(["cp", "-p", like, &self.path])),
         );
@@ -66,7 +66,7 @@ pub(super) fn join_paths(unit: &str) -> Vec<String> {
 
 /// Builds the drop-in that blocks the unit. Unlike a condition, an assertion makes `systemctl start`
 /// fail, so a playbook notices. Masking does not work for a unit file in `/etc/systemd/system`.
-pub(super) fn guard(unit: &str) -> NewFile {
+pub(super) fn guard_drop_in(unit: &str) -> NewFile {
     let path = path(unit, GUARD_DROP_IN);
     let text = format!("[Unit]\nAssertPathExists=!{path}\n");
     NewFile::new(path, &text)
@@ -86,7 +86,7 @@ pub(super) fn join_drop_in(unit: &str, lines: &str) -> NewFile {
 pub(super) fn join_files(
     unit: &str,
     service: &EtcdService,
-    settings: &NewStart,
+    settings: &JoinSettings,
 ) -> Result<Vec<NewFile>, UnitError> {
     let mut files = Vec::new();
     let mut command_line = CommandLine {
@@ -100,7 +100,7 @@ pub(super) fn join_files(
         .as_ref()
         .zip(service.config_text.as_ref())
     {
-        let text = settings_text::edit(text, settings).map_err(|_| {
+        let text = settings_text::with_join_settings(text, settings).map_err(|_| {
             UnitError::new(
                 format!("--config-file={file}"),
                 "cannot be edited line by line",
@@ -110,7 +110,7 @@ pub(super) fn join_files(
         if command_line
             .command
             .iter()
-            .any(|word| matches!(flag_of(word), Some(("config-file", _))))
+            .any(|word| matches!(parse_flag(word), Some(("config-file", _))))
         {
             // With a configuration file, etcd ignores all other flags.
             command_line.command = vec![format!("--config-file={copy}")];
@@ -122,11 +122,11 @@ pub(super) fn join_files(
         files.push(NewFile {
             path: copy,
             text,
-            like: Some(file.clone()),
+            permissions_from: Some(file.clone()),
         });
     } else {
         command_line
-            .change(settings)
+            .apply_join_settings(settings)
             .map_err(|_| UnitError::new("ExecStart=", "has several flags in one argument"))?;
     }
 
@@ -201,7 +201,7 @@ mod tests {
             config: Default::default(),
             config_text: None,
         };
-        let settings = NewStart {
+        let settings = JoinSettings {
             initial_cluster: "a=b".to_owned(),
             removed: vec!["discovery".to_owned()],
         };

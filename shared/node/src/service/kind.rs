@@ -17,7 +17,7 @@ pub struct SystemdService;
 
 #[async_trait(?Send)]
 impl NodeKind for SystemdService {
-    fn is_for(&self, request: &NodeRequest<'_>) -> bool {
+    fn matches(&self, request: &NodeRequest<'_>) -> bool {
         build_manager(request).is_some()
     }
 
@@ -39,7 +39,7 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         None | Some(Distribution::Kubespray | Distribution::Etcdadm) if !is_container => None,
         _ => return None,
     };
-    let (entry, observed) = request.entry().unzip();
+    let (entry, observed) = request.listed_member().unzip();
     let healthy_peers = request
         .observation
         .listed()
@@ -58,6 +58,6 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
             .and(observed)
             .and_then(|observed| observed.version())
             .into(),
-        planned: Default::default(),
+        initial_service: Default::default(),
     })
 }

@@ -14,21 +14,21 @@ use machine::systemd::GUARD_DROP_IN;
 use serde_json::json;
 
 use super::drop_ins::{self, NewFile};
-use super::rancher::{MANIFEST, kept_manifest};
+use super::rancher::{MANIFEST, backup_manifest_path};
 use super::state::{Program, Service, ServiceManager};
-use crate::command_line::is_new;
+use crate::command_line::has_join_settings;
 use crate::quota::{Direction, QuotaChange, QuotaPlan};
 use crate::transport::HelperRunner as _;
 use crate::view::{MemberDefinition, NodeView};
 use crate::{
-    DataAccess, Leftover, LeftoverKind, MemberData, MemberManager, NewStart, NodeError, NodeStep,
-    data,
+    DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberManager, NodeError,
+    NodeStep, data,
 };
 
 #[async_trait(?Send)]
 impl MemberManager for ServiceManager {
-    fn place(&self) -> String {
-        self.control.runner.place.clone()
+    fn description(&self) -> String {
+        self.control.runner.description.clone()
     }
 
     /// Nothing on the node is named after the run.
@@ -41,14 +41,14 @@ impl MemberManager for ServiceManager {
     /// Every observation is fresh.
     fn clear_cache(&self) {}
 
-    async fn definition(&self, settings: &NewStart) -> Result<MemberDefinition, NodeError> {
+    async fn definition(&self, settings: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let (service, name) = (self.load().await?, &self.control.name);
         // The unit of an RKE2 or k3s server can contain the token.
         let text = match self.rancher {
             Some(_) => None,
             None => Some(self.control.run(&["systemctl", "cat", name]).await?),
         };
-        let wal = quote(&service.places.wal());
+        let wal = quote(&service.paths.wal());
         let script = |test: String, problem: &str, commands: Vec<String>| {
             let commands = [commands, self.start_commands()].concat().join("\n");
             format!(
@@ -61,7 +61,7 @@ impl MemberManager for ServiceManager {
             .extend(self.move_manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
         Ok(MemberDefinition {
             name: name.clone(),
-            definition: json!({ "unit": text, "guarded": service.is_guarded() }),
+            definition: json!({ "unit": text, "guarded": service.has_guard_drop_in() }),
             rescue_before: script(
                 format!("-d {wal}"),
                 "The old data is not in place.",
@@ -79,15 +79,15 @@ impl MemberManager for ServiceManager {
 
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let paths = match access {
-            DataAccess::Lock | DataAccess::OwnFiles => self.places().await?,
-            DataAccess::Archive => self.ensure_stopped().await?.places,
+            DataAccess::Lock | DataAccess::OwnFiles => self.data_paths().await?,
+            DataAccess::Archive => self.ensure_stopped().await?.paths,
             DataAccess::SetAside => {
                 let service = self.ensure_stopped().await?;
                 // First, so that the server is never without both its data and a peer to join.
                 if let Program::Rancher(server) = &service.program {
                     self.write_join_config(server).await?;
                 }
-                service.places
+                service.paths
             }
         };
         if access == DataAccess::Lock && !self.control.exists(&paths.data_dir).await? {
@@ -101,10 +101,7 @@ impl MemberManager for ServiceManager {
                 .await?;
         }
         let runner = Rc::new(self.control.runner.clone());
-        Ok(Some(MemberData {
-            runner,
-            places: paths,
-        }))
+        Ok(Some(MemberData { runner, paths }))
     }
 
     /// Removes the run's files but not a remaining guard drop-in. A rollback has then left the unit
@@ -112,29 +109,33 @@ impl MemberManager for ServiceManager {
     async fn release(&self) -> Result<(), NodeError> {
         let (service, ()) =
             futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
-        if service.is_set_to_join() && self.control.exists(&service.places.wal()).await? {
-            self.control.remove(&service.join_paths()).await?;
+        if service.has_join_drop_in() && self.control.exists(&service.paths.wal()).await? {
+            self.control
+                .remove_and_reload(&service.join_paths())
+                .await?;
         }
-        data::release(&self.control.runner, &service.places).await
+        data::remove_run_files(&self.control.runner, &service.paths).await
     }
 
     async fn stop(&self) -> Result<(), NodeError> {
         let service = self.load().await?;
         self.control
-            .write(&[drop_ins::guard(&self.control.name)])
+            .write(&[drop_ins::guard_drop_in(&self.control.name)])
             .await?;
-        self.control.remove(&service.join_paths()).await?;
+        self.control
+            .remove_and_reload(&service.join_paths())
+            .await?;
         self.control.run(&self.control.stop_command()).await?;
         if self.rancher == Some(Distribution::Rke2) {
             self.stop_pod(&service).await?;
         }
-        data::lock_database(&self.control.runner, &service.places).await
+        data::lock_database(&self.control.runner, &service.paths).await
     }
 
-    async fn write_start(&self, settings: &NewStart, _: &str) -> Result<(), NodeError> {
+    async fn write_join_settings(&self, settings: &JoinSettings, _: &str) -> Result<(), NodeError> {
         let service = self.ensure_stopped().await?;
         if let Program::Rancher(server) = &service.program {
-            self.move_manifest(server).await?;
+            self.set_manifest_aside(server).await?;
         }
         self.control
             .write(&self.join_files(&service, settings).await?)
@@ -143,10 +144,10 @@ impl MemberManager for ServiceManager {
         // The guard is lifted only after the settings have been read back.
         let service = self.load().await?;
         let would_join = match &service.program {
-            Program::Etcd(etcd) => is_new(&etcd.config.flags, settings),
+            Program::Etcd(etcd) => has_join_settings(&etcd.config.flags, settings),
             Program::Rancher(server) => matches!(self.join_config(server).await, Ok(None)),
         };
-        if !would_join || !service.is_set_to_join() {
+        if !would_join || !service.has_join_drop_in() {
             return Err(self.control.error("the settings for joining the cluster did not take effect, so the unit stays blocked"));
         }
         Ok(())
@@ -154,7 +155,7 @@ impl MemberManager for ServiceManager {
 
     async fn start(&self, _: &MemberDefinition) -> Result<(), NodeError> {
         self.control.runner.stop_lock_holder().await?;
-        self.control.remove(&[self.guard_path()]).await?;
+        self.control.remove_and_reload(&[self.guard_path()]).await?;
         self.control.start().await
     }
 
@@ -163,7 +164,7 @@ impl MemberManager for ServiceManager {
         if saved.definition["guarded"] == true {
             return Ok(());
         }
-        self.control.remove(&[self.guard_path()]).await?;
+        self.control.remove_and_reload(&[self.guard_path()]).await?;
         if saved.was_running {
             self.control.start().await?;
         }
@@ -179,7 +180,7 @@ impl MemberManager for ServiceManager {
         change: &QuotaChange,
         direction: Direction,
     ) -> Result<(), NodeError> {
-        self.restart_with(change.file(&self.place())?, direction)
+        self.restart_with_quota(change.as_file_edit(&self.description())?, direction)
             .await
     }
 
@@ -210,24 +211,24 @@ impl MemberManager for ServiceManager {
             name: path.clone(),
             inner_path: path,
         };
-        let mut leftovers = data::copies(runner, &service.places).await?;
-        for path in data::inspect(runner, &service.places).await?.view.set_aside {
+        let mut leftovers = data::list_copies(runner, &service.paths).await?;
+        for path in data::inspect(runner, &service.paths).await?.view.set_aside {
             leftovers.push(leftover(LeftoverKind::Data, "the data in", path));
         }
         if let Program::Rancher(server) = &service.program {
             let names = runner
                 .machine
-                .list(&server.path("agent"))
+                .list(&server.data_path("agent"))
                 .await
                 .unwrap_or_default();
             for stamp in names
                 .iter()
-                .filter_map(|name| data::names::stamp_of(name, "etcd.yaml"))
+                .filter_map(|name| data::names::set_aside_stamp(name, "etcd.yaml"))
             {
                 leftovers.push(leftover(
                     LeftoverKind::Definition,
                     "the manifest",
-                    kept_manifest(server, stamp),
+                    backup_manifest_path(server, stamp),
                 ));
             }
         }
@@ -240,7 +241,7 @@ impl MemberManager for ServiceManager {
         Some(self.wait_until_active(stop).await)
     }
 
-    fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
+    fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let name = self.control.name.as_str();
         let mut commands = Vec::new();
         match step {
@@ -250,31 +251,31 @@ impl MemberManager for ServiceManager {
                     .then(|| join(["systemctl", "cat", name])),
             ),
             NodeStep::Stop => {
-                commands = drop_ins::guard(name).commands();
+                commands = drop_ins::guard_drop_in(name).commands();
                 commands.extend([
                     "systemctl daemon-reload".to_owned(),
                     join(self.control.stop_command()),
                 ]);
                 if self.rancher == Some(Distribution::Rke2) {
                     commands.extend(
-                        self.planned.get().map(|service| {
-                            join(["fuser", "-k", "-TERM", &service.places.database()])
+                        self.initial_service.get().map(|service| {
+                            join(["fuser", "-k", "-TERM", &service.paths.database()])
                         }),
                     );
                 }
             }
             NodeStep::SetAside { view, stamp } => {
-                commands = data::set_aside_by_hand(&view.data, stamp)
+                commands = data::set_aside_commands(&view.data, stamp)
             }
             // The files can repeat secrets from the operator's, so they are not printed.
             NodeStep::Recreate { .. } => {
-                let (shell, script) = (self.control.for_operator("sh"), crate::RESCUE_AFTER);
+                let (shell, script) = (self.control.manual_command("sh"), crate::RESCUE_AFTER);
                 return vec![format!("{shell} <{script}  # in the journal of this run")];
             }
         }
         commands
             .iter()
-            .map(|command| self.control.for_operator(command))
+            .map(|command| self.control.manual_command(command))
             .collect()
     }
 }
@@ -288,7 +289,7 @@ impl ServiceManager {
     /// removed the guard, or if an interrupted run had already prepared the join.
     async fn ensure_stopped(&self) -> Result<Service, NodeError> {
         let service = self.load().await?;
-        if service.is_guarded() && service.unit.is_down() && !service.is_set_to_join() {
+        if service.has_guard_drop_in() && service.unit.is_down() && !service.has_join_drop_in() {
             return Ok(service);
         }
         self.stop().await?;
@@ -298,12 +299,12 @@ impl ServiceManager {
     async fn join_files(
         &self,
         service: &Service,
-        settings: &NewStart,
+        settings: &JoinSettings,
     ) -> Result<Vec<NewFile>, NodeError> {
         let name = &self.control.name;
         let files = match &service.program {
             Program::Etcd(etcd) => drop_ins::join_files(name, etcd, settings)
-                .map_err(|error| self.not_understood(&error)),
+                .map_err(|error| self.unit_obstacle(&error)),
             Program::Rancher(server) => {
                 let config = self.join_config(server).await;
                 config.map(|file| {
@@ -317,12 +318,12 @@ impl ServiceManager {
     }
 
     fn move_manifest_command(&self, stamp: &str) -> Option<String> {
-        let Program::Rancher(server) = &self.planned.get()?.program else {
+        let Program::Rancher(server) = &self.initial_service.get()?.program else {
             return None;
         };
         let (from, to) = (
-            quote(&server.path(MANIFEST)),
-            quote(&kept_manifest(server, stamp)),
+            quote(&server.data_path(MANIFEST)),
+            quote(&backup_manifest_path(server, stamp)),
         );
         (server.distribution == Distribution::Rke2)
             .then(|| format!("[ ! -e {from} ] || mv {from} {to}"))

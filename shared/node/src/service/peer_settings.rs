@@ -37,7 +37,7 @@ impl ServiceManager {
                     refusal: RefusalId::JoinServer,
                     sentence: format!(
                         "{} could not rejoin the cluster: {}",
-                        self.control.runner.place,
+                        self.control.runner.description,
                         differences.join("; ")
                     ),
                     remedy: format!(
@@ -55,7 +55,7 @@ impl ServiceManager {
             .nodes
             .all()
             .into_iter()
-            .find(|node| node.is_called(host))?;
+            .find(|node| node.has_name(host))?;
         let (machine, name) = (node.machine.ok()?, node.installation?.unit?);
         let unit = Unit::list(machine.as_ref(), &[&name]).await.ok()?.pop()?;
         let peer = RancherServer::load(machine.as_ref(), server.distribution, Some(&unit)).await;

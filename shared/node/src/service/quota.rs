@@ -12,7 +12,8 @@ use super::drop_ins::{self, NewFile};
 use super::state::{Program, Service, ServiceManager};
 use crate::NodeError;
 use crate::quota::{
-    Direction, FileEdit, QuotaChange, QuotaPlan, VARIABLE, edit_config, replace_number, unsupported,
+    Direction, FileEdit, QUOTA_VARIABLE, QuotaChange, QuotaPlan, quota_refusal,
+    replace_quota_value, set_quota_in_config,
 };
 use crate::transport::HelperRunner as _;
 use crate::view::Obstacle;
@@ -21,9 +22,9 @@ const DROP_IN: &str = "kubectl-etcd-quota.conf";
 
 impl ServiceManager {
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
-        let (service, place) = (self.load().await?, &self.control.runner.place);
-        if service.is_guarded() || service.is_set_to_join() {
-            return Err(unsupported(
+        let (service, place) = (self.load().await?, &self.control.runner.description);
+        if service.has_guard_drop_in() || service.has_join_drop_in() {
+            return Err(quota_refusal(
                 place,
                 "it still has a drop-in of an earlier run",
             ));
@@ -31,7 +32,7 @@ impl ServiceManager {
         self.check_hidden_settings(&service).await?;
         let edit = self.quota_edit(&service, bytes).await?;
         let edit = edit.ok_or_else(|| {
-            unsupported(
+            quota_refusal(
                 place,
                 "its quota is not set as a plain number that can be edited",
             )
@@ -79,7 +80,7 @@ impl ServiceManager {
     fn unchecked_settings_error(&self, why: &str) -> NodeError {
         self.refuse(Obstacle {
             refusal: RefusalId::UnitNotUnderstood,
-            sentence: format!("{} would restart with settings that were not checked: {why}", self.control.runner.place),
+            sentence: format!("{} would restart with settings that were not checked: {why}", self.control.runner.description),
             remedy: "Review those settings, remove what must not take effect, and run `systemctl daemon-reload`. Do not restart it until then.".to_owned(),
         })
     }
@@ -93,16 +94,18 @@ impl ServiceManager {
             return Ok(None);
         };
         if let Some(path) = &etcd.config.config_file {
-            return self.edit_file(path, |text| edit_config(text, bytes)).await;
+            return self
+                .edit_file(path, |text| set_quota_in_config(text, bytes))
+                .await;
         }
         let Some(old) = etcd.config.get(FLAG) else {
-            let text = format!("[Service]\nEnvironment={VARIABLE}={bytes}\n");
+            let text = format!("[Service]\nEnvironment={QUOTA_VARIABLE}={bytes}\n");
             let file = NewFile::new(drop_ins::path(&self.control.name, DROP_IN), &text);
             // An empty assignment in an environment file would override the drop-in.
             let is_unset = !etcd
                 .environment
                 .iter()
-                .any(|pair| pair.starts_with(VARIABLE));
+                .any(|pair| pair.starts_with(QUOTA_VARIABLE));
             let before = self.read_file(&file.path).await?;
             return Ok(is_unset.then_some(FileEdit {
                 path: file.path,
@@ -115,7 +118,7 @@ impl ServiceManager {
         // A later file overrides an earlier one.
         for path in paths.into_iter().rev() {
             if let Some(edit) = self
-                .edit_file(path, |text| replace_number(text, old, bytes))
+                .edit_file(path, |text| replace_quota_value(text, old, bytes))
                 .await?
             {
                 return Ok(Some(edit));
@@ -153,7 +156,7 @@ impl ServiceManager {
         }
     }
 
-    pub(super) async fn restart_with(
+    pub(super) async fn restart_with_quota(
         &self,
         edit: &FileEdit,
         direction: Direction,
@@ -162,19 +165,19 @@ impl ServiceManager {
         let checked = self.load().await?;
         self.check_hidden_settings(&checked).await?;
         let current = self.read_file(&path).await?;
-        match edit.content(direction, current.as_deref(), &control.runner.place)? {
+        match edit.target_content(direction, current.as_deref(), &control.runner.description)? {
             Some(text) => {
                 let like = current.map(|_| path.clone());
                 control
                     .write(&[NewFile {
                         path,
                         text: text.to_owned(),
-                        like,
+                        permissions_from: like,
                     }])
                     .await?;
                 control.reload().await?;
             }
-            None => control.remove(&[path]).await?,
+            None => control.remove_and_reload(&[path]).await?,
         }
         let [before, after] = [checked, self.load().await?].map(|mut service| {
             service.config.flags.remove(FLAG);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use diagnosis::model::{Distribution, RefusalId};
 use etcd_api::Endpoint;
 use machine::Socket;
-use machine::systemd::{RancherServer, Source};
+use machine::systemd::{RancherServer, SettingSource};
 use serde_json::json;
 
 use super::drop_ins::{JOIN_CONFIG, NewFile};
@@ -39,7 +39,7 @@ impl ServiceManager {
             refusal: RefusalId::JoinServer,
             sentence: format!(
                 "{} could not rejoin the cluster: {problem}",
-                self.control.runner.place
+                self.control.runner.description
             ),
             remedy,
         };
@@ -55,7 +55,7 @@ impl ServiceManager {
             })?;
             if let Some((_, source)) = server
                 .setting("server")
-                .filter(|(_, source)| **source > Source::File(temporary.clone()))
+                .filter(|(_, source)| **source > SettingSource::File(temporary.clone()))
             {
                 return Err(obstacle(
                     format!("--server in {source} does not name another healthy server"),
@@ -69,7 +69,7 @@ impl ServiceManager {
         if server.get("token").is_none() {
             let file = server
                 .get("token-file")
-                .map_or_else(|| server.path("server/token"), str::to_owned);
+                .map_or_else(|| server.data_path("server/token"), str::to_owned);
             if !self
                 .control
                 .machine()
@@ -176,14 +176,14 @@ impl ServiceManager {
     }
 
     /// Sets RKE2's manifest aside, or the next kubelet would start the old pod before RKE2 has joined.
-    pub(super) async fn move_manifest(&self, server: &RancherServer) -> Result<(), NodeError> {
-        let manifest = server.path(MANIFEST);
+    pub(super) async fn set_manifest_aside(&self, server: &RancherServer) -> Result<(), NodeError> {
+        let manifest = server.data_path(MANIFEST);
         if self.rancher != Some(Distribution::Rke2) || !self.control.exists(&manifest).await? {
             return Ok(());
         }
-        let backup = kept_manifest(server, &base::stamp::stamp(jiff::Timestamp::now()));
+        let backup = backup_manifest_path(server, &base::stamp::stamp(jiff::Timestamp::now()));
         self.control
-            .helper(&["rename", &manifest, &backup], None)
+            .run_helper(&["rename", &manifest, &backup], None)
             .await
     }
 }
@@ -197,7 +197,7 @@ fn permanent_path(server: &RancherServer) -> String {
 fn needs_permanent_config(server: &RancherServer) -> bool {
     !server.is_provisioned_by_rancher
         && server.setting("server").is_none_or(|(value, source)| {
-            value.is_empty() && *source < Source::File(permanent_path(server))
+            value.is_empty() && *source < SettingSource::File(permanent_path(server))
         })
 }
 
@@ -205,7 +205,7 @@ fn needs_permanent_config(server: &RancherServer) -> bool {
 pub(super) fn permanent_config_note(server: &RancherServer) -> Option<String> {
     let path = permanent_path(server);
     let source = server.setting("server").map(|(_, source)| source);
-    let has_file = source == Some(&Source::File(path.clone()));
+    let has_file = source == Some(&SettingSource::File(path.clone()));
     (has_file || needs_permanent_config(server)).then(|| {
         format!(
             "This node gets its `server` setting from {path}, which stays after the replacement. \
@@ -215,6 +215,6 @@ pub(super) fn permanent_config_note(server: &RancherServer) -> Option<String> {
     })
 }
 
-pub(super) fn kept_manifest(server: &RancherServer, stamp: &str) -> String {
-    data::names::aside(&server.path("agent/etcd.yaml"), stamp)
+pub(super) fn backup_manifest_path(server: &RancherServer, stamp: &str) -> String {
+    data::names::set_aside_path(&server.data_path("agent/etcd.yaml"), stamp)
 }

@@ -36,7 +36,7 @@ impl ServiceManager {
             "etcd is healthy, but {name} has not started yet: it is {state}. Do not stop another \
              server until it is active. Its last log lines are:\n{}To follow the log, run:\n  {}",
             format_log_lines(&log.unwrap_or_default()),
-            self.control.for_operator(&journalctl)
+            self.control.manual_command(&journalctl)
         ))
     }
 }

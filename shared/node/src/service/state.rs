@@ -11,7 +11,7 @@ use machine::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitErro
 use super::control::UnitControl;
 use super::drop_ins::{self, JOIN_CONFIG, JOIN_DROP_IN};
 use crate::NodeError;
-use crate::data::{AsideDir, Places};
+use crate::data::{AsideDir, DataPaths};
 use crate::transport::HelperRunner as _;
 use crate::view::Obstacle;
 
@@ -31,17 +31,17 @@ pub(super) struct Service {
     pub unit: Unit,
     pub program: Program,
     pub config: EtcdConfig,
-    pub places: Places,
+    pub paths: DataPaths,
 }
 
 impl Service {
     /// Whether the unit has the tool's drop-in that keeps it from starting.
-    pub(crate) fn is_guarded(&self) -> bool {
+    pub(crate) fn has_guard_drop_in(&self) -> bool {
         self.unit.has_drop_in(GUARD_DROP_IN)
     }
 
     /// Whether the unit has the tool's temporary drop-in for joining the cluster.
-    pub(crate) fn is_set_to_join(&self) -> bool {
+    pub(crate) fn has_join_drop_in(&self) -> bool {
         self.unit.has_drop_in(JOIN_DROP_IN)
     }
 
@@ -68,7 +68,7 @@ pub(super) struct ServiceManager {
     pub aside_dir: Option<String>,
     pub version: Cell<Option<Version>>,
     /// The service as it was first read.
-    pub planned: OnceCell<Service>,
+    pub initial_service: OnceCell<Service>,
 }
 
 impl ServiceManager {
@@ -76,7 +76,7 @@ impl ServiceManager {
     pub(super) async fn load(&self) -> Result<Service, NodeError> {
         let (machine, runner) = (self.control.machine(), &self.control.runner);
         let unit = self.control.unit().await?;
-        let refuse = |error| self.refuse(self.not_understood(&error));
+        let refuse = |error| self.refuse(self.unit_obstacle(&error));
         let (config, mut paths, program) = if let Some(distribution) = self.rancher {
             let server = RancherServer::load(machine, distribution, Some(&unit))
                 .await
@@ -86,20 +86,20 @@ impl ServiceManager {
                 None => server.etcd_config_without_data(machine).await,
             };
             // The server renews its certificates when it starts, so they are not checked.
-            let paths = Places {
-                data_dir: server.path("server/db"),
+            let paths = DataPaths {
+                data_dir: server.data_path("server/db"),
                 is_nested: true,
                 wal_dir: None,
                 certificates: Vec::new(),
                 tls_files: Vec::new(),
-                aside: None,
+                aside_dir: None,
             };
             (config, paths, Program::Rancher(server))
         } else {
             let etcd = EtcdService::load(machine, &unit).await.map_err(refuse)?;
             (
                 etcd.config.clone(),
-                Places::of(&etcd.config, &etcd.working_directory),
+                DataPaths::from_config(&etcd.config, &etcd.working_directory),
                 Program::Etcd(etcd),
             )
         };
@@ -112,27 +112,27 @@ impl ServiceManager {
         paths
             .tls_files
             .retain(|path| !PRIVATE_DIRECTORIES.iter().any(|d| path.starts_with(d)));
-        paths.move_data_dir(runner.real_path(&paths.data_dir).await?);
+        paths.rebase_data_dir(runner.real_path(&paths.data_dir).await?);
         if let Some(directory) = &self.aside_dir {
             let path = runner.real_path(directory).await?;
-            paths.aside = Some(AsideDir {
-                on_node: path.clone(),
-                path,
-                origin: paths.data_dir.clone(),
+            paths.aside_dir = Some(AsideDir {
+                node_path: path.clone(),
+                helper_path: path,
+                source_data_dir: paths.data_dir.clone(),
             });
         }
         let service = Service {
             unit,
             program,
             config,
-            places: paths,
+            paths,
         };
         if self
-            .planned
+            .initial_service
             .get_or_init(|| service.clone())
-            .places
-            .to_set_aside()
-            != service.places.to_set_aside()
+            .paths
+            .dirs_to_set_aside()
+            != service.paths.dirs_to_set_aside()
         {
             return Err(refuse(UnitError::new(
                 "data-dir or wal-dir",
@@ -143,19 +143,19 @@ impl ServiceManager {
     }
 
     /// Where the member's data is. [`Self::load`] ensures that this does not change.
-    pub(super) async fn places(&self) -> Result<Places, NodeError> {
-        match self.planned.get() {
-            Some(service) => Ok(service.places.clone()),
-            None => Ok(self.load().await?.places),
+    pub(super) async fn data_paths(&self) -> Result<DataPaths, NodeError> {
+        match self.initial_service.get() {
+            Some(service) => Ok(service.paths.clone()),
+            None => Ok(self.load().await?.paths),
         }
     }
 
-    pub(super) fn not_understood(&self, error: &UnitError) -> Obstacle {
+    pub(super) fn unit_obstacle(&self, error: &UnitError) -> Obstacle {
         Obstacle {
             refusal: RefusalId::UnitNotUnderstood,
             sentence: format!(
                 "{} cannot be replaced safely: {error}",
-                self.control.runner.place
+                self.control.runner.description
             ),
             remedy: format!(
                 "On the node, correct or remove that setting and reload systemd. Then try again.\n  \
@@ -168,7 +168,7 @@ impl ServiceManager {
     /// Converts an obstacle to a refusal, unless a lost connection is the real cause.
     pub(super) fn refuse(&self, obstacle: Obstacle) -> NodeError {
         match self.control.machine().check_connection() {
-            Err(lost) => NodeError::of_machine(lost),
+            Err(lost) => NodeError::from_machine(lost),
             Ok(()) => NodeError::Refused(Box::new(Refusal::new(
                 obstacle.refusal,
                 obstacle.sentence,

@@ -11,10 +11,10 @@ use machine::systemd::UnitError;
 use super::rancher::permanent_config_note;
 use super::state::{Program, Service, ServiceManager};
 use super::{checks, drop_ins};
-use crate::command_line::forbidden;
-use crate::runtime::{restarted_recently, runtime, runtime_text};
+use crate::command_line::flags_to_remove;
+use crate::runtime::{restarted_recently, runtime_state, runtime_text};
 use crate::transport::HelperRunner as _;
-use crate::view::{NodeTerms, NodeView, RuntimeState};
+use crate::view::{NodeView, NodeWording, RuntimeState};
 use crate::{MemberManager as _, NodeError, data, fatal_line};
 
 /// Enough for a start and a long stack trace.
@@ -24,26 +24,26 @@ impl ServiceManager {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let (service, runner) = (self.load().await?, &self.control.runner);
         let (inspection, is_database_locked, etcd, etcd_version) = futures_util::try_join!(
-            data::inspect(runner, &service.places),
+            data::inspect(runner, &service.paths),
             runner.has_lock_holder(),
             self.etcd_process(&service),
             async { Ok(self.etcd_version(&service).await) },
         )?;
-        let (process, now) = (service.unit.process(""), Timestamp::now());
+        let (process, now) = (service.unit.to_process_observation(""), Timestamp::now());
         let is_pod = self.rancher == Some(Distribution::Rke2);
         let mut view = NodeView {
-            place: self.place(),
+            place: self.description(),
             terms: self.terms(),
             runtime: match &etcd {
                 Some(etcd) if etcd.is_suspended => RuntimeState::Paused,
                 Some(_) if is_pod && service.unit.is_down() => RuntimeState::Running,
-                None if is_pod && !service.unit.is_down() && !service.is_set_to_join() => {
+                None if is_pod && !service.unit.is_down() && !service.has_join_drop_in() => {
                     RuntimeState::CrashLooping
                 }
-                _ => runtime(&process, now),
+                _ => runtime_state(&process, now),
             },
             runtime_text: runtime_text(&process),
-            restarts_by_itself: !service.is_guarded(),
+            restarts_by_itself: !service.has_guard_drop_in(),
             settings: service.config.clone(),
             etcd_version,
             data: inspection.view,
@@ -59,11 +59,11 @@ impl ServiceManager {
             dependent_api_server: None,
             notes: Vec::new(),
         };
-        view.data.paths_on_node = service.places.to_set_aside();
+        view.data.paths_on_node = service.paths.dirs_to_set_aside();
         view.data.locked_by_us = is_database_locked;
         let has_failed =
             service.unit.get("Result") != "success" || view.runtime == RuntimeState::CrashLooping;
-        if (has_failed && !service.is_guarded()) || restarted_recently(&process, now) {
+        if (has_failed && !service.has_guard_drop_in()) || restarted_recently(&process, now) {
             view.exit_log_line = self.exit_log_line().await;
         }
 
@@ -87,10 +87,10 @@ impl ServiceManager {
             ));
         }
         view.obstacles
-            .extend(problems.iter().map(|problem| self.not_understood(problem)));
+            .extend(problems.iter().map(|problem| self.unit_obstacle(problem)));
 
         let Program::Rancher(server) = &service.program else {
-            view.forbidden_flags = forbidden(&service.config);
+            view.forbidden_flags = flags_to_remove(&service.config);
             return Ok(view);
         };
         view.notes.push(format!(
@@ -100,12 +100,12 @@ impl ServiceManager {
         view.notes.extend(permanent_config_note(server));
         // The generated configuration describes the previous start, not the next one.
         view.settings.flags.remove("initial-cluster-state");
-        if service.is_set_to_join() {
+        if service.has_join_drop_in() {
             view.settings
                 .flags
                 .insert("initial-cluster-state".to_owned(), "existing".to_owned());
             // The server recreates the directory long before etcd writes to it.
-            view.data.member_present &= self.control.exists(&service.places.wal()).await?;
+            view.data.member_present &= self.control.exists(&service.paths.wal()).await?;
         } else {
             match self.join_config(server).await {
                 Ok(_) => self.compare_with_peers(server, &mut view).await,
@@ -139,13 +139,13 @@ impl ServiceManager {
     ) -> Result<Option<RunningServer>, NodeError> {
         let servers = running_servers(self.control.machine())
             .await
-            .map_err(NodeError::of_machine)?;
+            .map_err(NodeError::from_machine)?;
         Ok(servers.into_iter().find(|process| match &service.program {
             Program::Etcd(_) => {
                 process.unit.as_deref() == service.unit.name().strip_suffix(".service")
             }
             Program::Rancher(server) => {
-                process.config.config_file == Some(server.path("server/db/etcd/config"))
+                process.config.config_file == Some(server.data_path("server/db/etcd/config"))
             }
         }))
     }
@@ -161,12 +161,12 @@ impl ServiceManager {
                 ],
                 Program::Rancher(_) => self.log(10 * LOG_LINES).await.ok()?,
             };
-            self.version.set(data::logged_version(&lines));
+            self.version.set(data::version_from_log(&lines));
         }
         self.version.get()
     }
 
-    fn terms(&self) -> NodeTerms {
+    fn terms(&self) -> NodeWording {
         let unit = self.control.name.as_str();
         let recreate = match self.rancher {
             Some(distribution) => format!(
@@ -178,7 +178,7 @@ impl ServiceManager {
                 drop_ins::path(unit, "")
             ),
         };
-        NodeTerms {
+        NodeWording {
             process: "service".to_owned(),
             change_image: format!("install that version for {unit}"),
             unpause_command: match self.rancher {

@@ -55,8 +55,12 @@ impl ControlPlane<'_> {
     pub(crate) async fn end_back_off(&self) {
         let pod = format!("{API_SERVER}-{}", self.node);
         for socket in cri::SOCKETS {
-            let is_running =
-                cri::runs(self.machine.as_ref(), socket, &labels(&pod, API_SERVER)).await;
+            let is_running = cri::is_running(
+                self.machine.as_ref(),
+                socket,
+                &container_labels(&pod, API_SERVER),
+            )
+            .await;
             if is_running == Some(false) && self.servers.kubelet_depends_on_member(self.node).await
             {
                 return self.restart_kubelet().await;
@@ -72,7 +76,7 @@ impl ControlPlane<'_> {
             confirmed |= cri::stop(
                 self.machine.as_ref(),
                 socket,
-                &labels(&pod, component),
+                &container_labels(&pod, component),
                 grace,
             )
             .await
@@ -95,11 +99,11 @@ impl ControlPlane<'_> {
             .ok_or_else(|| format!("cannot read the credentials in {}", names::KUBELET_CONFIG))?;
         let config = net::client_config(&tls).map_err(|error| error.to_string())?;
         let dialer = Dialer::new(Arc::new(config), REQUEST_TIMEOUT)
-            .over(Arc::new(MachineStreams(Arc::clone(self.machine))));
+            .with_tunnel(Arc::new(MachineStreams(Arc::clone(self.machine))));
         let endpoint = Endpoint {
             tls: true,
             host: address.to_owned(),
-            port: self.servers.own.port,
+            port: self.servers.local.port,
         };
         let no_answer = |error: EtcdError| format!("its API server does not answer ({error})");
         let mut connection = HttpConnection::open(&dialer, &endpoint)
@@ -157,7 +161,7 @@ impl ControlPlane<'_> {
 }
 
 /// The labels that the kubelet gives to a container of a static pod.
-pub fn labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a str); 3] {
+pub fn container_labels<'a>(pod: &'a str, container: &'a str) -> [(&'a str, &'a str); 3] {
     [
         ("io.kubernetes.pod.namespace", "kube-system"),
         ("io.kubernetes.pod.name", pod),

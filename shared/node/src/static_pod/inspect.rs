@@ -12,12 +12,12 @@ use super::manifest_edit::edit_manifest;
 use super::manifest_files::Manifests;
 use super::names;
 use super::node::StaticPodNode;
-use crate::command_line::forbidden;
+use crate::command_line::flags_to_remove;
 use crate::data::{self, DataInspection};
 use crate::fatal_line::{exit_log_line, fatal_line};
-use crate::runtime::{restarted_recently, runtime, runtime_text};
-use crate::view::{DataView, NodeTerms, NodeView, Obstacle, RuntimeState};
-use crate::{NewStart, NodeError};
+use crate::runtime::{restarted_recently, runtime_state, runtime_text};
+use crate::view::{DataView, NodeView, NodeWording, Obstacle, RuntimeState};
+use crate::{JoinSettings, NodeError};
 
 /// Enough log lines to include the previous exit of a process that has just restarted.
 const RESTART_LOG_LINES: u32 = 1000;
@@ -28,14 +28,14 @@ const LOG_LINES: u32 = 60;
 impl StaticPodNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let manifests = self.manifests().await?;
-        let pod = self.watch.pod().await?;
+        let pod = self.observer.pod().await?;
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
         let mut view = NodeView {
-            place: self.name(),
+            place: self.display_name(),
             terms: terms(),
             runtime,
             runtime_text,
-            restarts_by_itself: !manifests.of_kubelet.is_empty(),
+            restarts_by_itself: !manifests.active.is_empty(),
             settings: EtcdConfig::default(),
             etcd_version: None,
             data: DataView::default(),
@@ -50,7 +50,7 @@ impl StaticPodNode {
             forbidden_flags: Vec::new(),
             record: None,
             joins_itself: false,
-            dependent_api_server: manifests.api_servers.dependent(&self.node),
+            dependent_api_server: manifests.api_servers.dependent_address(&self.node),
             notes: Vec::new(),
         };
         if self.cache.borrow().restarts_kubelet == Some(true) {
@@ -60,20 +60,20 @@ impl StaticPodNode {
             );
         }
         view.obstacles
-            .extend(self.watch.obstacle(&manifests.api_servers).await);
+            .extend(self.observer.obstacle(&manifests.api_servers).await);
         let Some(template) = manifests.current().or(manifests.newest_backup.as_ref()) else {
             return Ok(view);
         };
         self.remember_initial_manifest(&template.text);
         view.settings = template.config().clone();
-        view.forbidden_flags = forbidden(template.config());
+        view.forbidden_flags = flags_to_remove(template.config());
         view.obstacles.extend(edit_obstacle(template, &view.place));
-        match template.on_node() {
+        match template.host_paths() {
             Ok(host_paths) => {
                 let host_paths = self.mount_paths(host_paths).await?;
-                let inspection = self.data(&host_paths.places).await?;
+                let inspection = self.inspect_data(&host_paths.data).await?;
                 view.data = inspection.view;
-                view.data.paths_on_node = host_paths.places.to_set_aside();
+                view.data.paths_on_node = host_paths.data.dirs_to_set_aside();
                 view.lock = inspection.lock;
                 view.record = inspection.record;
                 view.obstacles.extend(inspection.obstacles);
@@ -91,7 +91,7 @@ impl StaticPodNode {
             RuntimeState::CrashLooping | RuntimeState::Stopped
         ) && pod.is_some()
             && let Ok(lines) = self
-                .watch
+                .observer
                 .log(match view.runtime {
                     // A SIGBUS prints a long stack trace.
                     RuntimeState::CrashLooping => RESTART_LOG_LINES,
@@ -102,14 +102,17 @@ impl StaticPodNode {
             view.exit_log_line = exit_log_line(lines.iter().map(String::as_str));
         } else if let Some(pod) = &pod
             && restarted_recently(&pod.process, Timestamp::now())
-            && let Ok(lines) = self.watch.log(RESTART_LOG_LINES).await
+            && let Ok(lines) = self.observer.log(RESTART_LOG_LINES).await
         {
             view.exit_log_line = fatal_line(lines.iter().map(String::as_str));
         }
         Ok(view)
     }
 
-    pub(super) async fn data(&self, paths: &data::Places) -> Result<DataInspection, NodeError> {
+    pub(super) async fn inspect_data(
+        &self,
+        paths: &data::DataPaths,
+    ) -> Result<DataInspection, NodeError> {
         if let Some(inspection) = &self.cache.borrow().data {
             return Ok(inspection.clone());
         }
@@ -121,7 +124,9 @@ impl StaticPodNode {
     /// Remembers the manifest of the first inspection, on which the plan is based.
     fn remember_initial_manifest(&self, text: &str) {
         let mut cache = self.cache.borrow_mut();
-        cache.planned.get_or_insert_with(|| text.to_owned());
+        cache
+            .initial_manifest
+            .get_or_insert_with(|| text.to_owned());
     }
 
     async fn version(&self, template: &Manifest) -> Option<Version> {
@@ -132,16 +137,16 @@ impl StaticPodNode {
         let helper_image = self.runner.image();
         let is_member_image = helper_image.is_none_or(|image| template.image() == Some(image));
         let binary_version = if is_member_image {
-            data::etcd_version(self.runner.as_ref(), &template.program()).await
+            data::etcd_version(self.runner.as_ref(), &template.etcd_binary()).await
         } else {
             None
         };
         let logged = match binary_version {
             Some(_) => binary_version,
-            None => data::logged_version(&self.watch.version_lines().await),
+            None => data::version_from_log(&self.observer.version_lines().await),
         };
         // The start of the log may have been rotated away.
-        let version = logged.or_else(|| data::tagged_version(template.image()?));
+        let version = logged.or_else(|| data::version_from_image_tag(template.image()?));
         // A new pod may not have logged its version yet, so a failure is not cached.
         self.cache.borrow_mut().version = version.map(Some);
         version
@@ -150,11 +155,12 @@ impl StaticPodNode {
 
 /// The state of the member according to its manifests and its pod.
 fn state(manifests: &Manifests, pod: Option<&EtcdPod>) -> (RuntimeState, String) {
-    let has_active_manifest = !manifests.of_kubelet.is_empty();
+    let has_active_manifest = !manifests.active.is_empty();
     match pod.map(|pod| &pod.process) {
-        Some(process) if has_active_manifest => {
-            (runtime(process, Timestamp::now()), runtime_text(process))
-        }
+        Some(process) if has_active_manifest => (
+            runtime_state(process, Timestamp::now()),
+            runtime_text(process),
+        ),
         // The pod exits within seconds, unless the kubelet is stuck.
         Some(process) if process.state == ProcessState::Running => (
             RuntimeState::Running,
@@ -184,7 +190,7 @@ fn edit_obstacle(manifest: &Manifest, place: &str) -> Option<Obstacle> {
              changes flags and environment only",
         )
     } else {
-        let error = edit_manifest(manifest, &NewStart::default()).err()?;
+        let error = edit_manifest(manifest, &JoinSettings::default()).err()?;
         (
             format!("{place}: {error}"),
             "write etcd's flags as separate arguments in its manifest first",
@@ -197,16 +203,16 @@ fn edit_obstacle(manifest: &Manifest, place: &str) -> Option<Obstacle> {
     })
 }
 
-fn terms() -> NodeTerms {
-    NodeTerms {
+fn terms() -> NodeWording {
+    NodeWording {
         process: "static pod".to_owned(),
         recreate: None,
-        change_image: format!("edit `image` in {}", names::of_kubelet(names::FILE)),
+        change_image: format!("edit `image` in {}", names::active_manifest_path(names::MANIFEST_FILE)),
         unpause_command: "kill -CONT its process, or unpause its container, on the node".to_owned(),
         rejoin_advice: format!(
             "restore its manifest as {}, or run `kubeadm reset` and \
              `kubeadm join --control-plane`",
-            names::of_kubelet(names::FILE)
+            names::active_manifest_path(names::MANIFEST_FILE)
         ),
         // `kubeadm certs renew` reuses the names in the old certificate, and `init phase certs` keeps
         // existing files (kubernetes cmd/kubeadm/app/phases/certs).

@@ -22,11 +22,11 @@ use kube::Api;
 use kubernetes::KubeTarget;
 use kubernetes::helper_pod::{remove_ended, with_retries};
 
-use super::machine_watch::MachinePod;
+use super::machine_watch::MachinePodObserver;
 use super::manifest::Manifest;
 use super::names;
 use super::node::StaticPodNode;
-use super::pod_watch::MirrorPod;
+use super::pod_watch::MirrorPodObserver;
 use crate::transport::pod::{self, PodRunner};
 use crate::transport::{Connections, MachineRunner};
 use crate::{MemberManager, NodeError, NodeKind, NodeRequest};
@@ -41,7 +41,7 @@ pub struct StaticPod;
 
 #[async_trait(?Send)]
 impl NodeKind for StaticPod {
-    fn is_for(&self, request: &NodeRequest<'_>) -> bool {
+    fn matches(&self, request: &NodeRequest<'_>) -> bool {
         if open_on_machine(request).is_some() {
             return true;
         }
@@ -73,7 +73,7 @@ impl NodeKind for StaticPod {
                     "the members were checked through {}, and the kubeconfig leads to {} now",
                     observed.server, target.server
                 ))
-                .hinted("someone has changed its current context: name the one that you mean with `--context`"));
+                .with_hint("someone has changed its current context: name the one that you mean with `--context`"));
         }
         let opened = open_through_api(request, node, Arc::new(target)).await?;
         Ok(Box::new(opened) as Box<dyn MemberManager>)
@@ -104,10 +104,10 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
         .to_owned();
     let name = format!("{member} ({})", machine.name());
     let runner = Box::new(MachineRunner {
-        place: format!("static pod \"etcd\" on node {name}"),
+        description: format!("static pod \"etcd\" on node {name}"),
         machine: Arc::clone(&machine),
     });
-    let observer = Box::new(MachinePod { machine, member });
+    let observer = Box::new(MachinePodObserver { machine, member });
     Some(StaticPodNode::new(
         &name,
         runner,
@@ -134,7 +134,7 @@ fn find_node<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
     nodes
         .iter()
         .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
-        .or_else(|| by_name(request.named))
+        .or_else(|| by_name(request.target_name))
 }
 
 /// Refuses during a NOSPACE alarm, because creating a helper pod is a write that etcd would reject.
@@ -147,7 +147,7 @@ fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
         "etcd rejects writes during a NOSPACE alarm, so no helper pod can be created",
         "clear the alarm first, or work on the node itself with `--via local`",
     );
-    Some(refusal.with([Commands(request.observation).defrag_command()]))
+    Some(refusal.with_commands([Commands(request.observation).defrag_command()]))
 }
 
 /// Returns the status of a Ready node. It waits briefly for a kubelet that has just started, but not for
@@ -168,11 +168,14 @@ async fn wait_for_ready_node(
         if ready_status == "True" {
             return Ok(status);
         }
-        if ready_status == "Unknown" || !retry.again() {
+        if ready_status == "Unknown" || !retry.next_attempt() {
             let why = ready.and_then(|condition| condition.message.clone());
-            let refusal =
-                not_ready_refusal(&node.name, &why.unwrap_or_default(), request.removal());
-            return Err(NodeError::Refused(Box::new(refusal)).shown());
+            let refusal = not_ready_refusal(
+                &node.name,
+                &why.unwrap_or_default(),
+                request.remove_command(),
+            );
+            return Err(NodeError::Refused(Box::new(refusal)).into_shown());
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
@@ -184,7 +187,7 @@ async fn open_through_api(
     target: Arc<KubeTarget>,
 ) -> Result<StaticPodNode, ShownError> {
     if let Some(refusal) = nospace_refusal(request) {
-        return Err(NodeError::Refused(Box::new(refusal)).shown());
+        return Err(NodeError::Refused(Box::new(refusal)).into_shown());
     }
     let status = wait_for_ready_node(request, node, &target).await?;
     let architecture = status.node_info.map(|info| info.architecture);
@@ -192,25 +195,25 @@ async fn open_through_api(
     let program = request
         .settings
         .helper
-        .program(&architecture)
+        .load_binary(&architecture)
         .map_err(|why| {
             ShownError::refused(why)
-                .hinted("pass a helper for that architecture with `--helper-binary FILE`")
+                .with_hint("pass a helper for that architecture with `--helper-binary FILE`")
         })?;
     // Killed runs leave pods behind. If they cannot be removed now, the next run tries again.
     let _ = remove_ended(&target, NAMESPACE).await;
     let observed = request.observation.kubernetes.as_ref();
-    let observer = MirrorPod {
+    let observer = MirrorPodObserver {
         namespace: NAMESPACE.to_owned(),
         name: format!("etcd-{}", node.name),
         node: node.clone(),
         nodes: observed.map_or_else(Vec::new, |kubernetes| kubernetes.nodes.clone()),
         obstacle: OnceCell::new(),
-        run: RefCell::new(request.run.to_owned()),
+        run_id: RefCell::new(request.run_id.to_owned()),
         target: Arc::clone(&target),
     };
     let mirror = observer.get().await?;
-    let mirror = mirror.and_then(|pod| Manifest::of(pod, String::new()));
+    let mirror = mirror.and_then(|pod| Manifest::from_pod(pod, String::new()));
     let settings = request.settings;
     let others = request.observation.members.iter();
     let image = settings
@@ -225,27 +228,27 @@ async fn open_through_api(
                 .next()
         })
         .ok_or_else(|| {
-            ShownError::usage("no image is known to be present on that node").hinted(
+            ShownError::usage("no image is known to be present on that node").with_hint(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
     let mut folders = BTreeSet::from([names::MANIFEST_DIR.to_owned()]);
-    if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::on_node) {
-        pod::add(&mut folders, &on_node.folders);
+    if let Some(Ok(on_node)) = mirror.as_ref().map(Manifest::host_paths) {
+        pod::add_mount_dirs(&mut folders, &on_node.mount_dirs);
     }
     let aside_dir: Vec<String> = request.aside_dir.map(str::to_owned).into_iter().collect();
-    pod::add(&mut folders, &aside_dir);
+    pod::add_mount_dirs(&mut folders, &aside_dir);
     let runner = PodRunner {
-        place: format!("static pod \"etcd\" on node {}", node.name),
+        description: format!("static pod \"etcd\" on node {}", node.name),
         node: node.name.clone(),
-        run: request.run.to_owned(),
+        run_id: request.run_id.to_owned(),
         image,
         may_pull: settings.helper_image.is_some(),
-        program,
-        own_directories: vec![names::BACKUP_DIR.to_owned()],
+        helper_binary: program,
+        dirs_to_create: vec![names::BACKUP_DIR.to_owned()],
         files: vec![names::KUBELET_CONFIG.to_owned()],
         created: jiff::Timestamp::now(),
-        folders: RefCell::new(folders),
+        mount_dirs: RefCell::new(folders),
         connections: Connections::new(),
         target,
     };

@@ -13,11 +13,11 @@ use docker_client::ListFilter;
 use kubernetes::EtcdPod;
 use machine::{Machine, cri};
 
-use super::control_plane::{ControlPlane, labels};
+use super::control_plane::{ControlPlane, container_labels};
 use super::manifest::Manifest;
 use super::names;
 use super::own_api_server::ApiServers;
-use super::pod_watch::PodWatch;
+use super::pod_watch::PodObserver;
 use crate::NodeError;
 use crate::view::Obstacle;
 
@@ -26,13 +26,13 @@ const DOCKER_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_HEAD_BYTES: u64 = 64 << 10;
 
 /// Watches the pod through the node's own processes, files and logs.
-pub struct MachinePod {
+pub struct MachinePodObserver {
     pub machine: Arc<dyn Machine>,
     /// kubeadm names the member, and its pod, after the node.
     pub member: String,
 }
 
-impl MachinePod {
+impl MachinePodObserver {
     fn control_plane<'a>(&'a self, servers: &'a ApiServers) -> ControlPlane<'a> {
         ControlPlane {
             machine: &self.machine,
@@ -48,7 +48,11 @@ impl MachinePod {
     /// Lists the pod's logs, oldest first. Those older than the manifest belong to an earlier pod.
     async fn logs(&self) -> Vec<PodLog> {
         let mut logs = pod_logs(self.machine.as_ref()).await;
-        if let Ok(manifest) = self.machine.metadata(&names::of_kubelet(names::FILE)).await {
+        if let Ok(manifest) = self
+            .machine
+            .metadata(&names::active_manifest_path(names::MANIFEST_FILE))
+            .await
+        {
             logs.retain(|log| log.modified >= manifest.changed());
         }
         logs
@@ -57,7 +61,7 @@ impl MachinePod {
     async fn is_running(&self) -> Result<bool, NodeError> {
         let servers = running_servers(self.machine.as_ref())
             .await
-            .map_err(NodeError::of_machine)?;
+            .map_err(NodeError::from_machine)?;
         let mut names = servers
             .iter()
             .filter_map(|server| server.config.get("name"));
@@ -67,9 +71,9 @@ impl MachinePod {
     /// Asks CRI and Docker. If no runtime answers, the process list and the database lock decide.
     async fn has_running_container(&self) -> bool {
         let pod = format!("etcd-{}", self.member);
-        let labels = labels(&pod, "etcd");
+        let labels = container_labels(&pod, "etcd");
         for socket in cri::SOCKETS {
-            if cri::runs(self.machine.as_ref(), socket, &labels).await == Some(true) {
+            if cri::is_running(self.machine.as_ref(), socket, &labels).await == Some(true) {
                 return true;
             }
         }
@@ -81,7 +85,7 @@ impl MachinePod {
             all: false,
             filters: labels.map(label).to_vec(),
         };
-        let engine = engine.with_deadline(DOCKER_TIMEOUT);
+        let engine = engine.with_call_timeout(DOCKER_TIMEOUT);
         let listed = engine.list_containers(&filter).await;
         listed.is_ok_and(|containers| !containers.is_empty())
     }
@@ -98,17 +102,17 @@ impl MachinePod {
 }
 
 #[async_trait(?Send)]
-impl PodWatch for MachinePod {
+impl PodObserver for MachinePodObserver {
     async fn pod(&self) -> Result<Option<EtcdPod>, NodeError> {
         let is_running = self.is_running().await?;
-        let path = names::of_kubelet(names::FILE);
+        let path = names::active_manifest_path(names::MANIFEST_FILE);
         let (mut manifest, logs) = tokio::join!(self.manifest(&path), self.logs());
         if manifest.is_none() && is_running {
-            manifest = self.manifest(&names::stopped()).await;
+            manifest = self.manifest(&names::stopped_manifest_path()).await;
         }
         self.machine
             .check_connection()
-            .map_err(NodeError::of_machine)?;
+            .map_err(NodeError::from_machine)?;
         let Some(manifest) = manifest else {
             return Ok(None);
         };
@@ -164,7 +168,7 @@ impl PodWatch for MachinePod {
         }
         self.machine
             .check_connection()
-            .map_err(NodeError::of_machine)?;
+            .map_err(NodeError::from_machine)?;
         Ok(messages.split_off(messages.len().saturating_sub(lines as usize)))
     }
 

@@ -21,13 +21,13 @@ use super::manifest_edit::edit_manifest;
 use super::manifest_files::Manifests;
 use super::node::StaticPodNode;
 use super::{names, script};
-use crate::command_line::is_new;
-use crate::data::{self, Places};
+use crate::command_line::has_join_settings;
+use crate::data::{self, DataPaths};
 use crate::quota::{Direction, QuotaChange, QuotaPlan};
-use crate::transport::check;
+use crate::transport::ensure_success;
 use crate::view::NodeView;
 use crate::{
-    DataAccess, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager, NewStart,
+    DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager,
     NodeError, NodeStep,
 };
 
@@ -40,14 +40,14 @@ const UNLOCK_DEADLINE: Duration = Duration::from_secs(20);
 
 #[async_trait(?Send)]
 impl MemberManager for StaticPodNode {
-    fn place(&self) -> String {
-        self.name()
+    fn description(&self) -> String {
+        self.display_name()
     }
 
     /// Helper pods of this process keep their label. Those of the run that is taken over are removed by
     /// `release`.
     fn set_run_id(&mut self, run: &str) {
-        self.watch.set_run_id(run);
+        self.observer.set_run_id(run);
     }
 
     async fn observe(&self) -> Result<NodeView, NodeError> {
@@ -55,93 +55,93 @@ impl MemberManager for StaticPodNode {
     }
 
     fn clear_cache(&self) {
-        self.invalidate();
+        self.invalidate_data_cache();
     }
 
-    async fn definition(&self, join: &NewStart) -> Result<MemberDefinition, NodeError> {
+    async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let manifests = self.manifests().await?;
         let template = manifests
             .template()
             .ok_or_else(|| self.unexpected("its manifest is gone"))?;
         let after = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
-        let file = manifests.file().to_owned();
+        let file = manifests.file_name().to_owned();
         let member = template
-            .on_node()
+            .host_paths()
             .ok()
-            .map(|host_paths| host_paths.places.member());
+            .map(|host_paths| host_paths.data.member_dir());
         Ok(MemberDefinition {
             id: None,
-            definition: json!({ "path": names::of_kubelet(&file), "manifest": template.text }),
-            rescue_before: script::write(&file, &template.text, member.as_deref()),
-            rescue_after: script::write(&file, &after, None),
+            definition: json!({ "path": names::active_manifest_path(&file), "manifest": template.text }),
+            rescue_before: script::rescue_script(&file, &template.text, member.as_deref()),
+            rescue_after: script::rescue_script(&file, &after, None),
             restart_policy: String::new(),
             restart_maximum: 0,
-            was_running: !manifests.of_kubelet.is_empty(),
+            was_running: !manifests.active.is_empty(),
             name: file,
         })
     }
 
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
-        let (manifests, HostPaths { places: paths, .. }) = self.manifests_and_paths().await?;
+        let (manifests, HostPaths { data: paths, .. }) = self.manifests_and_paths().await?;
         // If the kubelet starts etcd with its old settings and no data, it may create a new cluster.
         let moves_data = matches!(access, DataAccess::SetAside | DataAccess::Archive);
-        if moves_data && !manifests.of_kubelet.is_empty() {
+        if moves_data && !manifests.active.is_empty() {
             return Err(self.unexpected_manifest());
         }
-        self.invalidate();
+        self.invalidate_data_cache();
         let runner = Rc::clone(&self.runner);
-        Ok(Some(MemberData {
-            runner,
-            places: paths,
-        }))
+        Ok(Some(MemberData { runner, paths }))
     }
 
     async fn release(&self) -> Result<(), NodeError> {
         self.runner.stop_lock_holder().await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         let manifests = self.manifests().await?;
         let Some(template) = manifests.template() else {
             return Ok(());
         };
-        let host_paths = self.on_node(template).await?;
-        data::release(self.runner.as_ref(), &host_paths.places).await?;
-        self.watch.remove_helper_pods().await;
+        let host_paths = self.mount_manifest_paths(template).await?;
+        data::remove_run_files(self.runner.as_ref(), &host_paths.data).await?;
+        self.observer.remove_helper_pods().await;
         Ok(())
     }
 
     async fn stop(&self) -> Result<(), NodeError> {
         let (manifests, host_paths) = self.manifests_and_paths().await?;
-        self.invalidate();
-        if let Some((file, manifest)) = manifests.of_kubelet.first() {
+        self.invalidate_data_cache();
+        if let Some((file, manifest)) = manifests.active.first() {
             if let Some(obstacle) = manifests.obstacles.first() {
                 let (id, why) = (obstacle.refusal, obstacle.sentence.clone());
                 return Err(Self::refused(id, why, &obstacle.remedy));
             }
-            let planned = self.cache.borrow().planned.clone();
+            let planned = self.cache.borrow().initial_manifest.clone();
             if planned.is_some_and(|planned| planned != manifest.text) {
                 return Err(self.manifest_edited_refusal(file));
             }
-            let (from, to) = (names::of_kubelet(file), names::stopped());
+            let (from, to) = (
+                names::active_manifest_path(file),
+                names::stopped_manifest_path(),
+            );
             self.move_manifest(&from, &to).await?;
         }
-        self.watch.stop(&manifests.api_servers).await;
-        self.wait_until_stopped(&host_paths.places).await?;
-        data::lock_database(self.runner.as_ref(), &host_paths.places).await
+        self.observer.stop(&manifests.api_servers).await;
+        self.wait_until_stopped(&host_paths.data).await?;
+        data::lock_database(self.runner.as_ref(), &host_paths.data).await
     }
 
     /// Stages the new manifest outside the kubelet's directory, and keeps the old one as a backup.
-    async fn write_start(&self, join: &NewStart, stamp: &str) -> Result<(), NodeError> {
+    async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
         let found = self.manifests().await?;
-        let mut current = found.of_kubelet.iter().map(|(_, manifest)| manifest);
-        if current.any(|manifest| !is_new(&manifest.config().flags, join)) {
+        let mut current = found.active.iter().map(|(_, manifest)| manifest);
+        if current.any(|manifest| !has_join_settings(&manifest.config().flags, join)) {
             // Keep the database locked, so that this pod cannot open it.
             return Err(self.unexpected_manifest());
         }
         self.runner.stop_lock_holder().await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         let manifests = self.manifests().await?;
-        if let Some((_, manifest)) = manifests.of_kubelet.first() {
-            if is_new(&manifest.config().flags, join) {
+        if let Some((_, manifest)) = manifests.active.first() {
+            if has_join_settings(&manifest.config().flags, join) {
                 return self.back_up_old_manifest(&manifests, stamp).await;
             }
             return Err(self.unexpected_manifest());
@@ -150,7 +150,7 @@ impl MemberManager for StaticPodNode {
         let wanted = manifests.stopped.as_ref();
         let wanted = wanted.and_then(|stopped| edit_manifest(stopped, join).ok());
         let is_staged = manifests.staged.as_ref().is_some_and(|staged| {
-            is_new(&staged.config().flags, join)
+            has_join_settings(&staged.config().flags, join)
                 && wanted.as_ref().is_none_or(|wanted| *wanted == staged.text)
         });
         if !is_staged {
@@ -158,7 +158,10 @@ impl MemberManager for StaticPodNode {
                 .template()
                 .ok_or_else(|| self.unexpected("its manifest is gone"))?;
             let text = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
-            let (staged, like) = (names::staged(), names::stopped());
+            let (staged, like) = (
+                names::staged_manifest_path(),
+                names::stopped_manifest_path(),
+            );
             let args = [
                 "mkdir",
                 names::BACKUP_DIR,
@@ -171,7 +174,7 @@ impl MemberManager for StaticPodNode {
                 &like,
             ];
             let lines = self.runner.run(&args, Some(text.as_bytes())).await?;
-            check(self.runner.place(), lines)?;
+            ensure_success(self.runner.description(), lines)?;
         }
         self.back_up_old_manifest(&manifests, stamp).await
     }
@@ -179,9 +182,9 @@ impl MemberManager for StaticPodNode {
     /// Moves the staged manifest into the kubelet's directory, or else the stopped one.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.stop_lock_holder().await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         let manifests = self.manifests().await?;
-        if let Some((_, current)) = manifests.of_kubelet.first() {
+        if let Some((_, current)) = manifests.active.first() {
             // The move is already done, unless a different manifest is still staged. In that case
             // someone else added this one, and with the old settings and no data it would create a new
             // cluster.
@@ -193,52 +196,54 @@ impl MemberManager for StaticPodNode {
             };
         }
         let from = if manifests.staged.is_some() {
-            names::staged()
+            names::staged_manifest_path()
         } else if manifests.stopped.is_some() {
-            names::stopped()
+            names::stopped_manifest_path()
         } else {
             return Err(self.unexpected("its manifest is gone"));
         };
-        self.move_manifest(&from, &names::of_kubelet(&saved.name))
+        self.move_manifest(&from, &names::active_manifest_path(&saved.name))
             .await
     }
 
-    async fn undo_start(&self, _: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
-        self.invalidate();
-        let (manifests, old) = (self.manifests().await?, names::kept(stamp));
-        self.invalidate();
-        if !manifests.kept.contains(&old) {
+    async fn undo_join_settings(&self, _: &MemberDefinition, stamp: &str) -> Result<(), NodeError> {
+        self.invalidate_data_cache();
+        let (manifests, old) = (self.manifests().await?, names::backup_manifest_path(stamp));
+        self.invalidate_data_cache();
+        if !manifests.backups.contains(&old) {
             return Ok(());
         }
         // The new manifest is in one of these places, depending on how far the start came.
         let new_manifest = [
-            manifests.stopped.map(|_| names::stopped()),
-            manifests.staged.map(|_| names::staged()),
+            manifests.stopped.map(|_| names::stopped_manifest_path()),
+            manifests.staged.map(|_| names::staged_manifest_path()),
         ];
         if let Some(new_manifest) = new_manifest.into_iter().flatten().next() {
             let now = base::stamp::stamp(jiff::Timestamp::now());
-            self.run_helper(&["rename", &new_manifest, &names::kept(&now)])
+            self.run_helper(&["rename", &new_manifest, &names::backup_manifest_path(&now)])
                 .await?;
         }
-        self.run_helper(&["rename", &old, &names::stopped()]).await
+        self.run_helper(&["rename", &old, &names::stopped_manifest_path()])
+            .await
     }
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.runner.stop_lock_holder().await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         let manifests = self.manifests().await?;
         if !saved.was_running || manifests.stopped.is_none() {
             return Ok(());
         }
-        if !manifests.of_kubelet.is_empty() {
+        if !manifests.active.is_empty() {
             return Err(self.unexpected(format!(
                 "someone has put a manifest into {}: the stopped one stays in {}",
                 names::MANIFEST_DIR,
-                names::stopped()
+                names::stopped_manifest_path()
             )));
         }
-        let to = names::of_kubelet(&saved.name);
-        self.move_manifest(&names::stopped(), &to).await
+        let to = names::active_manifest_path(&saved.name);
+        self.move_manifest(&names::stopped_manifest_path(), &to)
+            .await
     }
 
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
@@ -250,19 +255,19 @@ impl MemberManager for StaticPodNode {
         change: &QuotaChange,
         direction: Direction,
     ) -> Result<(), NodeError> {
-        self.restart_with(change.file(&self.place())?, direction)
+        self.restart_with_quota(change.as_file_edit(&self.description())?, direction)
             .await
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
-        self.watch.log(lines).await
+        self.observer.log(lines).await
     }
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let (manifests, host_paths) = self.manifests_and_paths().await?;
-        self.invalidate();
+        self.invalidate_data_cache();
         let mut leftovers: Vec<Leftover> = manifests
-            .kept
+            .backups
             .iter()
             .map(|path| Leftover {
                 kind: LeftoverKind::Definition,
@@ -271,14 +276,14 @@ impl MemberManager for StaticPodNode {
                 inner_path: path.clone(),
             })
             .collect();
-        let inspection = self.data(&host_paths.places).await?;
+        let inspection = self.inspect_data(&host_paths.data).await?;
         leftovers.extend(inspection.view.set_aside.into_iter().map(|path| Leftover {
             kind: LeftoverKind::Data,
             what: "the data in".to_owned(),
             name: path.clone(),
             inner_path: path,
         }));
-        leftovers.extend(data::copies(self.runner.as_ref(), &host_paths.places).await?);
+        leftovers.extend(data::list_copies(self.runner.as_ref(), &host_paths.data).await?);
         Ok(leftovers)
     }
 
@@ -289,10 +294,10 @@ impl MemberManager for StaticPodNode {
             .and_then(|manifest| manifest.image().map(str::to_owned)))
     }
 
-    fn commands(&self, step: NodeStep<'_>) -> Vec<String> {
+    fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
         let restarts =
             matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true);
-        let mut commands = script::commands(&self.node, step);
+        let mut commands = script::manual_commands(&self.node, step);
         if restarts {
             commands
                 .push("crictl ps -q --name '^kube-apiserver$' | xargs -r crictl stop".to_owned());
@@ -312,11 +317,11 @@ impl MemberManager for StaticPodNode {
             }
         };
         // A node that only runs etcd has no API server and need not be part of the cluster.
-        let address = servers.own.address.as_deref()?;
-        self.watch.end_back_off(&servers).await;
+        let address = servers.local.address.as_deref()?;
+        self.observer.end_back_off(&servers).await;
         let began = Instant::now();
         loop {
-            let Err(reason) = self.watch.readiness(&servers, address).await else {
+            let Err(reason) = self.observer.readiness(&servers, address).await else {
                 return Some(Ok(format!(
                     "node {node} is Ready and its API server answers"
                 )));
@@ -339,20 +344,20 @@ impl StaticPodNode {
             RefusalId::ManifestEdited,
             format!(
                 "{}: someone has changed \"{}\" since the plan was made",
-                self.name(),
-                names::of_kubelet(file)
+                self.display_name(),
+                names::active_manifest_path(file)
             ),
             "review the change, then run the command again to get a new plan",
         )
     }
 
     /// Waits until the pod is gone and the database is unlocked.
-    async fn wait_until_stopped(&self, paths: &Places) -> Result<(), NodeError> {
+    async fn wait_until_stopped(&self, paths: &DataPaths) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;
         let database = paths.database();
         while began.elapsed() < STOP_DEADLINE {
-            if self.watch.pod().await?.is_some() {
+            if self.observer.pod().await?.is_some() {
                 gone_since = None;
             } else {
                 let since: &mut Instant = gone_since.get_or_insert_with(Instant::now);
@@ -371,7 +376,7 @@ impl StaticPodNode {
             RefusalId::KubeletSilent,
             format!(
                 "{} is still there {} s after its manifest was taken out of {}",
-                self.name(),
+                self.display_name(),
                 STOP_DEADLINE.as_secs(),
                 names::MANIFEST_DIR
             ),
@@ -406,11 +411,12 @@ impl StaticPodNode {
         if manifests.stopped.is_none() {
             return Ok(());
         }
-        let mut to = names::kept(stamp);
-        if manifests.kept.contains(&to) {
-            to = names::kept(&base::stamp::stamp(jiff::Timestamp::now()));
+        let mut to = names::backup_manifest_path(stamp);
+        if manifests.backups.contains(&to) {
+            to = names::backup_manifest_path(&base::stamp::stamp(jiff::Timestamp::now()));
         }
-        self.run_helper(&["rename", &names::stopped(), &to]).await
+        self.run_helper(&["rename", &names::stopped_manifest_path(), &to])
+            .await
     }
 
     /// Moves a manifest into or out of the kubelet's directory. Never replaces a file.
@@ -427,8 +433,8 @@ impl StaticPodNode {
             "{directory}/.kubectl-etcd-moved-{}",
             jiff::Timestamp::now().as_millisecond()
         );
-        let lines = check(
-            self.runner.place(),
+        let lines = ensure_success(
+            self.runner.description(),
             self.runner.run(&["stat", from], None).await?,
         )?;
         let Some(Outcome::Stat(stat)) = lines.first() else {
@@ -446,6 +452,6 @@ impl StaticPodNode {
 
     async fn run_helper(&self, args: &[&str]) -> Result<(), NodeError> {
         let lines = self.runner.run(args, None).await?;
-        check(self.runner.place(), lines).map(drop)
+        ensure_success(self.runner.description(), lines).map(drop)
     }
 }

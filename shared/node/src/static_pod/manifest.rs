@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 use kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
 
 use crate::command_line::CommandLine;
-use crate::data::Places;
+use crate::data::DataPaths;
 
 /// A manifest of a pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,9 +21,9 @@ pub struct Manifest {
 /// The paths of etcd's files on the node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostPaths {
-    pub places: Places,
+    pub data: DataPaths,
     /// The directories that a helper pod must mount.
-    pub folders: Vec<String>,
+    pub mount_dirs: Vec<String>,
 }
 
 /// A path in the pod is not on a hostPath volume.
@@ -36,10 +36,10 @@ pub struct NotOnHostPath {
 impl Manifest {
     /// Returns `None` unless the text defines a pod that runs etcd.
     pub fn parse(text: &str) -> Option<Self> {
-        Self::of(pod_from_yaml(text)?, text.to_owned())
+        Self::from_pod(pod_from_yaml(text)?, text.to_owned())
     }
 
-    pub fn of(pod: Pod, text: String) -> Option<Self> {
+    pub fn from_pod(pod: Pod, text: String) -> Option<Self> {
         let etcd = etcd_pod(&pod)?;
         Some(Self { text, pod, etcd })
     }
@@ -82,7 +82,7 @@ impl Manifest {
     }
 
     /// The etcd binary.
-    pub fn program(&self) -> String {
+    pub fn etcd_binary(&self) -> String {
         let words = self.command_line();
         let mut all = words.entrypoint.iter().chain(&words.command);
         all.find(|word| word.rsplit('/').next() == Some("etcd"))
@@ -91,9 +91,9 @@ impl Manifest {
     }
 
     /// Maps etcd's paths to the node. Fails if the data is not on a hostPath volume.
-    pub fn on_node(&self) -> Result<HostPaths, NotOnHostPath> {
+    pub fn host_paths(&self) -> Result<HostPaths, NotOnHostPath> {
         let folder = self.container().and_then(|c| c.working_dir.clone());
-        let in_container = Places::of(self.config(), folder.as_deref().unwrap_or("/"));
+        let in_container = DataPaths::from_config(self.config(), folder.as_deref().unwrap_or("/"));
         let data_dir = self.host_path(&in_container.data_dir)?;
         let wal_dir = in_container
             .wal_dir
@@ -109,7 +109,7 @@ impl Manifest {
                 Some((setting.clone(), node_path))
             });
         let tls_files = in_container.tls_files.iter();
-        let paths = Places {
+        let paths = DataPaths {
             is_nested: false,
             data_dir,
             wal_dir,
@@ -117,7 +117,7 @@ impl Manifest {
             tls_files: tls_files
                 .filter_map(|path| self.host_path(path).ok())
                 .collect(),
-            aside: None,
+            aside_dir: None,
         };
         let mut folders = vec![paths.data_dir.clone()];
         // Renaming a separate WAL directory needs its parent.
@@ -128,8 +128,8 @@ impl Manifest {
         folders.sort();
         folders.dedup();
         Ok(HostPaths {
-            places: paths,
-            folders,
+            data: paths,
+            mount_dirs: folders,
         })
     }
 
@@ -189,18 +189,21 @@ mod tests {
                     volumeMounts:\n    - {mountPath: /d, name: data}\n    - {mountPath: /wal, name: wal}\n  \
                     volumes:\n  - {name: data, hostPath: {path: /srv}}\n  - {name: wal, hostPath: {path: /fast/wal}}\n";
         let manifest = Manifest::parse(text).unwrap();
-        let host_paths = manifest.on_node().unwrap();
-        assert_eq!(host_paths.places.member(), "/srv/etcd/member");
-        assert_eq!(host_paths.places.wal(), "/fast/wal");
+        let host_paths = manifest.host_paths().unwrap();
+        assert_eq!(host_paths.data.member_dir(), "/srv/etcd/member");
+        assert_eq!(host_paths.data.wal(), "/fast/wal");
         // A file in the image has no path on the node.
         let certificate = ("cert-file".to_owned(), "/srv/a.crt".to_owned());
-        assert_eq!(host_paths.places.certificates, [certificate]);
-        assert_eq!(host_paths.places.tls_files, ["/srv/b.key"]);
-        assert_eq!(host_paths.folders, ["/fast", "/srv", "/srv/etcd"]);
-        assert_eq!(manifest.program(), "etcd");
+        assert_eq!(host_paths.data.certificates, [certificate]);
+        assert_eq!(host_paths.data.tls_files, ["/srv/b.key"]);
+        assert_eq!(host_paths.mount_dirs, ["/fast", "/srv", "/srv/etcd"]);
+        assert_eq!(manifest.etcd_binary(), "etcd");
 
         let volatile = text.replace("hostPath: {path: /srv}", "emptyDir: {}");
-        let error = Manifest::parse(&volatile).unwrap().on_node().unwrap_err();
+        let error = Manifest::parse(&volatile)
+            .unwrap()
+            .host_paths()
+            .unwrap_err();
         assert_eq!(error.path, "/d/etcd");
         assert_eq!(Manifest::parse("kind: Pod\n"), None);
     }

@@ -5,19 +5,22 @@
 use serde_json::{Value, json};
 
 use super::manifest::Manifest;
-use crate::NewStart;
-use crate::command_line::{CommandLine, ShellCommand, flag_of};
+use crate::JoinSettings;
+use crate::command_line::{CommandLine, ShellCommandError, parse_flag};
 
 /// Returns the manifest with the new settings. Comments and order are kept if the command has one
 /// argument on each line, as kubeadm writes it.
-pub fn edit_manifest(manifest: &Manifest, join: &NewStart) -> Result<String, ShellCommand> {
-    edit_command_line(manifest, |words| words.change(join))
+pub fn edit_manifest(
+    manifest: &Manifest,
+    join: &JoinSettings,
+) -> Result<String, ShellCommandError> {
+    edit_command_line(manifest, |words| words.apply_join_settings(join))
 }
 
 pub fn edit_command_line(
     manifest: &Manifest,
-    change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommand>,
-) -> Result<String, ShellCommand> {
+    change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommandError>,
+) -> Result<String, ShellCommandError> {
     let before = manifest.command_line();
     let mut after = before.clone();
     // If there is no `args`, new flags belong in `command`.
@@ -126,7 +129,7 @@ fn parse_list_item(line: &str) -> Option<(&str, &str)> {
 }
 
 fn same_flag(a: &str, b: &str) -> bool {
-    match (flag_of(a), flag_of(b)) {
+    match (parse_flag(a), parse_flag(b)) {
         (Some((a, _)), Some((b, _))) => a == b,
         _ => false,
     }
@@ -156,8 +159,8 @@ mod tests {
         - command:\n    - etcd\n    # ours\n    - --name=k1\n    image: etcd:1\n    name: etcd\n  \
         hostNetwork: true\nstatus: {}\n";
 
-    fn join_settings() -> NewStart {
-        NewStart {
+    fn join_settings() -> JoinSettings {
+        JoinSettings {
             initial_cluster: "k1=https://10.78.0.1:2380,k2=https://10.78.0.2:2380".to_owned(),
             removed: vec!["force-new-cluster".to_owned()],
         }

@@ -9,10 +9,10 @@ use node_helper::{Kind, Outcome};
 
 use super::manifest::Manifest;
 use super::names;
-use super::own_api_server::{ApiServers, OwnApiServer, server_in};
+use super::own_api_server::{ApiServers, LocalApiServer, kubeconfig_server};
 use crate::NodeError;
 use crate::transport::lock_holders;
-use crate::transport::{HelperRunner, check};
+use crate::transport::{HelperRunner, ensure_success};
 use crate::view::Obstacle;
 
 /// A larger file is not an etcd manifest.
@@ -22,13 +22,13 @@ const MAX_BYTES: u64 = 1 << 18;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Manifests {
     /// The files in the kubelet's directory that define etcd's pod, by name. There should be only one.
-    pub of_kubelet: Vec<(String, Manifest)>,
+    pub active: Vec<(String, Manifest)>,
     /// The manifest that was moved out to stop the member.
     pub stopped: Option<Manifest>,
     /// The new manifest, before it is moved to the kubelet's directory.
     pub staged: Option<Manifest>,
     /// The paths of the backups, oldest first.
-    pub kept: Vec<String>,
+    pub backups: Vec<String>,
     /// The newest backup. It is read only if there is no other manifest.
     pub newest_backup: Option<Manifest>,
     /// Whether a helper holds the database lock.
@@ -40,13 +40,13 @@ pub struct Manifests {
 impl Manifests {
     /// The manifest that is running, or that the next start would use.
     pub fn current(&self) -> Option<&Manifest> {
-        let active = self.of_kubelet.first().map(|(_, manifest)| manifest);
+        let active = self.active.first().map(|(_, manifest)| manifest);
         active.or(self.staged.as_ref()).or(self.stopped.as_ref())
     }
 
     /// The manifest that a new one is based on. An old one is preferred to the staged one.
     pub fn template(&self) -> Option<&Manifest> {
-        let active = self.of_kubelet.first().map(|(_, manifest)| manifest);
+        let active = self.active.first().map(|(_, manifest)| manifest);
         active
             .or(self.stopped.as_ref())
             .or(self.staged.as_ref())
@@ -54,9 +54,9 @@ impl Manifests {
     }
 
     /// The file name in the kubelet's directory.
-    pub fn file(&self) -> &str {
-        let first = self.of_kubelet.first();
-        first.map_or(names::FILE, |(file, _)| file)
+    pub fn file_name(&self) -> &str {
+        let first = self.active.first();
+        first.map_or(names::MANIFEST_FILE, |(file, _)| file)
     }
 }
 
@@ -65,9 +65,12 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
         &["stat", names::MANIFEST_DIR][..],
         &["tree", names::MANIFEST_DIR, "--flat", "--if-there"],
         &["tree", names::BACKUP_DIR, "--flat", "--if-there"],
-        &lock_holders::FIND,
+        &lock_holders::COUNT_COMMAND,
     ];
-    let lines = check(runner.place(), runner.run(&args.join(&"--"), None).await?)?;
+    let lines = ensure_success(
+        runner.description(),
+        runner.run(&args.join(&"--"), None).await?,
+    )?;
     let mut manifests = Manifests {
         is_database_locked: lock_holders::any_found(&lines),
         ..Manifests::default()
@@ -81,7 +84,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
             {
                 manifests
                     .obstacles
-                    .push(unusable_directory(runner.place(), stat.kind));
+                    .push(unusable_directory(runner.description(), stat.kind));
             }
             Outcome::Entry(stat)
                 if stat.kind == Kind::Symlink
@@ -90,27 +93,27 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
             {
                 manifests
                     .obstacles
-                    .push(symlink_obstacle(runner.place(), &stat.path));
+                    .push(symlink_obstacle(runner.description(), &stat.path));
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
                 if name_in_manifest_dir(&stat.path).is_some_and(|name| !name.starts_with('.'))
-                    || stat.path == names::stopped()
-                    || stat.path == names::staged()
+                    || stat.path == names::stopped_manifest_path()
+                    || stat.path == names::staged_manifest_path()
                 {
                     paths_to_read.push(stat.path.clone());
-                } else if names::is_kept(&stat.path) {
-                    manifests.kept.push(stat.path.clone());
+                } else if names::is_backup_manifest_path(&stat.path) {
+                    manifests.backups.push(stat.path.clone());
                 }
             }
             _ => {}
         }
     }
-    manifests.kept.sort();
-    paths_to_read.extend([names::KUBELET_CONFIG, names::HOSTS].map(str::to_owned));
+    manifests.backups.sort();
+    paths_to_read.extend([names::KUBELET_CONFIG, names::HOSTS_FILE].map(str::to_owned));
     let texts = read_files(runner, &paths_to_read).await?;
-    classify_files(&mut manifests, runner.place(), texts);
+    classify_files(&mut manifests, runner.description(), texts);
     if manifests.current().is_none()
-        && let Some(last) = manifests.kept.last()
+        && let Some(last) = manifests.backups.last()
     {
         let texts = read_files(runner, std::slice::from_ref(last)).await?;
         let text = texts.first().map(|(_, text)| text.as_str());
@@ -133,8 +136,8 @@ async fn read_files(
         .iter()
         .map(|path| vec!["read", path, "--if-there"])
         .collect();
-    let lines = check(
-        runner.place(),
+    let lines = ensure_success(
+        runner.description(),
         runner.run(&commands.join(&"--"), None).await?,
     )?;
     Ok(paths
@@ -155,29 +158,31 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
     let mut unreadable = Vec::new();
     for (path, text) in texts {
         if path == names::KUBELET_CONFIG {
-            manifests.api_servers.of_kubelet = server_in(&text);
+            manifests.api_servers.kubelet_server = kubeconfig_server(&text);
             continue;
         }
-        if path == names::HOSTS {
-            manifests.api_servers.hosts = text;
+        if path == names::HOSTS_FILE {
+            manifests.api_servers.hosts_file = text;
             continue;
         }
         let manifest = Manifest::parse(&text);
-        if path == names::stopped() {
+        if path == names::stopped_manifest_path() {
             manifests.stopped = manifest;
-        } else if path == names::staged() {
+        } else if path == names::staged_manifest_path() {
             manifests.staged = manifest;
         } else {
             let name = path.rsplit('/').next().unwrap_or_default().to_owned();
             match manifest {
-                Some(manifest) => manifests.of_kubelet.push((name, manifest)),
+                Some(manifest) => manifests.active.push((name, manifest)),
                 // Other pods, such as a backup job, can also have a name that starts with `etcd`.
-                None if name.starts_with("etcd") && (name == names::FILE || !is_pod(&text)) => {
+                None if name.starts_with("etcd")
+                    && (name == names::MANIFEST_FILE || !is_pod(&text)) =>
+                {
                     unreadable.push(name);
                 }
                 None => {
-                    if let Some(own) = OwnApiServer::parse(&text) {
-                        manifests.api_servers.own = own;
+                    if let Some(own) = LocalApiServer::parse(&text) {
+                        manifests.api_servers.local = own;
                     }
                 }
             }
@@ -185,8 +190,8 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
     }
     // kubeadm's file comes first. Others count only if they have the same pod name or data directory.
     manifests
-        .of_kubelet
-        .sort_by_key(|(name, _)| (name != names::FILE, name.clone()));
+        .active
+        .sort_by_key(|(name, _)| (name != names::MANIFEST_FILE, name.clone()));
     // Prefer the manifest that the tool moved out, because the remaining one may be a separate etcd for
     // events.
     let moved_out = manifests
@@ -194,20 +199,20 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
         .as_ref()
         .or(manifests.staged.as_ref())
         .cloned();
-    let first = manifests.of_kubelet.first().map(|(_, first)| first.clone());
+    let first = manifests.active.first().map(|(_, first)| first.clone());
     if let Some(first) = moved_out.or(first) {
         let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
-        manifests.of_kubelet.retain(|(_, manifest)| {
+        manifests.active.retain(|(_, manifest)| {
             manifest.etcd().name == first.etcd().name || data(manifest) == data(&first)
         });
     }
     let extra: Vec<String> = manifests
-        .of_kubelet
+        .active
         .iter()
         .skip(1)
         .map(|(name, _)| name.clone())
         .chain(unreadable)
-        .map(|name| format!("\"{}\"", names::of_kubelet(&name)))
+        .map(|name| format!("\"{}\"", names::active_manifest_path(&name)))
         .collect();
     if !extra.is_empty() {
         manifests.obstacles.push(Obstacle {
@@ -223,7 +228,7 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
             ),
         });
     }
-    if manifests.stopped.is_some() && !manifests.of_kubelet.is_empty() {
+    if manifests.stopped.is_some() && !manifests.active.is_empty() {
         manifests.obstacles.push(added_manifest_obstacle(place));
     }
 }
@@ -235,7 +240,7 @@ pub fn added_manifest_obstacle(place: &str) -> Obstacle {
         sentence: format!(
             "{place}: someone has put a manifest into {} while \"{}\" is kept from running",
             names::MANIFEST_DIR,
-            names::stopped()
+            names::stopped_manifest_path()
         ),
         remedy: "decide which of the two is right and move the other one away, then resume"
             .to_owned(),
@@ -290,7 +295,7 @@ mod tests {
 
     #[test]
     fn a_second_manifest_for_the_same_pod_is_an_obstacle() {
-        let file = |name: &str| names::of_kubelet(name);
+        let file = |name: &str| names::active_manifest_path(name);
         let alone = manifests_from(&[
             (&file("etcd.yaml"), POD),
             (&file("kube-apiserver.yaml"), "kind: Pod\n"),
@@ -298,7 +303,7 @@ mod tests {
         assert_eq!(refusals(&alone), []);
         assert!(alone.current().is_some());
         let two = manifests_from(&[(&file("etcd.yaml.backup"), POD), (&file("etcd.yaml"), POD)]);
-        assert_eq!(two.file(), "etcd.yaml");
+        assert_eq!(two.file_name(), "etcd.yaml");
         assert_eq!(refusals(&two), [RefusalId::ExtraManifest]);
         assert!(two.obstacles[0].sentence.contains("etcd.yaml.backup"));
         let backup = POD
@@ -309,7 +314,10 @@ mod tests {
             (&file("etcd.yaml"), POD),
         ]);
         assert_eq!(refusals(&beside), []);
-        let back = manifests_from(&[(&file("etcd.yaml"), POD), (&names::stopped(), POD)]);
+        let back = manifests_from(&[
+            (&file("etcd.yaml"), POD),
+            (&names::stopped_manifest_path(), POD),
+        ]);
         assert_eq!(refusals(&back), [RefusalId::ManifestEdited]);
     }
 
@@ -317,8 +325,11 @@ mod tests {
     fn a_separate_etcd_for_events_is_ignored() {
         let events = POD.replace("name: etcd}", "name: etcd-events}");
         let events = events.replace("/d", "/events");
-        let file = names::of_kubelet("etcd-events.yaml");
-        for own in [names::of_kubelet(names::FILE), names::stopped()] {
+        let file = names::active_manifest_path("etcd-events.yaml");
+        for own in [
+            names::active_manifest_path(names::MANIFEST_FILE),
+            names::stopped_manifest_path(),
+        ] {
             let manifests = manifests_from(&[(&own, POD), (&file, &events)]);
             assert_eq!(refusals(&manifests), [], "{own}");
             let data = manifests.current().unwrap().config().get("data-dir");
@@ -329,8 +340,8 @@ mod tests {
     #[test]
     fn the_template_is_the_stopped_manifest_rather_than_the_staged_one() {
         let manifests = manifests_from(&[
-            (&names::stopped(), POD),
-            (&names::staged(), &POD.replace("/d", "/new")),
+            (&names::stopped_manifest_path(), POD),
+            (&names::staged_manifest_path(), &POD.replace("/d", "/new")),
         ]);
         assert_eq!(
             manifests.current().unwrap().config().get("data-dir"),

@@ -20,4 +20,4 @@ mod script;
 mod tests;
 
 pub use kind::StaticPod;
-pub use own_api_server::{leads_to_node, server_in};
+pub use own_api_server::{kubeconfig_server, leads_to_node};

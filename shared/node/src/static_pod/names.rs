@@ -18,33 +18,33 @@ pub const BACKUP_DIR: &str = "/etc/kubernetes/kubectl-etcd";
 pub(crate) const KUBELET_CONFIG: &str = "/etc/kubernetes/kubelet.conf";
 
 /// The kubelet gives a copy of this file to each pod on the host network.
-pub(crate) const HOSTS: &str = "/etc/hosts";
+pub(crate) const HOSTS_FILE: &str = "/etc/hosts";
 
 /// The file that kubeadm writes.
-pub const FILE: &str = "etcd.yaml";
+pub const MANIFEST_FILE: &str = "etcd.yaml";
 
 /// The path of a manifest in the kubelet's directory.
-pub(crate) fn of_kubelet(file: &str) -> String {
+pub(crate) fn active_manifest_path(file: &str) -> String {
     format!("{MANIFEST_DIR}/{file}")
 }
 
 /// The manifest while the member is stopped.
-pub fn stopped() -> String {
-    format!("{BACKUP_DIR}/{FILE}.stopped")
+pub fn stopped_manifest_path() -> String {
+    format!("{BACKUP_DIR}/{MANIFEST_FILE}.stopped")
 }
 
 /// The new manifest before it is moved to the kubelet's directory.
-pub fn staged() -> String {
-    format!("{BACKUP_DIR}/{FILE}.new")
+pub fn staged_manifest_path() -> String {
+    format!("{BACKUP_DIR}/{MANIFEST_FILE}.new")
 }
 
 /// The backup of the old manifest. `stamp` is a timestamp such as `20261122T101530Z`.
-pub fn kept(stamp: &str) -> String {
-    format!("{BACKUP_DIR}/{FILE}.before-{stamp}")
+pub fn backup_manifest_path(stamp: &str) -> String {
+    format!("{BACKUP_DIR}/{MANIFEST_FILE}.before-{stamp}")
 }
 
-pub fn is_kept(path: &str) -> bool {
-    path.strip_prefix(&format!("{BACKUP_DIR}/{FILE}.before-"))
+pub fn is_backup_manifest_path(path: &str) -> bool {
+    path.strip_prefix(&format!("{BACKUP_DIR}/{MANIFEST_FILE}.before-"))
         .is_some_and(is_stamp)
 }
 
@@ -54,9 +54,11 @@ mod tests {
 
     #[test]
     fn a_backup_path_needs_a_valid_stamp() {
-        assert!(is_kept(&kept("20261122T101530Z")));
-        assert!(!is_kept(&stopped()));
-        assert!(!is_kept(
+        assert!(is_backup_manifest_path(&backup_manifest_path(
+            "20261122T101530Z"
+        )));
+        assert!(!is_backup_manifest_path(&stopped_manifest_path()));
+        assert!(!is_backup_manifest_path(
             "/etc/kubernetes/kubectl-etcd/etcd.yaml.before-upgrade"
         ));
     }

@@ -10,7 +10,7 @@ use diagnosis::model::{Refusal, RefusalId, Version};
 
 use super::manifest::{HostPaths, Manifest};
 use super::manifest_files::{self, Manifests};
-use super::pod_watch::PodWatch;
+use super::pod_watch::PodObserver;
 use crate::NodeError;
 use crate::data::{AsideDir, DataInspection};
 use crate::transport::HelperRunner;
@@ -18,7 +18,7 @@ use crate::transport::HelperRunner;
 pub struct StaticPodNode {
     pub(super) node: String,
     pub(super) runner: Rc<dyn HelperRunner>,
-    pub(super) watch: Box<dyn PodWatch>,
+    pub(super) observer: Box<dyn PodObserver>,
     aside_dir: Option<String>,
     pub(super) cache: RefCell<Cache>,
 }
@@ -29,7 +29,7 @@ pub(super) struct Cache {
     pub(super) data: Option<DataInspection>,
     pub(super) version: Option<Option<Version>>,
     /// The manifest at the first inspection, on which the plan is based.
-    pub(super) planned: Option<String>,
+    pub(super) initial_manifest: Option<String>,
     /// Whether the plan has to show a restart of the kubelet.
     pub(super) restarts_kubelet: Option<bool>,
 }
@@ -38,25 +38,25 @@ impl StaticPodNode {
     pub fn new(
         node: &str,
         runner: Box<dyn HelperRunner>,
-        observer: Box<dyn PodWatch>,
+        observer: Box<dyn PodObserver>,
         aside_dir: Option<&str>,
     ) -> Self {
         Self {
             node: node.to_owned(),
             runner: runner.into(),
-            watch: observer,
+            observer,
             aside_dir: aside_dir.map(str::to_owned),
             cache: RefCell::default(),
         }
     }
 
-    pub(super) fn name(&self) -> String {
+    pub(super) fn display_name(&self) -> String {
         format!("static pod \"etcd\" on node {}", self.node)
     }
 
     pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
         NodeError::Unexpected {
-            place: self.name(),
+            place: self.display_name(),
             why: why.to_string(),
         }
     }
@@ -66,22 +66,27 @@ impl StaticPodNode {
     }
 
     /// Discards the cached inspection of the data. Call it whenever the data changes.
-    pub(super) fn invalidate(&self) {
+    pub(super) fn invalidate_data_cache(&self) {
         self.cache.borrow_mut().data = None;
     }
 
     pub(super) async fn manifests(&self) -> Result<Manifests, NodeError> {
         let manifests = manifest_files::read(self.runner.as_ref()).await?;
         if self.cache.borrow().restarts_kubelet.is_none() {
-            let restarts = self.watch.restarts_kubelet(&manifests.api_servers).await;
+            let restarts = self.observer.restarts_kubelet(&manifests.api_servers).await;
             self.cache.borrow_mut().restarts_kubelet = Some(restarts);
         }
         Ok(manifests)
     }
 
     /// Returns the node's paths of the files in `manifest`, and makes them accessible to the helper.
-    pub(super) async fn on_node(&self, manifest: &Manifest) -> Result<HostPaths, NodeError> {
-        let host_paths = manifest.on_node().map_err(|error| self.unexpected(error))?;
+    pub(super) async fn mount_manifest_paths(
+        &self,
+        manifest: &Manifest,
+    ) -> Result<HostPaths, NodeError> {
+        let host_paths = manifest
+            .host_paths()
+            .map_err(|error| self.unexpected(error))?;
         self.mount_paths(host_paths).await
     }
 
@@ -90,17 +95,17 @@ impl StaticPodNode {
         &self,
         mut host_paths: HostPaths,
     ) -> Result<HostPaths, NodeError> {
-        let real_path = self.runner.real_path(&host_paths.places.data_dir).await?;
-        host_paths.places.move_data_dir(real_path);
+        let real_path = self.runner.real_path(&host_paths.data.data_dir).await?;
+        host_paths.data.rebase_data_dir(real_path);
         if let Some(folder) = &self.aside_dir {
-            host_paths.folders.push(folder.clone());
-            host_paths.places.aside = Some(AsideDir {
-                path: folder.clone(),
-                on_node: folder.clone(),
-                origin: host_paths.places.data_dir.clone(),
+            host_paths.mount_dirs.push(folder.clone());
+            host_paths.data.aside_dir = Some(AsideDir {
+                helper_path: folder.clone(),
+                node_path: folder.clone(),
+                source_data_dir: host_paths.data.data_dir.clone(),
             });
         }
-        self.runner.mount(&host_paths.folders).await?;
+        self.runner.mount(&host_paths.mount_dirs).await?;
         Ok(host_paths)
     }
 
@@ -109,7 +114,7 @@ impl StaticPodNode {
         let template = manifests
             .template()
             .ok_or_else(|| self.unexpected("its manifest is gone"))?;
-        let host_paths = self.on_node(template).await?;
+        let host_paths = self.mount_manifest_paths(template).await?;
         Ok((manifests, host_paths))
     }
 }

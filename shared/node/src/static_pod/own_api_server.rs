@@ -24,18 +24,18 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApiServers {
     /// The server that the kubelet uses.
-    pub of_kubelet: Option<String>,
+    pub kubelet_server: Option<String>,
     /// The server that runs on the node.
-    pub own: OwnApiServer,
+    pub local: LocalApiServer,
     /// The node's `/etc/hosts`. A name may resolve differently there than on the workstation.
-    pub hosts: String,
+    pub hosts_file: String,
 }
 
 impl ApiServers {
     /// The address of the API server on this node, if it uses only this node's member.
-    pub(crate) fn dependent(&self, node: &str) -> Option<SocketAddr> {
-        let address = SocketAddr::new(self.own.address.as_ref()?.parse().ok()?, self.own.port);
-        self.own
+    pub(crate) fn dependent_address(&self, node: &str) -> Option<SocketAddr> {
+        let address = SocketAddr::new(self.local.address.as_ref()?.parse().ok()?, self.local.port);
+        self.local
             .depends_only_on(&self.node(node))
             .then_some(address)
     }
@@ -50,44 +50,44 @@ impl ApiServers {
     fn node(&self, name: &str) -> NodeObservation {
         NodeObservation {
             name: name.to_owned(),
-            addresses: self.own.address.iter().cloned().collect(),
+            addresses: self.local.address.iter().cloned().collect(),
             ..NodeObservation::default()
         }
     }
 
     async fn kubelet_server_if_dependent(&self, node: &NodeObservation) -> Option<&str> {
-        let server = self.of_kubelet.as_deref()?;
-        let resolved = resolve_host(server, &self.hosts).await;
-        (self.own.depends_only_on(node)
-            && leads_only_to_node(server, &resolved, node, self.own.port, true))
+        let server = self.kubelet_server.as_deref()?;
+        let resolved = resolve_host(server, &self.hosts_file).await;
+        (self.local.depends_only_on(node)
+            && leads_only_to_node(server, &resolved, node, self.local.port, true))
         .then_some(server)
     }
 }
 
 /// An API server in a static pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OwnApiServer {
+pub struct LocalApiServer {
     /// `--advertise-address`. `None` if the node has no API server manifest.
     pub address: Option<String>,
     /// `--secure-port`.
     pub port: u16,
     /// `--etcd-servers`.
-    pub etcd: Vec<String>,
+    pub etcd_servers: Vec<String>,
 }
 
-impl Default for OwnApiServer {
+impl Default for LocalApiServer {
     /// By default, kubeadm's API server uses only the etcd on its own node (kubernetes
     /// cmd/kubeadm/app/phases/controlplane/manifests.go).
     fn default() -> Self {
         Self {
             address: None,
             port: 6443,
-            etcd: vec!["https://127.0.0.1:2379".to_owned()],
+            etcd_servers: vec!["https://127.0.0.1:2379".to_owned()],
         }
     }
 }
 
-impl OwnApiServer {
+impl LocalApiServer {
     /// Returns `None` for the manifest of another pod.
     pub fn parse(manifest: &str) -> Option<Self> {
         let pod = pod_from_yaml(manifest)?;
@@ -109,7 +109,7 @@ impl OwnApiServer {
                 .get("secure-port")
                 .and_then(|port| port.parse().ok())
                 .unwrap_or(defaults.port),
-            etcd: etcd.map_or(defaults.etcd, |all| {
+            etcd_servers: etcd.map_or(defaults.etcd_servers, |all| {
                 all.split(',').map(str::to_owned).collect()
             }),
         })
@@ -119,12 +119,12 @@ impl OwnApiServer {
     fn depends_only_on(&self, node: &NodeObservation) -> bool {
         let is_local =
             |url: &String| host_of(url).is_some_and(|host| is_node(&host, &[], node, true));
-        self.etcd.iter().all(is_local)
+        self.etcd_servers.iter().all(is_local)
     }
 }
 
 /// The API server in a kubeconfig. The current context selects among several.
-pub fn server_in(kubeconfig: &str) -> Option<String> {
+pub fn kubeconfig_server(kubeconfig: &str) -> Option<String> {
     let config = Kubeconfig::from_yaml(kubeconfig).ok()?;
     let current = config.current_context.as_ref();
     let context = config.contexts.iter().find(|c| Some(&c.name) == current);
@@ -145,10 +145,10 @@ pub async fn obstacle(
     nodes: &[NodeObservation],
     node_servers: &ApiServers,
 ) -> Option<Obstacle> {
-    if !node_servers.own.depends_only_on(target) {
+    if !node_servers.local.depends_only_on(target) {
         return None;
     }
-    let port = node_servers.own.port;
+    let port = node_servers.local.port;
     if let Some(kubelet_server) = node_servers.kubelet_server_if_dependent(target).await {
         return Some(kubelet_obstacle(kubelet_server, target));
     }
@@ -374,8 +374,8 @@ mod tests {
 
         // The tool uses another server, but the hosts file points the kubelet at its own.
         let local = ApiServers {
-            of_kubelet: Some("https://api.example:6443".to_owned()),
-            hosts: "127.0.0.1 localhost\n10.0.0.2 other api.example # ours\n".to_owned(),
+            kubelet_server: Some("https://api.example:6443".to_owned()),
+            hosts_file: "127.0.0.1 localhost\n10.0.0.2 other api.example # ours\n".to_owned(),
             ..ApiServers::default()
         };
         let refused = obstacle_for("https://10.0.0.1:6443", &local).await.unwrap();
@@ -385,11 +385,11 @@ mod tests {
         assert!(!refused.remedy.contains("point the kubeconfig"));
         // An API server that also uses other members keeps working.
         let several = ApiServers {
-            own: OwnApiServer {
-                etcd: ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]
+            local: LocalApiServer {
+                etcd_servers: ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]
                     .map(str::to_owned)
                     .to_vec(),
-                ..OwnApiServer::default()
+                ..LocalApiServer::default()
             },
             ..local
         };
@@ -401,13 +401,16 @@ mod tests {
         let kubelet = "apiVersion: v1\nkind: Config\nclusters:\n- name: old\n  cluster: {server: 'https://old:6443'}\n\
                        - name: kubernetes\n  cluster: {server: 'https://10.0.0.2:6443'}\ncontexts:\n\
                        - name: c\n  context: {cluster: kubernetes, user: u}\ncurrent-context: c\nusers: []\n";
-        assert_eq!(server_in(kubelet).as_deref(), Some("https://10.0.0.2:6443"));
-        assert_eq!(server_in("no kubeconfig"), None);
+        assert_eq!(
+            kubeconfig_server(kubelet).as_deref(),
+            Some("https://10.0.0.2:6443")
+        );
+        assert_eq!(kubeconfig_server("no kubeconfig"), None);
         let manifest = "kind: Pod\nmetadata: {name: kube-apiserver}\nspec:\n  containers:\n  - name: kube-apiserver\n    \
                         command: [kube-apiserver, '--etcd-servers=https://127.0.0.1:2379', --secure-port=7443]\n";
-        let own = OwnApiServer::parse(manifest).unwrap();
+        let own = LocalApiServer::parse(manifest).unwrap();
         assert_eq!(own.port, 7443);
         assert!(own.depends_only_on(&node(2)));
-        assert_eq!(OwnApiServer::parse("kind: Pod\n"), None);
+        assert_eq!(LocalApiServer::parse("kind: Pod\n"), None);
     }
 }

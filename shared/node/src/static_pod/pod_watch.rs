@@ -23,7 +23,7 @@ const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Observes the etcd pod, through the Kubernetes API or on the node.
 #[async_trait(?Send)]
-pub trait PodWatch {
+pub trait PodObserver {
     async fn pod(&self) -> Result<Option<EtcdPod>, NodeError>;
 
     /// The last lines of the log, including those of the previous container.
@@ -59,20 +59,20 @@ pub trait PodWatch {
 }
 
 /// Observes the pod through its mirror pod in the API.
-pub struct MirrorPod {
+pub struct MirrorPodObserver {
     pub target: Arc<KubeTarget>,
     pub namespace: String,
     pub name: String,
     pub node: NodeObservation,
     /// All nodes that run etcd.
     pub nodes: Vec<NodeObservation>,
-    /// The cached result of [`PodWatch::obstacle`].
+    /// The cached result of [`PodObserver::obstacle`].
     pub obstacle: OnceCell<Option<Obstacle>>,
     /// The run ID in the labels of helper pods.
-    pub run: RefCell<String>,
+    pub run_id: RefCell<String>,
 }
 
-impl MirrorPod {
+impl MirrorPodObserver {
     pub async fn get(&self) -> Result<Option<Pod>, KubeError> {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
         with_retries(&self.target, "the etcd pod", || pods.get_opt(&self.name)).await
@@ -80,7 +80,7 @@ impl MirrorPod {
 }
 
 #[async_trait(?Send)]
-impl PodWatch for MirrorPod {
+impl PodObserver for MirrorPodObserver {
     async fn pod(&self) -> Result<Option<EtcdPod>, NodeError> {
         let found = self.get().await.map_err(access_error)?;
         Ok(found.as_ref().and_then(etcd_pod))
@@ -131,11 +131,11 @@ impl PodWatch for MirrorPod {
     }
 
     fn set_run_id(&self, run: &str) {
-        self.run.replace(run.to_owned());
+        self.run_id.replace(run.to_owned());
     }
 
     async fn remove_helper_pods(&self) {
-        let run = self.run.borrow().clone();
+        let run = self.run_id.borrow().clone();
         // After a failure the pods exit at their deadline, and a later run removes them.
         let _ = remove_for_run(&self.target, &self.namespace, &run).await;
     }

@@ -9,40 +9,40 @@ use super::manifest_edit::edit_command_line;
 use super::names;
 use super::node::StaticPodNode;
 use crate::NodeError;
-use crate::quota::{Direction, FileEdit, QuotaChange, QuotaPlan, unsupported};
-use crate::transport::check;
+use crate::quota::{Direction, FileEdit, QuotaChange, QuotaPlan, quota_refusal};
+use crate::transport::ensure_success;
 
 impl StaticPodNode {
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let manifests = self.manifests().await?;
-        let Some((file, manifest)) = manifests.of_kubelet.first() else {
-            return Err(unsupported(&self.name(), "its manifest is gone"));
+        let Some((file, manifest)) = manifests.active.first() else {
+            return Err(quota_refusal(&self.display_name(), "its manifest is gone"));
         };
         let after = edit_command_line(manifest, |words| words.set_quota(bytes));
         Ok(QuotaPlan {
             change: QuotaChange::File(FileEdit {
-                path: names::of_kubelet(file),
+                path: names::active_manifest_path(file),
                 before: Some(manifest.text.clone()),
-                after: after.map_err(|error| unsupported(&self.name(), error))?,
+                after: after.map_err(|error| quota_refusal(&self.display_name(), error))?,
             }),
             memory_limit_bytes: manifest.memory_limit_bytes(),
         })
     }
 
-    pub(super) async fn restart_with(
+    pub(super) async fn restart_with_quota(
         &self,
         edit: &FileEdit,
         direction: Direction,
     ) -> Result<(), NodeError> {
         let manifests = self.manifests().await?;
-        let mut files = manifests.of_kubelet.iter();
-        let current = files.find(|(file, _)| names::of_kubelet(file) == edit.path);
+        let mut files = manifests.active.iter();
+        let current = files.find(|(file, _)| names::active_manifest_path(file) == edit.path);
         let current = current.map(|(_, manifest)| manifest.text.as_str());
-        let wanted = edit.content(direction, current, &self.name())?;
+        let wanted = edit.target_content(direction, current, &self.display_name())?;
         if let Some(text) = wanted.filter(|_| wanted != current) {
             let words = ["write", &edit.path, "--from", HELPER_INPUT];
-            check(
-                self.runner.place(),
+            ensure_success(
+                self.runner.description(),
                 self.runner.run(&words, Some(text.as_bytes())).await?,
             )?;
         }

@@ -7,7 +7,7 @@ use base::shell::quote;
 
 use super::names;
 use crate::NodeStep;
-use crate::data::set_aside_by_hand;
+use crate::data::set_aside_commands;
 use crate::transport::lock_holders;
 
 /// A script that writes a manifest outside the kubelet's directory and then moves it in, so that the
@@ -15,8 +15,8 @@ use crate::transport::lock_holders;
 ///
 /// A manifest with the old settings requires the old data in `required_dir`. Without that, etcd would create a
 /// new cluster and the node's API server would serve it.
-pub fn write(file: &str, manifest: &str, required_dir: Option<&str>) -> String {
-    let target = names::of_kubelet(file);
+pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> String {
+    let target = names::active_manifest_path(file);
     let check = required_dir.map_or_else(String::new, |folder| {
         format!(
             "[ -d {} ] || {{ echo 'the data of this member was set aside: without it etcd would begin a \
@@ -38,15 +38,18 @@ pub fn write(file: &str, manifest: &str, required_dir: Option<&str>) -> String {
          END_OF_MANIFEST\n\
          mv {backup_dir}/{file}.by-hand {target}\n",
         backup_dir = names::BACKUP_DIR,
-        holders = lock_holders::PROGRAMS.join("|"),
+        holders = lock_holders::PROCESS_NAMES.join("|"),
         manifest = manifest.trim_end_matches('\n'),
     )
 }
 
 /// Returns the manual commands that are equivalent to a step.
-pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
-    let manifest = names::of_kubelet(names::FILE);
-    let (stopped, staged) = (names::stopped(), names::staged());
+pub fn manual_commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
+    let manifest = names::active_manifest_path(names::MANIFEST_FILE);
+    let (stopped, staged) = (
+        names::stopped_manifest_path(),
+        names::staged_manifest_path(),
+    );
     let heading = format!("# on node {node}");
     let mut lines = match step {
         NodeStep::Save => vec![format!("cp -p {manifest} ~/")],
@@ -55,7 +58,7 @@ pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
             format!("mv -nT {manifest} {stopped}"),
             "while pgrep -x etcd; do sleep 1; done".to_owned(),
         ],
-        NodeStep::SetAside { view, stamp } => set_aside_by_hand(&view.data, stamp),
+        NodeStep::SetAside { view, stamp } => set_aside_commands(&view.data, stamp),
         NodeStep::Recreate { new, stamp } => {
             let deletions: String = new
                 .removed
@@ -67,7 +70,7 @@ pub fn commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
                     "sed -e '/- --initial-cluster=/d' -e '/- --initial-cluster-state=/d'{deletions} -e 's|^\\( *\\)- --name=.*|&\\n\\1- --initial-cluster={}\\n\\1- --initial-cluster-state=existing|' {stopped} > {staged}",
                     new.initial_cluster
                 ),
-                format!("mv -nT {stopped} {}", names::kept(stamp)),
+                format!("mv -nT {stopped} {}", names::backup_manifest_path(stamp)),
                 format!("mv -nT {staged} {manifest}"),
             ]
         }
@@ -105,7 +108,7 @@ mod tests {
         let manifest = root.path().join("etc/kubernetes/manifests/etcd.yaml");
         fs::create_dir_all(manifest.parent().unwrap()).unwrap();
         // An editor may omit the final newline.
-        let script = write("etcd.yaml", "kind: Pod\na: '$b'", Some("/data/member"));
+        let script = rescue_script("etcd.yaml", "kind: Pod\na: '$b'", Some("/data/member"));
         assert!(!run(&script, root.path()));
         assert!(!manifest.exists());
         fs::create_dir_all(root.path().join("data/member")).unwrap();

@@ -15,11 +15,11 @@ use node_helper::Outcome;
 use super::names;
 use super::node::StaticPodNode;
 use super::own_api_server::ApiServers;
-use super::pod_watch::PodWatch;
-use crate::command_line::is_new;
+use super::pod_watch::PodObserver;
+use crate::command_line::has_join_settings;
 use crate::transport::{HelperRunner, lock_holders};
 use crate::view::Obstacle;
-use crate::{MemberDefinition, MemberManager as _, NewStart, NodeError};
+use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError};
 
 const OLD_MANIFEST: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: etcd\nspec:\n  containers:\n  \
                    - name: etcd\n    command:\n    - etcd\n    - --name=n1\n    - --data-dir=/var/lib/etcd\n    \
@@ -144,7 +144,7 @@ impl TestRunner {
 
 #[async_trait(?Send)]
 impl HelperRunner for TestRunner {
-    fn place(&self) -> &str {
+    fn description(&self) -> &str {
         "here"
     }
 
@@ -185,7 +185,7 @@ impl HelperRunner for TestRunner {
     }
 
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        lock_holders::end(self).await
+        lock_holders::kill_all(self).await
     }
 }
 
@@ -193,7 +193,7 @@ impl HelperRunner for TestRunner {
 struct InstantKubelet;
 
 #[async_trait(?Send)]
-impl PodWatch for InstantKubelet {
+impl PodObserver for InstantKubelet {
     async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
         Err("it is NotReady".to_owned())
     }
@@ -213,13 +213,13 @@ impl PodWatch for InstantKubelet {
 
 fn saved_definition() -> MemberDefinition {
     MemberDefinition {
-        name: names::FILE.to_owned(),
+        name: names::MANIFEST_FILE.to_owned(),
         ..MemberDefinition::default()
     }
 }
 
 fn manifest_path() -> String {
-    names::of_kubelet(names::FILE)
+    names::active_manifest_path(names::MANIFEST_FILE)
 }
 
 fn node(disk: &Rc<Disk>, allowed_changes: usize) -> StaticPodNode {
@@ -230,8 +230,8 @@ fn node(disk: &Rc<Disk>, allowed_changes: usize) -> StaticPodNode {
     StaticPodNode::new("n1", Box::new(runner), Box::new(InstantKubelet), None)
 }
 
-fn join_settings() -> NewStart {
-    NewStart {
+fn join_settings() -> JoinSettings {
+    JoinSettings {
         initial_cluster: "n1=https://10.0.0.1:2380,n2=https://10.0.0.2:2380".to_owned(),
         removed: Vec::new(),
     }
@@ -241,14 +241,14 @@ fn join_settings() -> NewStart {
 async fn replace(node: &StaticPodNode) -> Result<(), NodeError> {
     let join = join_settings();
     let manifests = node.manifests().await?;
-    let active = manifests.of_kubelet.first();
-    if active.is_some_and(|(_, manifest)| is_new(&manifest.config().flags, &join)) {
+    let active = manifests.active.first();
+    if active.is_some_and(|(_, manifest)| has_join_settings(&manifest.config().flags, &join)) {
         return Ok(());
     }
     if !manifests.is_database_locked && manifests.staged.is_none() {
         node.stop().await?;
     }
-    node.write_start(&join, STAMP).await?;
+    node.write_join_settings(&join, STAMP).await?;
     node.start(&saved_definition()).await
 }
 
@@ -269,14 +269,14 @@ async fn a_replacement_killed_between_any_two_changes_can_be_resumed() {
             "{allowed_changes}: {:?}",
             manifests.obstacles
         );
-        let (_, current) = manifests.of_kubelet.first().unwrap();
+        let (_, current) = manifests.active.first().unwrap();
         assert!(
-            is_new(&current.config().flags, &join_settings()),
+            has_join_settings(&current.config().flags, &join_settings()),
             "{allowed_changes}"
         );
         assert!(!manifests.is_database_locked, "{allowed_changes}");
         // Only the new manifest and the backup of the old one remain.
-        let backup = names::kept(STAMP);
+        let backup = names::backup_manifest_path(STAMP);
         let wanted = [&backup, &manifest_path(), HELPER_INPUT, DATABASE].map(str::to_owned);
         assert_eq!(disk.names(), wanted, "{allowed_changes}");
         assert_eq!(
@@ -305,7 +305,9 @@ async fn a_manifest_that_came_back_is_not_taken_for_the_new_one() {
     let disk = Disk::new();
     let node = node(&disk, usize::MAX);
     node.stop().await.unwrap();
-    node.write_start(&join_settings(), STAMP).await.unwrap();
+    node.write_join_settings(&join_settings(), STAMP)
+        .await
+        .unwrap();
     disk.put(&manifest_path(), OLD_MANIFEST);
     let refused = node.start(&saved_definition()).await.unwrap_err();
     assert!(refused.to_string().contains("someone has put a manifest"));
@@ -321,7 +323,10 @@ async fn a_node_that_has_not_recovered_is_reported() {
     assert_eq!(node.wait_ready(&stop).await, None, "it has no API server");
     let api_server = "kind: Pod\nmetadata: {name: api}\nspec:\n  containers:\n  - name: api\n    \
                       command: [kube-apiserver, --advertise-address=10.0.0.1]\n";
-    disk.put(&names::of_kubelet("kube-apiserver.yaml"), api_server);
+    disk.put(
+        &names::active_manifest_path("kube-apiserver.yaml"),
+        api_server,
+    );
     let warning = node.wait_ready(&stop).await.unwrap().unwrap_err();
     assert!(
         warning.contains("n1 has not recovered yet: it is NotReady"),

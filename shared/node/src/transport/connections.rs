@@ -68,7 +68,7 @@ mod tests {
             let (stream, mut agent) = tokio::io::duplex(64);
             agent.write_all(GREETING.as_bytes()).await.unwrap();
             let (stdout, stdin) = tokio::io::split(stream);
-            let machine = machine::over_agent(name.to_owned(), stdout, stdin);
+            let machine = machine::connect_to_agent(name.to_owned(), stdout, stdin);
             connections.put(name, machine.await.unwrap());
             agents.push(agent);
         }

@@ -7,14 +7,14 @@ use kubernetes::helper_pod::PROGRAM;
 use machine::HELPER_NAME;
 use node_helper::Outcome;
 
-use super::runner::{HelperRunner, check};
+use super::runner::{HelperRunner, ensure_success};
 use crate::NodeError;
 
 /// The helper's process name in a pod and on a machine.
-pub const PROGRAMS: [&str; 2] = [PROGRAM, HELPER_NAME];
+pub const PROCESS_NAMES: [&str; 2] = [PROGRAM, HELPER_NAME];
 
 /// The helper command that counts lock holders.
-pub(crate) const FIND: [&str; 3] = ["holders", PROGRAMS[0], PROGRAMS[1]];
+pub(crate) const COUNT_COMMAND: [&str; 3] = ["holders", PROCESS_NAMES[0], PROCESS_NAMES[1]];
 
 /// Whether the output of that command reports a lock holder.
 pub(crate) fn any_found(lines: &[Outcome]) -> bool {
@@ -23,12 +23,15 @@ pub(crate) fn any_found(lines: &[Outcome]) -> bool {
 }
 
 pub async fn any_running(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
-    let lines = check(runner.place(), runner.run(&FIND, None).await?)?;
+    let lines = ensure_success(
+        runner.description(),
+        runner.run(&COUNT_COMMAND, None).await?,
+    )?;
     Ok(any_found(&lines))
 }
 
 /// Kills all lock holders and waits until they have exited.
-pub async fn end(runner: &dyn HelperRunner) -> Result<(), NodeError> {
-    let args: Vec<&str> = FIND.into_iter().chain(["--end"]).collect();
-    check(runner.place(), runner.run(&args, None).await?).map(drop)
+pub async fn kill_all(runner: &dyn HelperRunner) -> Result<(), NodeError> {
+    let args: Vec<&str> = COUNT_COMMAND.into_iter().chain(["--end"]).collect();
+    ensure_success(runner.description(), runner.run(&args, None).await?).map(drop)
 }

@@ -22,19 +22,19 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 ///
 /// In a helper container or pod, a lost connection must not interrupt a request. Moving a manifest
 /// between two mounts, for example, takes several commands.
-pub(super) const REQUEST_AGENT: [&str; 2] = ["agent", "--requests"];
+pub(super) const REQUEST_AGENT_ARGS: [&str; 2] = ["agent", "--requests"];
 
 /// Runs the helper directly on a machine.
 #[derive(Clone)]
 pub struct MachineRunner {
-    pub place: String,
+    pub description: String,
     pub machine: Arc<dyn Machine>,
 }
 
 impl MachineRunner {
     fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
         NodeError::Unexpected {
-            place: self.place.clone(),
+            place: self.description.clone(),
             why: why.to_string(),
         }
     }
@@ -46,7 +46,7 @@ impl MachineRunner {
         let result = tokio::time::timeout(DEADLINE, call).await;
         self.machine
             .check_connection()
-            .map_err(NodeError::of_machine)?;
+            .map_err(NodeError::from_machine)?;
         result
             .map_err(|_| self.unexpected("the node helper timed out"))?
             .map_err(|error| self.unexpected(error))
@@ -72,7 +72,7 @@ impl MachineRunner {
     }
 
     /// Parses the helper's output, unless it is incomplete.
-    pub(super) fn lines(&self, output: &CommandOutput) -> Result<Vec<Outcome>, NodeError> {
+    pub(super) fn parse_output(&self, output: &CommandOutput) -> Result<Vec<Outcome>, NodeError> {
         if output.code.is_none() {
             return Err(self.unexpected("the node helper was killed"));
         }
@@ -90,8 +90,8 @@ impl MachineRunner {
 
 #[async_trait(?Send)]
 impl HelperRunner for MachineRunner {
-    fn place(&self) -> &str {
-        &self.place
+    fn description(&self) -> &str {
+        &self.description
     }
 
     async fn real_path(&self, folder: &str) -> Result<String, NodeError> {
@@ -102,7 +102,7 @@ impl HelperRunner for MachineRunner {
 
     async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
         let helper = self.machine.run_helper(args, content.unwrap_or_default());
-        self.lines(&self.with_deadline(helper).await?)
+        self.parse_output(&self.with_deadline(helper).await?)
     }
 
     /// The binary is inside an image, so the version is taken from the log instead.
@@ -122,7 +122,7 @@ impl HelperRunner for MachineRunner {
     }
 
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        lock_holders::end(self).await
+        lock_holders::kill_all(self).await
     }
 }
 

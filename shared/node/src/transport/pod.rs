@@ -18,7 +18,7 @@ use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name
 use machine::CommandOutput;
 use node_helper::Outcome;
 
-use super::machine::{DEADLINE, REQUEST_AGENT};
+use super::machine::{DEADLINE, REQUEST_AGENT_ARGS};
 use super::{Connections, HelperRunner, MachineRunner, lock_holders};
 use crate::NodeError;
 
@@ -34,19 +34,19 @@ const POD_LIFETIME_SECONDS: u64 = 3600;
 /// Runs the helper in pods that are pinned to the node.
 pub struct PodRunner {
     pub target: Arc<KubeTarget>,
-    pub place: String,
+    pub description: String,
     pub node: String,
-    pub run: String,
+    pub run_id: String,
     /// The image of the helper pods. Only `etcd --version` is run from it.
     pub image: String,
     /// Whether the user named the image, in which case it may be pulled.
     pub may_pull: bool,
     /// The helper binary.
-    pub program: Vec<u8>,
+    pub helper_binary: Vec<u8>,
     /// The directories of the node that are mounted.
-    pub folders: RefCell<BTreeSet<String>>,
+    pub mount_dirs: RefCell<BTreeSet<String>>,
     /// Directories that are created on the node if they are missing.
-    pub own_directories: Vec<String>,
+    pub dirs_to_create: Vec<String>,
     /// The files of the node that are mounted read-only.
     pub files: Vec<String>,
     /// Makes the pod's name unique to this command.
@@ -63,18 +63,18 @@ impl PodRunner {
             node: self.node.clone(),
             image: self.image.clone(),
             may_pull: self.may_pull,
-            run: self.run.clone(),
-            words: args.iter().map(|word| (*word).to_owned()).collect(),
-            folders: self.folders.borrow().iter().cloned().collect(),
-            own_directories: self.own_directories.clone(),
-            files: self.files.clone(),
-            sees_processes: true,
+            run_id: self.run_id.clone(),
+            arguments: args.iter().map(|word| (*word).to_owned()).collect(),
+            host_directories: self.mount_dirs.borrow().iter().cloned().collect(),
+            created_directories: self.dirs_to_create.clone(),
+            host_files: self.files.clone(),
+            host_pid: true,
             deadline_seconds,
         }
     }
 
     fn pod_name(&self) -> String {
-        pod_name(&self.run, &self.folders.borrow(), self.created)
+        pod_name(&self.run_id, &self.mount_dirs.borrow(), self.created)
     }
 
     fn lock_holder_name(&self) -> String {
@@ -92,8 +92,8 @@ impl PodRunner {
             Some(((), machine)) => machine,
             None => {
                 let spec = self.spec(self.pod_name(), &["wait"], Some(POD_LIFETIME_SECONDS));
-                let pod = HelperPod::start(&self.target, &spec, &self.program).await?;
-                pod.machine(&REQUEST_AGENT, deadline).await?
+                let pod = HelperPod::start(&self.target, &spec, &self.helper_binary).await?;
+                pod.connect_agent(&REQUEST_AGENT_ARGS, deadline).await?
             }
         };
         let response = tokio::time::timeout(deadline, machine.run_helper(args, content)).await;
@@ -102,8 +102,14 @@ impl PodRunner {
             return Err(HelperPodError::NoResponse { node });
         };
         self.connections.put((), Arc::clone(&machine));
-        let place = self.place.clone();
-        Ok((MachineRunner { place, machine }, output))
+        let place = self.description.clone();
+        Ok((
+            MachineRunner {
+                description: place,
+                machine,
+            },
+            output,
+        ))
     }
 
     /// Sends a request that is safe to repeat. An API server that disappears never answers, so the
@@ -124,8 +130,8 @@ impl PodRunner {
 
 #[async_trait(?Send)]
 impl HelperRunner for PodRunner {
-    fn place(&self) -> &str {
-        &self.place
+    fn description(&self) -> &str {
+        &self.description
     }
 
     fn image(&self) -> Option<&str> {
@@ -137,15 +143,15 @@ impl HelperRunner for PodRunner {
     }
 
     async fn mount(&self, folders: &[String]) -> Result<(), NodeError> {
-        let mut wanted = self.folders.borrow().clone();
-        add(&mut wanted, folders);
-        if wanted == *self.folders.borrow() {
+        let mut wanted = self.mount_dirs.borrow().clone();
+        add_mount_dirs(&mut wanted, folders);
+        if wanted == *self.mount_dirs.borrow() {
             return Ok(());
         }
         self.connections.close_all();
         let old = self.pod_name();
         HelperPod::remove_named(&self.target, NAMESPACE, &old, &self.node).await?;
-        self.folders.replace(wanted);
+        self.mount_dirs.replace(wanted);
         Ok(())
     }
 
@@ -158,7 +164,7 @@ impl HelperRunner for PodRunner {
             self.send_once(args, content.unwrap_or_default(), DEADLINE)
                 .await?
         };
-        runner.lines(&output)
+        runner.parse_output(&output)
     }
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
@@ -180,10 +186,10 @@ impl HelperRunner for PodRunner {
         }
         self.stop_lock_holder().await?;
         let spec = self.spec(self.lock_holder_name(), args, None);
-        match HelperPod::start(&self.target, &spec, &self.program).await {
+        match HelperPod::start(&self.target, &spec, &self.helper_binary).await {
             Ok(pod) => {
                 // The pod outlives this process, and a later one finds it by name.
-                pod.keep();
+                pod.keep_after_exit();
                 Ok(pod.first_outcomes().await?)
             }
             // The holder failed and exited. Repeating the attempt in the other pod gives the reason.
@@ -204,7 +210,7 @@ impl HelperRunner for PodRunner {
     }
 
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        lock_holders::end(self).await?;
+        lock_holders::kill_all(self).await?;
         // The Pod object remains after its process has exited.
         let holder = self.lock_holder_name();
         Ok(HelperPod::remove_named(&self.target, NAMESPACE, &holder, &self.node).await?)
@@ -221,7 +227,7 @@ fn pod_name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String
 }
 
 /// Adds the directories that are not already inside one in `all`.
-pub fn add(all: &mut BTreeSet<String>, folders: &[String]) {
+pub fn add_mount_dirs(all: &mut BTreeSet<String>, folders: &[String]) {
     for folder in folders {
         let is_within = |known: &String| {
             let rest = folder.strip_prefix(known.trim_end_matches('/'));

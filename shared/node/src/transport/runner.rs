@@ -12,7 +12,7 @@ use crate::NodeError;
 #[async_trait(?Send)]
 pub trait HelperRunner {
     /// A description of the member, for messages.
-    fn place(&self) -> &str;
+    fn description(&self) -> &str;
 
     /// Runs commands that are separated by `--`, and stops at the first failure. Returns at least one
     /// line of output, including that of a failed command. The helper can read `content` at
@@ -53,7 +53,7 @@ pub trait HelperRunner {
 }
 
 /// Converts the first failure in the helper's output to an error.
-pub fn check(place: &str, lines: Vec<Outcome>) -> Result<Vec<Outcome>, NodeError> {
+pub fn ensure_success(place: &str, lines: Vec<Outcome>) -> Result<Vec<Outcome>, NodeError> {
     for line in &lines {
         match line {
             Outcome::Failed {

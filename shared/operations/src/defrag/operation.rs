@@ -19,9 +19,9 @@ use super::analysis::Analyze;
 use super::quota::RaiseQuota;
 use super::quota_checks::CheckedChange;
 use super::quota_record::{QuotaRecord, Voter};
-use super::space::Space;
-use super::steps::{Compact, Defragment, Disarm, Transfer, Verify};
-use crate::steps::{Lock, MoveLeader, Observe, OnCluster, Snapshot};
+use super::space::MemberDiskSpace;
+use super::steps::{Compact, Defragment, Disarm, TransferLeadership, Verify};
+use crate::steps::{ClusterOperation, Lock, MoveLeader, Observe, Snapshot};
 
 pub struct Defrag {
     pub(super) context: Context,
@@ -31,14 +31,14 @@ pub struct Defrag {
     /// Whether the NOSPACE alarm was active when this process began.
     pub(super) had_alarm: bool,
     /// Why the members' data was not compared at the end, if it was not.
-    pub(super) not_compared: Option<String>,
+    pub(super) not_compared_reason: Option<String>,
     /// The voters when this process began, if a quorum confirmed them.
     voters: Vec<(MemberId, String)>,
     /// The analysis of the database's contents before the compaction.
     pub(super) contents: Option<Contents>,
     pub(super) quota: QuotaRecord,
     /// The quota changes that were checked on the nodes for the plan.
-    pub(super) checked: Vec<CheckedChange>,
+    pub(super) checked_changes: Vec<CheckedChange>,
     pub(super) quota_refusals: Vec<Refusal>,
     /// Whether an earlier process of this run has begun to restart members with the new quota.
     is_raising: bool,
@@ -54,8 +54,8 @@ pub struct Defrag {
 pub(super) struct Member {
     pub id: MemberId,
     pub name: String,
-    pub bytes: u64,
-    pub space: Space,
+    pub database_bytes: u64,
+    pub space: MemberDiskSpace,
 }
 
 impl Defrag {
@@ -94,7 +94,7 @@ impl Defrag {
         let (cluster, observation) = connect(&environment, run.old_id.is_some(), false).await?;
         run.check_cluster(&observation)?;
         let context = environment.context(cluster, run.clone());
-        Self::new(context, observation, Some(QuotaRecord::of(run)?.bytes)).await
+        Self::new(context, observation, Some(QuotaRecord::load(run)?.bytes)).await
     }
 
     async fn new(
@@ -124,8 +124,8 @@ impl Defrag {
         let members = join_all(selected.into_iter().map(async |member| Member {
             id: member.id(),
             name: member.label().to_owned(),
-            bytes: member.database_bytes(),
-            space: Space::measure(&context, &observation, member).await,
+            database_bytes: member.database_bytes(),
+            space: MemberDiskSpace::measure(&context, &observation, member).await,
         }))
         .await;
         let lock = match context.cluster.etcdctl() {
@@ -139,14 +139,14 @@ impl Defrag {
                 .map(|voter| (voter.id(), voter.label().to_owned()))
                 .collect(),
             contents: None,
-            checked: Vec::new(),
+            checked_changes: Vec::new(),
             quota_refusals: Vec::new(),
-            interrupted: quota.restarting().cloned(),
+            interrupted: quota.restarting_member().cloned(),
             is_raising,
             quota,
             foreign_lock: lock.filter(|holder| holder.run != run.run),
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
-            not_compared: None,
+            not_compared_reason: None,
             members,
             had_alarm,
             observation,
@@ -179,7 +179,7 @@ impl Defrag {
             "these members have left the cluster during the run: {names}"
         ));
         Err(error
-            .hinted(format!("Check the cluster before you resume:\n  {health}"))
+            .with_hint(format!("Check the cluster before you resume:\n  {health}"))
             .into())
     }
 
@@ -203,12 +203,12 @@ impl Defrag {
         let view = self.view();
         let refusals = join_all(members.iter().map(async |member| {
             let current = view.member(member.id)?;
-            let space = Space::measure(&self.context, &self.observation, current).await;
-            let unreadable = space.unreadable_since(member.space, &member.name);
+            let space = MemberDiskSpace::measure(&self.context, &self.observation, current).await;
+            let unreadable = space.refusal_if_now_unreadable(member.space, &member.name);
             unreadable.or_else(|| space.refusal(current, self.pending_snapshot_bytes()))
         }));
         let refusals = refusals.await.into_iter().flatten().collect();
-        Failure::unless_overridden(self.context.options.mark_overridden(refusals))
+        Failure::check_refusals(self.context.options.mark_overridden(refusals))
     }
 
     fn pending_snapshot_bytes(&self) -> Option<u64> {
@@ -284,7 +284,7 @@ impl Operation for Defrag {
         }
         for (position, member) in self.members.iter().enumerate() {
             if position + 1 == self.members.len() && self.quota.members.is_empty() {
-                steps.push(Box::new(Transfer(MoveLeader {
+                steps.push(Box::new(TransferLeadership(MoveLeader {
                     from: Some(member.id),
                 })));
             }
@@ -355,14 +355,14 @@ impl Operation for Defrag {
 }
 
 #[async_trait(?Send)]
-impl OnCluster for Defrag {
+impl ClusterOperation for Defrag {
     fn candidate(&self) -> Candidate<'_> {
         Candidate::new(self.view(), Target::default())
     }
 
     fn refusals(&self) -> Vec<Refusal> {
         let view = self.view();
-        if let Some(member) = self.quota.restarting() {
+        if let Some(member) = self.quota.restarting_member() {
             return Vec::from_iter(view.restart_blocker(member.id));
         }
         let mut blockers = view.defrag_blockers();

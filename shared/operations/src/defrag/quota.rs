@@ -14,10 +14,10 @@ use node::view::RuntimeState;
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};
-use super::report::size;
-use super::steps::Transfer;
+use super::report::format_size;
+use super::steps::TransferLeadership;
 use crate::nodes::ReachedNode;
-use crate::steps::{MoveLeader, OnCluster as _};
+use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// A kubelet reads its manifests at least every 20 s.
 const KUBELET_DELAY: Duration = Duration::from_secs(25);
@@ -44,21 +44,24 @@ impl Step<Defrag> for RaiseQuota {
 
     fn is_done(&self, defrag: &Defrag) -> bool {
         let id = self.0.id;
-        defrag.quota.restarting().is_none_or(|voter| voter.id != id)
+        defrag
+            .quota
+            .restarting_member()
+            .is_none_or(|voter| voter.id != id)
             && (defrag.running_quota(id) == Some(defrag.quota.bytes) || defrag.was_removed(id))
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
         let mut changes = defrag
-            .checked
+            .checked_changes
             .iter()
             .map(|checked| &checked.change)
             .chain(&defrag.quota.changes);
         let change = changes.find(|change| change.member.id == self.0.id);
         let place = change.map_or_else(String::new, |planned| {
-            format!(" in {}", planned.change.place())
+            format!(" in {}", planned.change.location())
         });
-        let (name, quota) = (&self.0.target.name, size(defrag.quota.bytes));
+        let (name, quota) = (&self.0.target.name, format_size(defrag.quota.bytes));
         StepText::new(
             format!(
                 "Set the quota of {name} to {quota}{place}, restart it, and wait until it has caught up."
@@ -71,7 +74,7 @@ impl Step<Defrag> for RaiseQuota {
         if defrag.quota.is_restarting {
             return defrag.repeat_last_change(Direction::Apply).await;
         }
-        let node = defrag.reach(&self.0).await?;
+        let node = defrag.open_voter_node(&self.0).await?;
         defrag.recheck().await?;
         defrag
             .view()
@@ -80,11 +83,11 @@ impl Step<Defrag> for RaiseQuota {
         if self.is_done(defrag) {
             return Ok(());
         }
-        let checked = defrag.check_change(&self.0, &node).await?;
-        Failure::unless_overridden(defrag.room_refusals(&checked))?;
-        defrag.hand_over(self.0.id).await?;
+        let checked = defrag.plan_quota_change(&self.0, &node).await?;
+        Failure::check_refusals(defrag.capacity_refusals(&checked))?;
+        defrag.transfer_leadership_from(self.0.id).await?;
         defrag.recheck().await?;
-        defrag.context.may_change().await?;
+        defrag.context.check_before_change().await?;
         defrag
             .quota
             .changes
@@ -118,8 +121,8 @@ impl Defrag {
     }
 
     /// Moves the leadership away from the member, if it has it.
-    pub(super) async fn hand_over(&mut self, id: MemberId) -> Result<(), Failure> {
-        let transfer = Transfer(MoveLeader { from: Some(id) });
+    pub(super) async fn transfer_leadership_from(&mut self, id: MemberId) -> Result<(), Failure> {
+        let transfer = TransferLeadership(MoveLeader { from: Some(id) });
         match transfer.is_done(self) {
             true => Ok(()),
             false => transfer.run(self).await,
@@ -128,7 +131,7 @@ impl Defrag {
 
     pub(super) async fn roll_back_quota(&mut self) -> Result<(Outcome, String), Failure> {
         while let Some(change) = self.quota.changes.last() {
-            let (name, quota) = (&change.member.target.name, size(change.old_bytes));
+            let (name, quota) = (&change.member.target.name, format_size(change.old_bytes));
             self.context.note(&format!(
                 "the next member to roll back is {name}, to a quota of {quota}"
             ));
@@ -153,12 +156,12 @@ impl Defrag {
             self.context.lock().await?;
         }
         if !self.was_removed(id) {
-            let node = self.reach(&change.member).await?;
-            self.check_start(&change.member, &node).await?;
+            let node = self.open_voter_node(&change.member).await?;
+            self.check_safe_to_start(&change.member, &node).await?;
             self.observe(false).await?;
             self.view().restart_blocker(id).map_or(Ok(()), refuse)?;
-            self.hand_over(id).await?;
-            self.context.may_change().await?;
+            self.transfer_leadership_from(id).await?;
+            self.context.check_before_change().await?;
             self.restart(&node, &change, direction).await?;
         }
         self.end_restart(direction).await
@@ -180,7 +183,7 @@ impl Defrag {
             Err(node::NodeError::Refused(refusal))
                 if seems_done && refusal.id == RefusalId::CannotRaiseQuota => {}
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
-            other => other.map_err(|error| self.restart_failure(error.shown()))?,
+            other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
         // The kubelet may still act on a manifest that an interrupted process wrote.
         let delay = if seems_done && is_pod {
@@ -216,9 +219,9 @@ impl Defrag {
             match self.running_quota(voter.id) {
                 Some(quota) if quota == bytes && began.elapsed() >= delay => return Ok(()),
                 Some(quota) if began.elapsed() > RESTART_DEADLINE => {
-                    break format!("it runs with a quota of {}", size(quota));
+                    break format!("it runs with a quota of {}", format_size(quota));
                 }
-                _ if began.elapsed() > self.context.options.wait() + delay => {
+                _ if began.elapsed() > self.context.options.wait_timeout() + delay => {
                     break "the time of `--wait` has passed".to_owned();
                 }
                 None if node_checked_at.elapsed() > NODE_INTERVAL => {
@@ -238,7 +241,7 @@ impl Defrag {
         let error = ShownError::failed(format!(
             "{} has not come back with a quota of {}",
             voter.target.name,
-            size(bytes)
+            format_size(bytes)
         ));
         Err(self.restart_failure(error.caused_by(cause)))
     }
@@ -246,7 +249,7 @@ impl Defrag {
     fn restart_failure(&self, error: ShownError) -> Failure {
         let health = self.context.options.health_command();
         error
-            .hinted(format!(
+            .with_hint(format!(
                 "No further member was restarted. Check this one:\n  {health}"
             ))
             .into()

@@ -3,9 +3,9 @@
 //! Checks on a member's node that it would start again as it is now, and has room to grow.
 
 use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::quota::{Room, configured};
+use diagnosis::quota::{NodeCapacity, configured_bytes};
 use diagnosis::view::MemberView;
-use engine::target::{self, Located};
+use engine::target::{self, ResolvedTarget};
 use engine::{Failure, refuse};
 use node::NodeError;
 use node::view::{LockHolder, NodeView};
@@ -29,11 +29,11 @@ const MANUAL_CHANGE_OBSTACLES: [RefusalId; 5] = [
 /// A planned quota change, with the disk space and memory that its node has available.
 pub(super) struct CheckedChange {
     pub change: Change,
-    pub room: Room,
+    pub capacity: NodeCapacity,
 }
 
 impl Defrag {
-    pub(super) async fn reach(&self, voter: &Voter) -> Result<ReachedNode, Failure> {
+    pub(super) async fn open_voter_node(&self, voter: &Voter) -> Result<ReachedNode, Failure> {
         // Without a quorum, there may be no member list.
         let by_name = || {
             target::find(&self.observation, &voter.target.name, true)
@@ -43,13 +43,13 @@ impl Defrag {
         let listed_process = self
             .view()
             .member(voter.id)
-            .and_then(|member| member.seen.process.clone());
-        let located = Located {
+            .and_then(|member| member.observed.process.clone());
+        let located = ResolvedTarget {
             target: voter.target.clone(),
             process: listed_process.or_else(by_name),
         };
-        let request = nodes::request(&self.context, &self.observation, &located);
-        if let Some(node) = nodes::reach(&self.context, &request, false).await? {
+        let request = nodes::open_request(&self.context, &self.observation, &located);
+        if let Some(node) = nodes::try_open(&self.context, &request, false).await? {
             return Ok(node);
         }
         let name = &voter.target.name;
@@ -63,7 +63,7 @@ impl Defrag {
             "Check the login to that node, or name it with another `--ssh` or `--docker-host`.";
         refuse(
             Refusal::new(RefusalId::NodeUnreachable, sentence, remedy)
-                .with([self.context.options.health_command()]),
+                .with_commands([self.context.options.health_command()]),
         )
     }
 
@@ -72,7 +72,7 @@ impl Defrag {
     }
 
     /// Inspects the node, and refuses a start that would harm the cluster.
-    pub(super) async fn check_start(
+    pub(super) async fn check_safe_to_start(
         &self,
         voter: &Voter,
         node: &ReachedNode,
@@ -112,26 +112,26 @@ impl Defrag {
             sentence,
             "Correct that first, and do not restart it until then.",
         );
-        refuse(refusal.with([self.context.options.health_command()]))
+        refuse(refusal.with_commands([self.context.options.health_command()]))
     }
 
     /// Plans the change of a running member.
-    pub(super) async fn check_change(
+    pub(super) async fn plan_quota_change(
         &self,
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<CheckedChange, Failure> {
-        let (node_view, view) = (self.check_start(voter, node).await?, self.view());
+        let (node_view, view) = (self.check_safe_to_start(voter, node).await?, self.view());
         let member = view.member(voter.id);
         // Established connections outlive a certificate.
         let mut certificates = node_view.data.certificates.iter();
         if let Some(fault) = certificates.find_map(|own_certificate| {
-            certificate::fault(own_certificate, &voter.target, view.now())
+            certificate::validity_problem(own_certificate, &voter.target, view.now())
         }) {
             return self.refuse_unsafe_restart(voter, &fault);
         }
         let versions = member
-            .and_then(|member| member.seen.version())
+            .and_then(|member| member.observed.version())
             .zip(node_view.etcd_version);
         if let Some((running, installed)) =
             versions.filter(|(a, b)| a.minor_pair() != b.minor_pair())
@@ -155,7 +155,8 @@ impl Defrag {
             };
         }
         let running = member.and_then(MemberView::reported_quota);
-        let Some(old_bytes) = running.filter(|_| running == configured(&node_view.settings)) else {
+        let Some(old_bytes) = running.filter(|_| running == configured_bytes(&node_view.settings))
+        else {
             return self.refuse_quota_change(&format!(
                 "{} does not run with the quota in its settings",
                 node_view.place
@@ -173,7 +174,7 @@ impl Defrag {
                 old_bytes,
                 change: plan.change,
             },
-            room: Room {
+            capacity: NodeCapacity {
                 disk_free_bytes: node_view.data.free_bytes,
                 memory_available_bytes: available_memory(node).await,
                 memory_limit_bytes: plan.memory_limit_bytes,
@@ -181,10 +182,11 @@ impl Defrag {
         })
     }
 
-    pub(super) fn room_refusals(&self, checked: &CheckedChange) -> Vec<Refusal> {
+    pub(super) fn capacity_refusals(&self, checked: &CheckedChange) -> Vec<Refusal> {
         let view = self.view();
         let member = view.member(checked.change.member.id);
-        let blockers = member.map(|member| member.room_blockers(self.quota.bytes, checked.room));
+        let blockers =
+            member.map(|member| member.capacity_blockers(self.quota.bytes, checked.capacity));
         self.context
             .options
             .mark_overridden(blockers.unwrap_or_default())
@@ -201,17 +203,17 @@ impl Defrag {
             return Ok(());
         }
         let this = &*self;
-        let checks =
-            this.quota.members.iter().map(|voter| async move {
-                this.check_change(voter, &this.reach(voter).await?).await
-            });
+        let checks = this.quota.members.iter().map(|voter| async move {
+            this.plan_quota_change(voter, &this.open_voter_node(voter).await?)
+                .await
+        });
         let results = futures_util::future::join_all(checks).await;
         for result in results {
             match result {
                 Ok(checked) => {
-                    let refusals = self.room_refusals(&checked);
+                    let refusals = self.capacity_refusals(&checked);
                     self.quota_refusals.extend(refusals);
-                    self.checked.push(checked);
+                    self.checked_changes.push(checked);
                 }
                 Err(Failure::Refused(refusals)) => self.quota_refusals.extend(refusals),
                 Err(failure) => return Err(failure),
@@ -224,7 +226,7 @@ impl Defrag {
 async fn available_memory(node: &ReachedNode) -> Option<u64> {
     let machine = match &node.machine {
         Some(machine) => machine.clone(),
-        None => node.manager.container().await.ok()??,
+        None => node.manager.helper_container().await.ok()??,
     };
     let text = machine.read_text("/proc/meminfo").await.ok()?;
     let value = text

@@ -11,7 +11,7 @@ use engine::journal::Run;
 use node::quota::QuotaChange;
 use serde::{Deserialize, Serialize};
 
-use super::report::size;
+use super::report::format_size;
 
 const FILE: &str = "quota.json";
 
@@ -44,7 +44,7 @@ pub(super) struct Change {
 
 impl QuotaRecord {
     /// The record of a run, which is empty if it has none.
-    pub(super) fn of(run: &Run) -> Result<Self, ShownError> {
+    pub(super) fn load(run: &Run) -> Result<Self, ShownError> {
         match run.begun_at.is_some() && run.folder.join(FILE).exists() {
             true => Ok(run.read_json(FILE)?),
             false => Ok(Self::default()),
@@ -59,13 +59,13 @@ impl QuotaRecord {
         wanted: Option<u64>,
     ) -> Result<Self, ShownError> {
         let bytes = wanted.unwrap_or(0);
-        match Some(Self::of(&context.run())?).filter(|record| !record.changes.is_empty()) {
+        match Some(Self::load(&context.run())?).filter(|record| !record.changes.is_empty()) {
             Some(stored) if stored.bytes == bytes => Ok(stored),
             Some(stored) => Err(ShownError::refused(format!(
                 "an unfinished run is raising the quota to {}",
-                size(stored.bytes)
+                format_size(stored.bytes)
             ))
-            .hinted(format!(
+            .with_hint(format!(
                 "Finish it first:\n  {}\nOr roll it back:\n  {}",
                 context.resume_command(),
                 context.rollback_command()
@@ -79,7 +79,7 @@ impl QuotaRecord {
                 voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
                 let members = voters.iter().map(|voter| Voter {
                     id: voter.id(),
-                    target: crate::nodes::located(voter).target,
+                    target: crate::nodes::resolve_member(voter).target,
                 });
                 Ok(Self {
                     bytes,
@@ -93,12 +93,12 @@ impl QuotaRecord {
     pub(super) fn save(&self, context: &Context) -> Result<(), ShownError> {
         match self.bytes {
             0 if !context.run().folder.join(FILE).exists() => Ok(()),
-            _ => Ok(context.journal()?.keep_json(FILE, self)?),
+            _ => Ok(context.journal()?.save_json(FILE, self)?),
         }
     }
 
     /// The member whose restart has not been confirmed.
-    pub(super) fn restarting(&self) -> Option<&Voter> {
+    pub(super) fn restarting_member(&self) -> Option<&Voter> {
         self.changes
             .last()
             .filter(|_| self.is_restarting)

@@ -3,7 +3,7 @@
 
 //! What the plan and the report say about a defragmentation.
 
-use base::human::{counted, human_bytes};
+use base::human::{human_bytes, pluralize};
 use diagnosis::quota::SUGGESTED_MAX_BYTES;
 use diagnosis::view::{MemberView, labels};
 use engine::journal::Outcome;
@@ -12,9 +12,9 @@ use node::quota::QuotaChange;
 use serde_json::json;
 
 use super::Defrag;
-use crate::steps::OnCluster as _;
+use crate::steps::ClusterOperation as _;
 
-pub(super) fn size(bytes: u64) -> String {
+pub(super) fn format_size(bytes: u64) -> String {
     human_bytes(bytes.cast_signed())
 }
 
@@ -29,7 +29,7 @@ impl Defrag {
                 .saturating_sub(member.bytes_in_use())
         };
         let row = |member: &MemberView<'_>| {
-            if member.seen.status.value().is_none() {
+            if member.observed.status.value().is_none() {
                 return [member.label(), "unknown", "unknown", "unknown", "-"]
                     .map(str::to_owned)
                     .into();
@@ -53,14 +53,16 @@ impl Defrag {
             });
             vec![
                 member.label().to_owned(),
-                size(member.database_bytes()),
-                member.quota_bytes().map_or_else(|| "-".to_owned(), size),
-                format!("{gain_prefix}{}", size(reclaimable_bytes(member))),
+                format_size(member.database_bytes()),
+                member
+                    .quota_bytes()
+                    .map_or_else(|| "-".to_owned(), format_size),
+                format!("{gain_prefix}{}", format_size(reclaimable_bytes(member))),
                 pause.unwrap_or_else(|| if restarts { "a restart" } else { "skipped" }.to_owned()),
             ]
         };
         let detail = |member: &MemberView<'_>| {
-            let known = |value: u64| member.seen.status.value().map(|_| value);
+            let known = |value: u64| member.observed.status.value().map(|_| value);
             json!({
                 "name": member.label(),
                 "id": member.id(),
@@ -93,7 +95,7 @@ impl Defrag {
                  controllers' leases and exits together with its etcd. In that case, stop k3s and use \
                  `etcdutl defrag`."
             )),
-            view.left_by_defrag().filter(|_| !self.has_work() && refusals.is_empty()),
+            view.remaining_size_warning().filter(|_| !self.has_work() && refusals.is_empty()),
             selected_names(&|member| selected(member).is_some_and(|member| member.space.free_bytes.is_none())).map(|names| format!(
                 "The free disk space of {names} was not checked, because that needs access to the node, \
                  as with `--ssh` or `--docker-host`. Each needs space for a second copy of its data."
@@ -106,7 +108,7 @@ impl Defrag {
                 "" => String::new(),
                 id if !self.quota.members.is_empty() => format!(
                     "raise the quota of cluster {id} to {}",
-                    size(self.quota.bytes)
+                    format_size(self.quota.bytes)
                 ),
                 id => format!("defragment cluster {id}"),
             },
@@ -144,17 +146,17 @@ impl Defrag {
                 format!(
                     "{} from {} to {}",
                     member.name,
-                    size(member.bytes),
-                    size(after)
+                    format_size(member.database_bytes),
+                    format_size(after)
                 ),
             ));
             members.push(
-                json!({ "name": member.name, "bytes_before": member.bytes, "bytes_after": after }),
+                json!({ "name": member.name, "bytes_before": member.database_bytes, "bytes_after": after }),
             );
         }
-        report.subject = counted(self.members.len() as u64, "member");
+        report.subject = pluralize(self.members.len() as u64, "member");
         report.result = "etcd accepts writes".to_owned();
-        match &self.not_compared {
+        match &self.not_compared_reason {
             None if view.quorum.voters > 1 => {
                 report.result += ", and all members hold the same data"
             }
@@ -163,7 +165,7 @@ impl Defrag {
                 .warnings
                 .push(format!("the members' data could not be compared: {why}")),
         }
-        report.warnings.extend(view.left_by_defrag());
+        report.warnings.extend(view.remaining_size_warning());
         if self.uses_etcdctl() {
             report.warnings.push(
                 "no snapshot was taken, because only the pods' etcdctl could reach the members"
@@ -180,7 +182,7 @@ impl Defrag {
         }
         report.details = json!({
             "members": members,
-            "is_data_compared": self.not_compared.is_none(),
+            "is_data_compared": self.not_compared_reason.is_none(),
             "contents": self.contents,
             "new_quota_bytes": self.new_quota(),
         });
@@ -196,19 +198,20 @@ impl Defrag {
         if self.quota.members.is_empty() {
             let is_known = bytes > 0 && view.quorum.healthy_voters > 0;
             return Vec::from_iter(
-                is_known.then(|| format!("Every voter already has a quota of {}.", size(bytes))),
+                is_known
+                    .then(|| format!("Every voter already has a quota of {}.", format_size(bytes))),
             );
         }
         let unknown_memory = self
-            .checked
+            .checked_changes
             .iter()
-            .filter(|checked| checked.room.memory_available_bytes.is_none());
+            .filter(|checked| checked.capacity.memory_available_bytes.is_none());
         let unknown_memory =
             labels(unknown_memory.filter_map(|checked| view.member(checked.change.member.id)));
         let learners = labels(
             view.members
                 .iter()
-                .filter(|member| member.seen.is_learner()),
+                .filter(|member| member.observed.is_learner()),
         );
         let notes = [
             (view.quorum.voters < 3).then(|| "With fewer than three voting members, the cluster serves nothing during each pause or restart.".to_owned()),
@@ -242,14 +245,14 @@ impl Defrag {
         {
             report.facts.retain(|(label, _)| *label != "size");
         }
-        report.subject = format!("the quota to {}", size(bytes));
+        report.subject = format!("the quota to {}", format_size(bytes));
         let (mut persistence_advice, mut cleanups, mut has_drop_in) =
-            (view.permanent_quota(bytes), Vec::new(), false);
+            (view.quota_persistence_note(bytes), Vec::new(), false);
         for done in &self.quota.changes {
             let name = &done.member.target.name;
             report
                 .facts
-                .push(("quota", format!("{name} in {}", done.change.place())));
+                .push(("quota", format!("{name} in {}", done.change.location())));
             match &done.change {
                 QuotaChange::File(edit) => has_drop_in |= edit.before.is_none(),
                 QuotaChange::Container { .. } => {

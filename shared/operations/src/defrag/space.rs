@@ -12,21 +12,21 @@ use diagnosis::view::MemberView;
 use engine::Context;
 use etcd_api::Endpoint;
 
-use super::report::size;
+use super::report::format_size;
 use crate::nodes;
 
 /// How much two measurements of one file system may differ because of other writers.
 const DRIFT_BYTES: u64 = 4_000_000;
 
 #[derive(Clone, Copy)]
-pub(super) struct Space {
+pub(super) struct MemberDiskSpace {
     /// The free space on the member's disk, if it could be read.
     pub free_bytes: Option<u64>,
     /// The free space in the snapshot directory, if that may be on the member's disk.
     shared_free_bytes: Option<u64>,
 }
 
-impl Space {
+impl MemberDiskSpace {
     pub async fn measure(
         context: &Context,
         observation: &Observation,
@@ -68,8 +68,8 @@ impl Space {
                 RefusalId::NoRoom,
                 format!(
                     "the disk of {name} has {} free, but a copy of its data needs up to {}",
-                    size(free),
-                    size(needed)
+                    format_size(free),
+                    format_size(needed)
                 ),
                 "Free up space on that disk. During an alarm, the compaction may leave much less to copy.",
             ));
@@ -78,9 +78,9 @@ impl Space {
         let sentence = format!(
             "the snapshot directory may be on the disk of {name}. It has {} free, but the snapshot \
              takes {}, and a copy of the data needs up to {}",
-            size(free),
-            size(snapshot),
-            size(needed)
+            format_size(free),
+            format_size(snapshot),
+            format_size(needed)
         );
         let remedy =
             "Choose another disk with `--snapshot-dir DIRECTORY`, or delete old snapshots.";
@@ -88,7 +88,7 @@ impl Space {
     }
 
     /// The refusal if the free space was known at the `earlier` measurement, but is not known now.
-    pub fn unreadable_since(self, earlier: Self, name: &str) -> Option<Refusal> {
+    pub fn refusal_if_now_unreadable(self, earlier: Self, name: &str) -> Option<Refusal> {
         let sentence = format!("the free disk space of {name} can no longer be read");
         let remedy = "Check the connection to its node, and run the command again.";
         (earlier.free_bytes.is_some() && self.free_bytes.is_none())
@@ -101,16 +101,16 @@ async fn free_on_node(
     observation: &Observation,
     member: &MemberView<'_>,
 ) -> Option<u64> {
-    let located = nodes::located(member);
-    let request = nodes::request(context, observation, &located);
-    let node = nodes::reach(context, &request, false).await.ok()??;
+    let located = nodes::resolve_member(member);
+    let request = nodes::open_request(context, observation, &located);
+    let node = nodes::try_open(context, &request, false).await.ok()??;
     let data = node.manager.observe().await.ok()?.data;
     (data.total_bytes > 0).then_some(data.free_bytes)
 }
 
 /// Measures through `/proc`, for a process that no supported manager runs.
 async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<u64> {
-    let process = member.seen.process.as_ref()?;
+    let process = member.observed.process.as_ref()?;
     let machine = context.cluster.settings().nodes.machine(&process.seen_on)?;
     let servers = running_servers(machine.as_ref()).await.ok()?;
     let server = servers.iter().find(|server| {
@@ -118,7 +118,7 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
             .iter()
             .all(|flag| server.config.get(flag) == process.config.get(flag))
     })?;
-    let path = node::Places::of(&server.config, "cwd").data_dir;
+    let path = node::DataPaths::from_config(&server.config, "cwd").data_dir;
     let root = if path.starts_with('/') { "root" } else { "" };
     let path = format!("/proc/{}/{root}{path}", server.pid);
     let output = machine.run_helper(&["space", &path], &[]).await.ok()?;

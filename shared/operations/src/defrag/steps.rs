@@ -15,7 +15,7 @@ use engine::{Failure, Step, StepId, StepText, refuse};
 use super::Defrag;
 use super::operation::Member;
 use crate::calls::{MaintenanceClient, test_write};
-use crate::steps::{MoveLeader, OnCluster as _};
+use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// How long the members may take to agree on a revision at which their hashes can be compared.
 const COMPARE_SECONDS: u32 = 10;
@@ -51,9 +51,9 @@ impl Step<Defrag> for Compact {
         let view = defrag.view();
         let revision = view
             .revision()
-            .ok_or_else(|| defrag.context.no_survivor())?;
+            .ok_or_else(|| defrag.context.no_survivor_error())?;
         for member in view.voters() {
-            let client = MaintenanceClient::to(&defrag.context, member.endpoint()).await?;
+            let client = MaintenanceClient::connect(&defrag.context, member.endpoint()).await?;
             client.compact(revision).await?;
         }
         defrag.observe(false).await
@@ -61,10 +61,10 @@ impl Step<Defrag> for Compact {
 }
 
 /// The shared transfer of the leadership, which here also works through etcdctl.
-pub struct Transfer(pub MoveLeader);
+pub struct TransferLeadership(pub MoveLeader);
 
 #[async_trait(?Send)]
-impl Step<Defrag> for Transfer {
+impl Step<Defrag> for TransferLeadership {
     fn id(&self) -> StepId {
         StepId::MoveLeader
     }
@@ -81,7 +81,7 @@ impl Step<Defrag> for Transfer {
         let view = defrag.view();
         let leader = self.0.from.and_then(|id| view.member(id));
         if let Some((leader, successor)) = leader.zip(self.0.successor(defrag)) {
-            let client = MaintenanceClient::to(&defrag.context, leader.endpoint()).await?;
+            let client = MaintenanceClient::connect(&defrag.context, leader.endpoint()).await?;
             if let Err(error) = client.move_leader(successor.id()).await {
                 defrag.context.warn(&format!(
                     "the leader could not be moved, so requests may wait during its pause: {}",
@@ -136,17 +136,17 @@ impl Step<Defrag> for Defragment {
         defrag.recheck_space(std::slice::from_ref(&self.0)).await?;
         defrag.recheck().await?;
         // An election may have made this member the leader since the plan.
-        defrag.hand_over(*id).await?;
+        defrag.transfer_leadership_from(*id).await?;
         let (context, view) = (&defrag.context, defrag.view());
         let member = view
             .member(*id)
             .ok_or_else(|| Failure::failed(format!("{name} is no longer a member")))?;
-        let client = MaintenanceClient::to(context, member.endpoint()).await?;
+        let client = MaintenanceClient::connect(context, member.endpoint()).await?;
         // The member continues after a client's timeout, so an error must never lead to the next one.
         let failed = |error: ShownError| {
             ShownError::failed(format!("the defragmentation of {name} did not finish"))
                 .caused_by(error.message())
-                .hinted(format!(
+                .with_hint(format!(
                     "No other member was paused. Check this one before you resume:\n  {}",
                     context.options.health_command()
                 ))
@@ -167,7 +167,7 @@ impl Step<Defrag> for Defragment {
             {
                 return defrag.context.renew_lock().await;
             }
-            if began.elapsed() > defrag.context.options.wait() {
+            if began.elapsed() > defrag.context.options.wait_timeout() {
                 return Err(Failure::failed(format!(
                     "{name} has not caught up after its defragmentation"
                 )));
@@ -204,9 +204,9 @@ impl Step<Defrag> for Disarm {
             .into_iter()
             .filter(|alarm| alarm.kind == AlarmKind::NoSpace)
         {
-            let client = MaintenanceClient::to(context, context.survivor_endpoint()?).await?;
+            let client = MaintenanceClient::connect(context, context.survivor_endpoint()?).await?;
             client.disarm(alarm).await?;
-            context.write(Event::Disarmed {
+            context.write_event(Event::Disarmed {
                 id: alarm.member_id,
             })?;
         }
@@ -218,7 +218,7 @@ fn check_quota(defrag: &Defrag) -> Result<(), Failure> {
     let (selected_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
     defrag
         .view()
-        .over_quota(selected_member, contents)
+        .over_quota_refusal(selected_member, contents)
         .map_or(Ok(()), refuse)
 }
 
@@ -274,7 +274,7 @@ impl Step<Defrag> for Verify {
         let mut retry = Retry::for_seconds(COMPARE_SECONDS);
         loop {
             defrag.observation = defrag.context.observe(true).await?;
-            if !defrag.candidate().should_compare_again() || !retry.again() {
+            if !defrag.candidate().should_compare_again() || !retry.next_attempt() {
                 break;
             }
             defrag.context.pause().await?;
@@ -301,14 +301,14 @@ impl Step<Defrag> for Verify {
         };
         if let Some(problem) = problem {
             return Err(ShownError::failed(problem)
-                .hinted(format!("Check the cluster:\n  {health}"))
+                .with_hint(format!("Check the cluster:\n  {health}"))
                 .into());
         }
         let missing = hashes
             .missing
             .first()
             .map(|(member, why)| format!("{}: {why}", member.label()));
-        defrag.not_compared = missing;
+        defrag.not_compared_reason = missing;
         Ok(())
     }
 }

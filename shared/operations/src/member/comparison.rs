@@ -6,12 +6,12 @@ use std::rc::Rc;
 
 use diagnosis::view::{InitialPeers, Responder};
 use engine::Context;
-use engine::target::Located;
+use engine::target::ResolvedTarget;
 use node::MemberManager;
 use node::view::RuntimeState;
 
 use super::state::ReplacementState;
-use crate::member_files::forced::{OtherData, other_data, unreplicated_writes};
+use crate::member_files::forced::{DivergedFileSummary, read_file_summary, unreplicated_writes};
 
 impl ReplacementState {
     /// Looks for writes that only this member has. Call it before its data is set aside.
@@ -34,16 +34,17 @@ impl ReplacementState {
         let Some(identity) = identity.filter(|_| self.unfinished_run.is_none()) else {
             return;
         };
-        let resolved = Located {
+        let resolved = ResolvedTarget {
             target: self.target.clone(),
             process: None,
         };
         if may_differ || Some(identity.cluster) != self.observation.cluster_id {
-            let data = other_data(context, &self.observation, &resolved, Rc::clone(node)).await;
+            let data =
+                read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
             let live_revision = self
-                .target_seen()
+                .target_observation()
                 .and_then(|seen| Some(seen.header()?.revision));
-            self.other_data = Some(OtherData {
+            self.file_summary = Some(DivergedFileSummary {
                 has_answered_empty: live_revision == Some(1),
                 ..data.unwrap_or_default()
             });

@@ -28,7 +28,7 @@ use node::{MemberManager, fatal_line};
 #[derive(Clone, Debug)]
 pub struct ReplacementState {
     /// Verifies a certificate against the CA that is used for the members.
-    pub ca: Option<Arc<dyn ServerCertVerifier>>,
+    pub ca_verifier: Option<Arc<dyn ServerCertVerifier>>,
     pub observation: Observation,
     pub target: Target,
     pub node: NodeView,
@@ -38,7 +38,7 @@ pub struct ReplacementState {
     pub unreplicated_writes: usize,
     /// A summary of the target's files before the run began, if they may differ from the cluster's
     /// data.
-    pub(crate) other_data: Option<crate::member_files::forced::OtherData>,
+    pub(crate) file_summary: Option<crate::member_files::forced::DivergedFileSummary>,
     /// `None` until the run has begun.
     pub unfinished_run: Option<UnfinishedRun>,
 }
@@ -52,7 +52,7 @@ pub struct UnfinishedRun {
 }
 
 impl UnfinishedRun {
-    pub(crate) fn of(run: &Run) -> Self {
+    pub(crate) fn from_run(run: &Run) -> Self {
         Self {
             run: run.run.clone(),
             old_id: run.old_id,
@@ -94,7 +94,7 @@ impl ReplacementState {
         mut target: Target,
     ) -> Result<Self, ShownError> {
         let view = node.observe().await?;
-        target::complete(&mut target, &view.settings);
+        target::fill_from_config(&mut target, &view.settings);
         Ok(Self::new(cluster, observation, target, view).await)
     }
 
@@ -106,9 +106,9 @@ impl ReplacementState {
     ) -> Self {
         Self {
             foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
-            ca: cluster.ca(),
+            ca_verifier: cluster.ca_verifier(),
             unreplicated_writes: 0,
-            other_data: None,
+            file_summary: None,
             unfinished_run: None,
             observation,
             target,
@@ -117,7 +117,7 @@ impl ReplacementState {
     }
 
     pub(crate) fn continue_run(&mut self, run: &Run) {
-        self.unfinished_run = Some(UnfinishedRun::of(run));
+        self.unfinished_run = Some(UnfinishedRun::from_run(run));
         self.foreign_lock.take_if(|holder| holder.run == run.run);
     }
 
@@ -126,7 +126,7 @@ impl ReplacementState {
     }
 
     /// The target among the other members, without regard to its node or the options.
-    pub(crate) fn listing(&self) -> Candidate<'_> {
+    pub(crate) fn base_candidate(&self) -> Candidate<'_> {
         Candidate::new(self.view(), self.target.clone())
     }
 
@@ -153,12 +153,12 @@ impl ReplacementState {
             also_remove: options.choices.also_remove.clone(),
             no_learner: options.choices.no_learner,
             unsafe_learner: options.overrides(RefusalId::VoterBesideOne),
-            ..self.listing()
+            ..self.base_candidate()
         }
     }
 
     pub fn entry(&self) -> Option<&ListedMember> {
-        self.listing().entry()
+        self.base_candidate().entry()
     }
 
     pub(crate) fn entry_state(&self) -> EntryState {
@@ -169,8 +169,8 @@ impl ReplacementState {
         }
     }
 
-    pub(crate) fn target_seen(&self) -> Option<&MemberObservation> {
-        Some(self.listing().member()?.seen)
+    pub(crate) fn target_observation(&self) -> Option<&MemberObservation> {
+        Some(self.base_candidate().member()?.observed)
     }
 
     /// Classifies the process. The runtime's report takes precedence over the member's response.
@@ -196,8 +196,8 @@ impl ReplacementState {
     }
 
     /// Whether the target accepts connections, but did not complete a TLS handshake in time.
-    pub(crate) fn hangs_in_a_handshake(&self) -> bool {
-        let seen = self.target_seen();
+    pub(crate) fn has_handshake_timeout(&self) -> bool {
+        let seen = self.target_observation();
         let error = seen.and_then(|seen| seen.linearizable_read.error());
         self.node.runtime == RuntimeState::Running
             && error.is_some_and(|error| error.kind == ProbeErrorKind::HandshakeTimeout)
@@ -205,12 +205,12 @@ impl ReplacementState {
 
     /// Every listed member but the target.
     pub fn others(&self) -> Vec<MemberView<'_>> {
-        self.listing().others().cloned().collect()
+        self.base_candidate().remaining_members().cloned().collect()
     }
 
     /// The healthy voters other than the target.
     pub fn survivors(&self) -> Vec<MemberView<'_>> {
-        self.listing().survivors().cloned().collect()
+        self.base_candidate().survivors().cloned().collect()
     }
 
     /// The target's health, if it is listed.
@@ -248,12 +248,15 @@ impl ReplacementState {
     /// it acknowledged, which can lose committed writes. etcd then panics with "tocommit is out of range".
     fn can_continue(&self, entry: &ListedMember) -> bool {
         let view = self.view();
-        if view.member(entry.id).is_some_and(|member| member.is_own) {
+        if view
+            .member(entry.id)
+            .is_some_and(|member| member.answers_as_listed)
+        {
             return self.node.data.in_container_layer || !view.has_wrong_data(entry.id);
         }
         if self.node.data.in_container_layer {
             // The log cannot be read there, but a new container can only have the new member's data.
-            return self.definition_is_new();
+            return self.has_join_settings();
         }
         self.data_matches_entry() && !self.has_died()
     }
@@ -280,15 +283,15 @@ impl ReplacementState {
     }
 
     pub fn leader(&self) -> Option<MemberId> {
-        self.listing().leader()
+        self.base_candidate().leader()
     }
 
     pub fn most_advanced(&self) -> Option<MemberView<'_>> {
-        self.listing().most_advanced().cloned()
+        self.base_candidate().most_advanced().cloned()
     }
 
     pub fn etcdctl(&self, arguments: &str) -> String {
-        self.listing().etcdctl(arguments)
+        self.base_candidate().etcdctl(arguments)
     }
 
     /// Returns the builder of manual commands, which use the same access as this observation.
@@ -301,8 +304,8 @@ impl ReplacementState {
         initial_cluster(&self.candidate(options))
     }
 
-    pub(crate) fn new_start(&self, options: &Options) -> node::NewStart {
-        node::NewStart {
+    pub(crate) fn new_start(&self, options: &Options) -> node::JoinSettings {
+        node::JoinSettings {
             initial_cluster: self.initial_cluster(options),
             removed: self.node.forbidden_flags.clone(),
         }
@@ -310,7 +313,7 @@ impl ReplacementState {
 
     /// Whether the process already has the new settings: `existing`, the current member list, and no
     /// forbidden flag.
-    pub(crate) fn definition_is_new(&self) -> bool {
+    pub(crate) fn has_join_settings(&self) -> bool {
         let sorted_peers = |text: &str| {
             let mut sorted_peers: Vec<String> =
                 text.split(',').map(|p| p.trim().to_owned()).collect();
@@ -323,7 +326,7 @@ impl ReplacementState {
             && settings.get("initial-cluster-state") == Some("existing")
             && (self.node.joins_itself
                 || settings.get("initial-cluster").is_some_and(|list| {
-                    sorted_peers(list) == sorted_peers(&initial_cluster(&self.listing()))
+                    sorted_peers(list) == sorted_peers(&initial_cluster(&self.base_candidate()))
                 }))
     }
 
@@ -331,7 +334,7 @@ impl ReplacementState {
     pub(crate) fn is_joining(&self) -> bool {
         (self.entry().is_some() || self.node.joins_itself)
             && self.id_to_remove().is_none()
-            && (self.data_is_clear() || self.data_matches_entry())
+            && (self.is_old_data_gone() || self.data_matches_entry())
     }
 
     /// Whether the process is, or will be at its next start, the member that the entry waits for.
@@ -339,16 +342,16 @@ impl ReplacementState {
         let state = self.process_state();
         self.is_joining()
             && state != ProcessState::RunningForeign
-            && (self.definition_is_new()
+            && (self.has_join_settings()
                 || (self.data_matches_entry() && state == ProcessState::RunningAsMember))
     }
 
     /// Whether the new member would start without old data.
-    pub(crate) fn data_is_clear(&self) -> bool {
+    pub(crate) fn is_old_data_gone(&self) -> bool {
         let data = &self.node.data;
         if data.in_container_layer {
             // The data stays in the old container, so the new one starts empty.
-            return self.definition_is_new();
+            return self.has_join_settings();
         }
         !data.member_present && !data.wal_present
     }
@@ -359,7 +362,7 @@ fn initial_cluster(candidate: &Candidate<'_>) -> String {
     let target_urls = candidate
         .entry()
         .map_or(&target.peer_urls, |e| &e.peer_urls);
-    let others = candidate.others().filter_map(MemberView::listed);
+    let others = candidate.remaining_members().filter_map(MemberView::listed);
     let mut members: Vec<_> = others
         .map(|entry| (&entry.name, &entry.peer_urls))
         .collect();

@@ -13,7 +13,7 @@ use diagnosis::model::{ListedMember, MemberId};
 use diagnosis::recovery::Database;
 use engine::Context;
 use etcd_files::{
-    CheckOptions, DatabaseSummary, LogSummary, MemberSummary, WalHistory, segment_name,
+    CheckOptions, DatabaseSummary, LogSummary, MemberSummary, WalHistory, parse_segment_name,
     sound_history,
 };
 use indicatif::ProgressBar;
@@ -34,7 +34,7 @@ impl CopyDirectory {
     pub fn create(parent: &Path, token: &str) -> Result<Self, ShownError> {
         let lock = |directory: &Path, is_new| {
             let path = directory.join("lock");
-            Lock::take(
+            Lock::try_acquire(
                 &path,
                 &private_file().write(true).create(is_new).open(&path)?,
             )
@@ -82,21 +82,21 @@ pub(crate) struct MemberFiles {
 }
 
 /// The files that etcd reads when it starts.
-pub(crate) async fn list(workspace: &Workspace) -> Result<Listing, ShownError> {
-    let places = &workspace.places;
+pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, ShownError> {
+    let places = &workspace.paths;
     let mut listing = Listing::new();
     for (kind, directory) in [
-        ("snap", format!("{}/snap", places.member())),
+        ("snap", format!("{}/snap", places.member_dir())),
         ("wal", places.wal()),
     ] {
-        for (name, metadata) in workspace.files(&directory).await? {
+        for (name, metadata) in workspace.list_files(&directory).await? {
             let is_plain = name
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
             let is_snapshot = name.ends_with(".snap") || name.ends_with(".snap.db");
             // An interrupted defragmentation leaves a copy, which a salvage can use.
             let is_database = name == "db" || name.starts_with("db.tmp");
-            if is_plain && (is_database || is_snapshot || segment_name(&name).is_some()) {
+            if is_plain && (is_database || is_snapshot || parse_segment_name(&name).is_some()) {
                 listing.insert(
                     format!("{kind}/{name}"),
                     (format!("{directory}/{name}"), metadata),
@@ -114,7 +114,7 @@ impl MemberFiles {
         &mut self,
         workspace: &Workspace,
     ) -> Result<Option<String>, ShownError> {
-        let listing = list(workspace).await?;
+        let listing = list_member_files(workspace).await?;
         if listing == self.listing {
             return Ok(None);
         }
@@ -138,7 +138,7 @@ impl MemberFiles {
         workspace: &Workspace,
         progress: &ProgressBar,
     ) -> Result<(), ShownError> {
-        let listing = list(workspace).await?;
+        let listing = list_member_files(workspace).await?;
         if listing == self.listing {
             return Ok(());
         }
@@ -166,12 +166,12 @@ impl MemberFiles {
         }
         self.detect_database_writes(workspace).await?;
         let (snap, wal) = (self.directory.join("snap"), self.directory.join("wal"));
-        self.summary = Some(blocking(move || Ok(MemberSummary::read(&snap, &wal)?)).await?);
+        self.summary = Some(run_blocking(move || Ok(MemberSummary::read(&snap, &wal)?)).await?);
         Ok(())
     }
 
     async fn detect_database_writes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
-        let now = workspace.metadata(&workspace.places.database()).await?;
+        let now = workspace.metadata(&workspace.paths.database()).await?;
         let listed = self.listing.get("snap/db");
         self.is_changing = listed.is_some_and(|file| Some(file.1) != now);
         Ok(())
@@ -219,7 +219,7 @@ fn check_against_listing(
 }
 
 /// Returns the applied index and revision of a database that has passed its check.
-pub(crate) fn sound(summary: &DatabaseSummary) -> Option<Database> {
+pub(crate) fn state_if_sound(summary: &DatabaseSummary) -> Option<Database> {
     let database = Database {
         applied_index: summary.identity.as_ref()?.consistent_index.unwrap_or(0),
         revision: summary.revision?,
@@ -233,7 +233,7 @@ pub(crate) async fn check_database(
 ) -> Result<DatabaseSummary, ShownError> {
     let _progress = context.progress("checking the snapshot", None);
     let path = path.to_owned();
-    blocking(move || {
+    run_blocking(move || {
         let report = etcd_files::check_file(&path, CheckOptions::default(), &|_| {})?;
         Ok(DatabaseSummary::from(&report))
     })
@@ -250,7 +250,7 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
         file.write_all(&hasher.finalize())?;
         file.sync_all()
     };
-    blocking(move || append(&path).map_err(local_error(&path))).await
+    run_blocking(move || append(&path).map_err(local_error(&path))).await
 }
 
 /// The history in a member's log. `None` if the log is not sound.
@@ -270,7 +270,7 @@ pub(crate) async fn read_history(
     let directory = copies.path.join("log");
     let _ = fs::remove_dir_all(&directory);
     create_private_dir(&directory).map_err(local_error(&directory))?;
-    for (name, (path, metadata)) in list(workspace).await? {
+    for (name, (path, metadata)) in list_member_files(workspace).await? {
         let Some(copy) = name.strip_prefix("wal/").map(|name| directory.join(name)) else {
             continue;
         };
@@ -280,10 +280,10 @@ pub(crate) async fn read_history(
             .await?
             .map_err(|error| workspace.error(&format!("read \"{path}\""), error))?;
     }
-    blocking(move || Ok(sound_history(&directory)?)).await
+    run_blocking(move || Ok(sound_history(&directory)?)).await
 }
 
-pub(crate) fn listed(member: &etcd_files::Member) -> ListedMember {
+pub(crate) fn to_listed_member(member: &etcd_files::Member) -> ListedMember {
     ListedMember {
         id: member.id.parse().unwrap_or_default(),
         name: member.name.clone(),
@@ -300,7 +300,7 @@ pub(crate) fn local_error(path: &Path) -> impl FnOnce(io::Error) -> ShownError {
     }
 }
 
-pub(crate) async fn blocking<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ShownError> + Send + 'static,
 ) -> Result<T, ShownError> {
     let result = tokio::task::spawn_blocking(work).await;

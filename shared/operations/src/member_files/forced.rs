@@ -6,38 +6,38 @@ use diagnosis::model::{ListedMember, MemberId, Observation};
 use diagnosis::recovery::writes_lost_by_force;
 use diagnosis::view::ClusterView;
 use engine::Context;
-use engine::target::Located;
+use engine::target::ResolvedTarget;
 use etcd_files::{EntryKind, WalHistory};
-use node::Places;
+use node::DataPaths;
 
-use super::files::{CopyDirectory, MemberFiles, listed, read_history};
+use super::files::{CopyDirectory, MemberFiles, read_history, to_listed_member};
 use super::workspace::Workspace;
 use crate::nodes::{self, ReachedNode};
 
 /// A summary of the files of a member whose data may differ from the cluster's. The default means
 /// that they were not read.
 #[derive(Clone, Debug, Default)]
-pub struct OtherData {
+pub struct DivergedFileSummary {
     pub members: Vec<ListedMember>,
     pub revision: Option<i64>,
     pub is_database_sound: bool,
     /// Whether the log lacks the history from an empty database, as it does after a restore.
     pub is_restored: bool,
     /// Whether hashes showed that the running cluster has all of its data.
-    pub is_in_cluster: bool,
+    pub is_contained_in_cluster: bool,
     /// Whether the member responded with revision 1. This is also known without the files.
     pub has_answered_empty: bool,
     /// The number of writes in its log.
     pub writes: Option<usize>,
 }
 
-pub async fn other_data(
+pub async fn read_file_summary(
     context: &Context,
     observation: &Observation,
-    resolved: &Located,
+    resolved: &ResolvedTarget,
     manager: std::rc::Rc<dyn node::MemberManager>,
-) -> Option<OtherData> {
-    let machine = nodes::request(context, observation, resolved).discovered_node();
+) -> Option<DivergedFileSummary> {
+    let machine = nodes::open_request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
     let mut files = MemberFiles::default();
     files
@@ -47,11 +47,11 @@ pub async fn other_data(
     let identity = files
         .database()
         .and_then(|database| database.identity.as_ref());
-    Some(OtherData {
+    Some(DivergedFileSummary {
         members: identity
             .iter()
             .flat_map(|identity| &identity.members)
-            .map(listed)
+            .map(to_listed_member)
             .collect(),
         revision: files.database().and_then(|database| database.revision),
         is_database_sound: files.database().is_some_and(|database| database.is_sound),
@@ -59,14 +59,17 @@ pub async fn other_data(
             .log()
             .and_then(|log| log.replay.as_ref())
             .is_some_and(|replay| !replay.has_full_history),
-        is_in_cluster: ClusterView::new(observation).has_writes_of(&resolved.target),
+        is_contained_in_cluster: ClusterView::new(observation).has_writes_of(&resolved.target),
         has_answered_empty: false,
-        writes: files.log().filter(|log| log.ending.is_whole()).map(|log| {
-            log.history
-                .entries()
-                .filter(|(_, entry)| entry.kind == EntryKind::Write)
-                .count()
-        }),
+        writes: files
+            .log()
+            .filter(|log| log.ending.has_all_entries())
+            .map(|log| {
+                log.history
+                    .entries()
+                    .filter(|(_, entry)| entry.kind == EntryKind::Write)
+                    .count()
+            }),
     })
 }
 
@@ -75,12 +78,12 @@ pub async fn other_data(
 pub async fn unreplicated_writes(
     context: &Context,
     observation: &Observation,
-    (resolved, id): (&Located, MemberId),
+    (resolved, id): (&ResolvedTarget, MemberId),
     own_node: std::rc::Rc<dyn node::MemberManager>,
 ) -> Option<usize> {
     let copies =
-        CopyDirectory::create(&context.options.snapshot_dir(), &context.holder.token).ok()?;
-    let machine = nodes::request(context, observation, resolved).discovered_node();
+        CopyDirectory::create(&context.options.snapshot_dir(), &context.lock_holder.token).ok()?;
+    let machine = nodes::open_request(context, observation, resolved).discovered_node();
     let machine = machine.and_then(|node| node.machine.ok());
     let target_log = read_log(
         context,
@@ -97,10 +100,10 @@ pub async fn unreplicated_writes(
         .voters()
         .filter(|member| member.health.is_healthy())
     {
-        let resolved = nodes::located(member);
-        if let Ok(Some(node)) = nodes::reach(
+        let resolved = nodes::resolve_member(member);
+        if let Ok(Some(node)) = nodes::try_open(
             context,
-            &nodes::request(context, observation, &resolved),
+            &nodes::open_request(context, observation, &resolved),
             false,
         )
         .await
@@ -124,12 +127,12 @@ async fn read_log(
 
 async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     let view = node.manager.observe().await.ok()?;
-    let places = Places {
+    let places = DataPaths {
         data_dir: view.data.data_dir,
         wal_dir: view.data.wal_dir,
-        ..Places::of(&view.settings, "/")
+        ..DataPaths::from_config(&view.settings, "/")
     };
-    let container = node.manager.container().await.ok()?;
+    let container = node.manager.helper_container().await.ok()?;
     let is_container = container.is_some();
     Some(Workspace::new(
         container.or(node.machine.clone())?,

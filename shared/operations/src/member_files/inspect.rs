@@ -10,30 +10,33 @@ use machine::HELPER_INPUT;
 use serde::de::DeserializeOwned;
 
 use super::files::Listing;
-use super::workspace::{Workspace, in_time};
+use super::workspace::{Workspace, with_io_timeout};
 
 /// The outer error means that the connection is lost. The inner one says why the inspector gave no
 /// result, in which case the caller can still copy the files.
-pub(crate) type Inspected<T> = Result<Result<T, String>, ShownError>;
+pub(crate) type InspectorResult<T> = Result<Result<T, String>, ShownError>;
 
 impl Workspace {
     pub(crate) async fn can_inspect(&self) -> Result<bool, ShownError> {
         Ok(self.inspect::<()>(&["probe"]).await?.is_ok())
     }
 
-    pub(crate) async fn inspect_member(&self, listing: &Listing) -> Inspected<MemberSummary> {
-        let (snap, wal) = (format!("{}/snap", self.places.member()), self.places.wal());
+    pub(crate) async fn inspect_member(&self, listing: &Listing) -> InspectorResult<MemberSummary> {
+        let (snap, wal) = (
+            format!("{}/snap", self.paths.member_dir()),
+            self.paths.wal(),
+        );
         let mut arguments = vec!["member", &snap, &wal];
         arguments.extend(listing.values().map(|(path, _)| path.as_str()));
         self.inspect(&arguments).await
     }
 
-    pub(crate) async fn inspect_log(&self) -> Inspected<Option<WalHistory>> {
-        self.inspect(&["log", &self.places.wal()]).await
+    pub(crate) async fn inspect_log(&self) -> InspectorResult<Option<WalHistory>> {
+        self.inspect(&["log", &self.paths.wal()]).await
     }
 
     /// Fails unless the database at `path` is sound.
-    pub(crate) async fn sound_database(&self, path: &str) -> Result<DatabaseSummary, ShownError> {
+    pub(crate) async fn verify_database(&self, path: &str) -> Result<DatabaseSummary, ShownError> {
         let action = format!("use the database \"{path}\"");
         match self.inspect::<DatabaseSummary>(&["database", path]).await? {
             Ok(summary) if summary.is_sound => Ok(summary),
@@ -45,7 +48,7 @@ impl Workspace {
         }
     }
 
-    async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> Inspected<T> {
+    async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> InspectorResult<T> {
         let result = self.run_inspector(arguments).await;
         let connection = self.machine.check_connection();
         connection.map_err(|error| self.error("check the files", error))?;
@@ -55,8 +58,8 @@ impl Workspace {
     /// Returns the inspector for the node's architecture, which an ELF header from the node shows.
     #[cfg(feature = "inspector")]
     async fn inspector_binary(&self) -> Option<Vec<u8>> {
-        let header = (self.machine).read_range("/proc/self/exe", 0, inspector::HEADER_BYTES);
-        inspector::binary_like(&in_time(header).await.ok()?)
+        let header = (self.machine).read_range("/proc/self/exe", 0, inspector::ELF_HEADER_BYTES);
+        inspector::binary_for_elf_header(&with_io_timeout(header).await.ok()?)
     }
 
     #[cfg(not(feature = "inspector"))]
@@ -68,7 +71,7 @@ impl Workspace {
         let binary = (self.inspector_binary().await)
             .ok_or("this build has no inspector for the node's architecture")?;
         let command = [&["exec", HELPER_INPUT], arguments].concat();
-        let output = in_time(self.machine.run_helper(&command, &binary)).await;
+        let output = with_io_timeout(self.machine.run_helper(&command, &binary)).await;
         let output = output.map_err(|error| error.to_string())?;
         match String::from_utf8_lossy(&output.stderr).lines().last() {
             _ if output.code == Some(0) => Ok(output.stdout),

@@ -13,7 +13,7 @@ use cli::system::private_file;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
 use machine::{Machine, Metadata};
-use node::{Places, RECOVERY_DIRECTORY};
+use node::{DataPaths, RECOVERY_DIRECTORY};
 use node_helper::Outcome;
 
 use super::files::local_error;
@@ -29,24 +29,29 @@ pub(crate) struct Workspace {
     /// The node, or a container without a network that has the member's image and data.
     pub machine: Arc<dyn Machine>,
     pub is_container: bool,
-    pub places: Places,
+    pub paths: DataPaths,
     /// The scratch directory. The node helper only deletes directories whose names end like this one.
-    pub scratch: String,
+    pub scratch_dir: String,
 }
 
 impl Workspace {
-    pub fn new(machine: Arc<dyn Machine>, is_container: bool, places: Places, stamp: &str) -> Self {
-        let scratch = places.beside(&format!("{RECOVERY_DIRECTORY}.before-{stamp}"));
+    pub fn new(
+        machine: Arc<dyn Machine>,
+        is_container: bool,
+        places: DataPaths,
+        stamp: &str,
+    ) -> Self {
+        let scratch = places.in_data_dir(&format!("{RECOVERY_DIRECTORY}.before-{stamp}"));
         Self {
             machine,
             is_container,
-            places,
-            scratch,
+            paths: places,
+            scratch_dir: scratch,
         }
     }
 
     pub(crate) fn scratch_path(&self, name: &str) -> String {
-        format!("{}/{name}", self.scratch)
+        format!("{}/{name}", self.scratch_dir)
     }
 
     pub fn error(&self, action: &str, cause: impl std::fmt::Display) -> ShownError {
@@ -59,7 +64,7 @@ impl Workspace {
         path: &str,
         call: impl Future<Output = io::Result<T>>,
     ) -> Result<Option<T>, ShownError> {
-        match in_time(call).await {
+        match with_io_timeout(call).await {
             Ok(value) => Ok(Some(value)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(self.error(&format!("read \"{path}\""), error)),
@@ -71,7 +76,7 @@ impl Workspace {
     }
 
     /// The regular files in a directory, which need not exist.
-    pub async fn files(&self, directory: &str) -> Result<Vec<(String, Metadata)>, ShownError> {
+    pub async fn list_files(&self, directory: &str) -> Result<Vec<(String, Metadata)>, ShownError> {
         let names = self
             .read_if_exists(directory, self.machine.list(directory))
             .await?;
@@ -89,14 +94,14 @@ impl Workspace {
 
     /// Returns the latest modification time of the write-ahead log's segments.
     pub(crate) async fn log_modified(&self) -> Result<Option<Timestamp>, ShownError> {
-        let files = self.files(&self.places.wal()).await?.into_iter();
+        let files = self.list_files(&self.paths.wal()).await?.into_iter();
         let segments = files.filter(|(name, _)| name.ends_with(".wal"));
         Ok(segments.map(|(_, metadata)| metadata.modified()).max())
     }
 
     /// Runs one command of the node helper and returns its standard output.
     async fn helper_stdout(&self, command: &[&str], input: &[u8]) -> io::Result<Vec<u8>> {
-        let output = in_time(self.machine.run_helper(command, input)).await?;
+        let output = with_io_timeout(self.machine.run_helper(command, input)).await?;
         if output.code == Some(0) {
             return Ok(output.stdout);
         }
@@ -109,13 +114,13 @@ impl Workspace {
         )
     }
 
-    pub async fn helper(&self, command: &[&str]) -> Result<(), ShownError> {
+    pub async fn run_helper(&self, command: &[&str]) -> Result<(), ShownError> {
         let result = self.helper_stdout(command, &[]).await.map(drop);
         result.map_err(|error| self.error(&format!("run `{}`", command.join(" ")), error))
     }
 
     pub(crate) async fn remove_scratch(&self) -> Result<(), ShownError> {
-        self.helper(&["remove-aside", &self.scratch]).await
+        self.run_helper(&["remove-aside", &self.scratch_dir]).await
     }
 
     /// Copies a file to this machine. The inner error is a read error on the node, as on a failing disk.
@@ -141,7 +146,7 @@ impl Workspace {
             let part = self
                 .machine
                 .read_range(from, offset, PART_BYTES.min(end - offset));
-            let part = match in_time(part).await {
+            let part = match with_io_timeout(part).await {
                 Ok(part) => part,
                 Err(error)
                     if error.kind() == io::ErrorKind::TimedOut
@@ -191,7 +196,7 @@ impl Workspace {
     ) -> Result<(), ShownError> {
         for offset in (0..size).step_by(PART_BYTES as usize) {
             let length = PART_BYTES.min(size - offset);
-            let part = in_time(source.machine.read_range(from, offset, length)).await;
+            let part = with_io_timeout(source.machine.read_range(from, offset, length)).await;
             let part = part.and_then(|part| match part.len() as u64 == length {
                 true => Ok(part),
                 false => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -215,7 +220,7 @@ impl Workspace {
         let every_other_part = async |start: u64| {
             for offset in (start..size).step_by(2 * COPY_BYTES as usize) {
                 let length = COPY_BYTES.min(size - offset);
-                self.helper(&[
+                self.run_helper(&[
                     "copy-part",
                     from,
                     to,
@@ -232,6 +237,6 @@ impl Workspace {
     }
 }
 
-pub(crate) async fn in_time<T>(call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+pub(crate) async fn with_io_timeout<T>(call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     tokio::time::timeout(TIMEOUT, call).await?
 }

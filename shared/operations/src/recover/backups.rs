@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use base::error::ShownError;
-use base::human::{controls_terminal, counted, human_bytes};
+use base::human::{controls_terminal, human_bytes, pluralize};
 use base::shell::quote;
 use cli::system::free_bytes;
 use diagnosis::distributions::rancher::reset::restore_steps;
@@ -18,11 +18,13 @@ use diagnosis::model::{Refusal, RefusalId};
 use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
 use machine::Metadata;
-use node::Places;
+use node::DataPaths;
 
 use super::Recovery;
 use super::distributions::has_own_procedure;
-use crate::member_files::files::{append_checksum, blocking, check_database, local_error, sound};
+use crate::member_files::files::{
+    append_checksum, check_database, local_error, run_blocking, state_if_sound,
+};
 use crate::member_files::workspace::Workspace;
 
 /// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
@@ -65,9 +67,9 @@ impl Backup {
     fn age(&self) -> String {
         let minutes = Timestamp::now().duration_since(self.modified).as_mins();
         match minutes.max(0).unsigned_abs() {
-            minutes @ ..120 => counted(minutes, "minute"),
-            minutes @ ..2880 => counted(minutes / 60, "hour"),
-            minutes => counted(minutes / 1440, "day"),
+            minutes @ ..120 => pluralize(minutes, "minute"),
+            minutes @ ..2880 => pluralize(minutes / 60, "hour"),
+            minutes => pluralize(minutes / 1440, "day"),
         }
     }
 }
@@ -75,7 +77,7 @@ impl Backup {
 impl Recovery {
     /// Where `--snapshot` is unpacked. Every process does that again, also after a resume.
     pub(super) fn unpacked_snapshot(&self) -> PathBuf {
-        self.copies.path.join("unpacked.db")
+        self.copy_directory.path.join("unpacked.db")
     }
 
     /// The file of `--snapshot`, or its unpacked copy.
@@ -92,13 +94,13 @@ impl Recovery {
     ) -> Result<DatabaseSummary, ShownError> {
         let progress = self.context.progress("opening the snapshot", None);
         let (from, to) = (path.to_owned(), unpacked.to_owned());
-        let is_archive = blocking(move || archive::unpack(&from, &to)).await?;
+        let is_archive = run_blocking(move || archive::unpack(&from, &to)).await?;
         drop(progress);
         check_database(if is_archive { unpacked } else { path }, &self.context).await
     }
 
     /// If the members' files are not enough, adds the backups that can be found to the refusal.
-    pub(super) async fn with_backups(&self, mut refusals: Vec<Refusal>) -> Vec<Refusal> {
+    pub(super) async fn with_backup_advice(&self, mut refusals: Vec<Refusal>) -> Vec<Refusal> {
         let choices = &self.record.choices;
         let needs_backup = |refusal: &&mut Refusal| match refusal.id {
             RefusalId::NoSource | RefusalId::NewerDataExists => true,
@@ -122,8 +124,8 @@ impl Recovery {
     async fn offer_backups(&self, refusal: &mut Refusal) {
         let found = self.find_backups().await;
         let (copy, best_copy) = (
-            self.copies.path.join("backup.db"),
-            self.copies.path.join("best.db"),
+            self.copy_directory.path.join("backup.db"),
+            self.copy_directory.path.join("best.db"),
         );
         let (mut lines, mut usable) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
@@ -159,7 +161,7 @@ impl Recovery {
         }
         let _ = fs::remove_file(&copy);
         if found.len() > lines.len() {
-            let rest = counted((found.len() - lines.len()) as u64, "older file");
+            let rest = pluralize((found.len() - lines.len()) as u64, "older file");
             lines.push(format!("not checked: {rest}"));
         }
         let text = &mut refusal.remedy;
@@ -250,8 +252,8 @@ impl Recovery {
     ) -> Result<i64, ShownError> {
         let mut path = PathBuf::from(&backup.path);
         if let Some(node) = &backup.node {
-            path = self.copies.path.join("download");
-            let free = free_bytes(&self.copies.path).map_err(local_error(&path))?;
+            path = self.copy_directory.path.join("download");
+            let free = free_bytes(&self.copy_directory.path).map_err(local_error(&path))?;
             if free.is_some_and(|free| free < backup.bytes) {
                 let size = human_bytes(backup.bytes.cast_signed());
                 return Err(ShownError::failed(format!(
@@ -275,7 +277,7 @@ impl Recovery {
             moved.map_err(local_error(&path))?;
         }
         let report = report?;
-        let database = sound(&report)
+        let database = state_if_sound(&report)
             .ok_or_else(|| ShownError::failed("it is damaged or is not a snapshot"))?;
         if !self.is_backup_of_this_cluster(&report) {
             return Err(ShownError::failed("it belongs to another cluster"));
@@ -300,7 +302,7 @@ impl Recovery {
                     || identity
                         .members
                         .iter()
-                        .any(|entry| member.is_at(&entry.peer_urls))
+                        .any(|entry| member.has_any_peer_url(&entry.peer_urls))
             })
         })
     }
@@ -312,7 +314,7 @@ impl Recovery {
                 .installation
                 .map(|installation| installation.config)
                 .unwrap_or_default();
-            let places = Places::of(&config, "/");
+            let places = DataPaths::from_config(&config, "/");
             Some(Rc::new(Workspace::new(
                 node.machine.ok()?,
                 false,
@@ -375,16 +377,21 @@ async fn backup_files_on(node: &Workspace, configured: &[&str]) -> Vec<(String, 
             .map(|path| path.trim_end_matches('/').to_owned()),
     );
     // RKE2 and k3s may have another `data-dir`.
-    let server = node.places.data_dir.split_once("/server/db");
+    let server = node.paths.data_dir.split_once("/server/db");
     let data_dir_snapshots = server.map(|(root, _)| format!("{root}/server/db/snapshots"));
     directories.extend(data_dir_snapshots);
     let mut found = Vec::new();
     for directory in directories {
-        let files = node.files(&directory).await.unwrap_or_default().into_iter();
+        let files = node
+            .list_files(&directory)
+            .await
+            .unwrap_or_default()
+            .into_iter();
         found.extend(files.map(|(name, metadata)| (format!("{directory}/{name}"), metadata)));
     }
     for (parent, prefix, file) in DATED_DIRECTORIES {
-        let names = crate::member_files::workspace::in_time(node.machine.list(parent)).await;
+        let names =
+            crate::member_files::workspace::with_io_timeout(node.machine.list(parent)).await;
         for name in names
             .unwrap_or_default()
             .iter()

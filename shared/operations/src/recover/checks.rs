@@ -15,7 +15,7 @@ use node::LOCK_FILE;
 use super::Recovery;
 use super::member::Member;
 use super::plan::rejoins;
-use crate::member::refusals::certificate::fault;
+use crate::member::refusals::certificate::validity_problem;
 use engine::refuse;
 
 /// A log segment and the next one, which etcd preallocates.
@@ -29,7 +29,7 @@ impl Recovery {
         let report = self.check_backup(path, &self.unpacked_snapshot()).await?;
         let problem = match (report.is_sound, report.has_checksum) {
             (true, true) => {
-                self.snapshot = Some(report);
+                self.snapshot_summary = Some(report);
                 return Ok(());
             }
             (true, false) => {
@@ -43,16 +43,16 @@ impl Recovery {
             format!("\"{path}\" {problem}"),
             "use another snapshot, or see what is wrong with this one",
         );
-        refuse(refusal.with([format!("kubectl etcd-health db {}", quote(&path))]))
+        refuse(refusal.with_commands([format!("kubectl etcd-health db {}", quote(&path))]))
     }
 
     pub(crate) fn check_snapshot_version(&self) -> Result<(), Failure> {
-        let written_by = self.snapshot.as_ref().and_then(|snapshot| {
+        let written_by = self.snapshot_summary.as_ref().and_then(|snapshot| {
             let identity = snapshot.identity.as_ref()?;
             let version = identity.storage_version.as_ref();
             version.or(identity.cluster_version.as_ref())?.parse().ok()
         });
-        let minors = written_by.zip(self.first().version);
+        let minors = written_by.zip(self.first_member().version);
         match minors.map(|(a, b): (Version, Version)| (a.minor_pair(), b.minor_pair())) {
             Some((snapshot, member)) if snapshot > member => refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,
@@ -60,7 +60,7 @@ impl Recovery {
                     "the snapshot was taken on etcd {}.{}, but {} runs the older etcd {}.{}",
                     snapshot.0,
                     snapshot.1,
-                    self.first().name(),
+                    self.first_member().name(),
                     member.0,
                     member.1
                 ),
@@ -72,8 +72,8 @@ impl Recovery {
 
     pub(crate) fn check_locks(&self) -> Result<(), Failure> {
         let others = self
-            .nodes()
-            .filter(|(_, n)| !n.is_locked_by(&self.context.holder.run));
+            .reached_nodes()
+            .filter(|(_, n)| !n.is_locked_by(&self.context.lock_holder.run));
         let mut locks = others.filter_map(|(_, node)| Some((node, node.view.lock.as_ref()?)));
         let Some((node, lock)) = locks.next() else {
             return Ok(());
@@ -88,7 +88,7 @@ impl Recovery {
                 "resume that run or roll it back. If neither is possible, remove the file {LOCK_FILE} from the data directory of each node"
             ),
         );
-        refuse(refusal.with([format!("kubectl etcd-replace resume {}", quote(&lock.run))]))
+        refuse(refusal.with_commands([format!("kubectl etcd-replace resume {}", quote(&lock.run))]))
     }
 
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.
@@ -143,7 +143,7 @@ impl Recovery {
             .iter_mut()
             .find(|refusal| refusal.id == RefusalId::HeldByAService)
         {
-            let consent = self.command("recover --even-if-held", |_| {});
+            let consent = self.rerun_command("recover --even-if-held", |_| {});
             held.commands.extend((!self.is_resumed).then_some(consent));
         }
         match refusals.is_empty() {
@@ -158,8 +158,8 @@ impl Recovery {
         let refusal = |member: &Member| {
             let (node, target) = (&member.node.as_ref()?.view, &member.record.target);
             let mut certificates = node.data.certificates.iter();
-            let why =
-                certificates.find_map(|certificate| fault(certificate, target, view.now()))?;
+            let why = certificates
+                .find_map(|certificate| validity_problem(certificate, target, view.now()))?;
             let commands = view
                 .member_of(target)
                 .map(|observed| view.add_configured_addresses(observed));
@@ -167,7 +167,7 @@ impl Recovery {
             let remedy = "issue it again from the same CA, with the member's new address as a subject alternative name";
             Some(
                 Refusal::new(RefusalId::CertificateAddress, sentence, remedy)
-                    .with(commands.unwrap_or_default()),
+                    .with_commands(commands.unwrap_or_default()),
             )
         };
         let members = self.members.iter().zip(&evidence.candidates);
@@ -182,7 +182,7 @@ impl Recovery {
     pub(crate) fn check_space(&self, source: Source) -> Result<(), Failure> {
         let sizes = self
             .databases()
-            .chain(&self.snapshot)
+            .chain(&self.snapshot_summary)
             .map(|report| report.file_bytes);
         let database_bytes = sizes.max().unwrap_or(0);
         // A salvage replays at most one log, and the members' logs are of a similar size.
@@ -199,7 +199,7 @@ impl Recovery {
             .enumerate()
             .filter(|(_, member)| rejoins(member))
         {
-            let view = &member.reached()?.0.view;
+            let view = &member.node_and_workspace()?.0.view;
             let needed = 2 * database_bytes
                 + NEW_LOG_BYTES
                 + if position == self.record.first {
@@ -225,8 +225,8 @@ impl Recovery {
 
     /// Refuses a replay that lacks a needed password. It has no TLS, so a certificate is not enough.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
-        let mut identities =
-            (self.databases().chain(&self.snapshot)).flat_map(|database| &database.identity);
+        let mut identities = (self.databases().chain(&self.snapshot_summary))
+            .flat_map(|database| &database.identity);
         let needs_login = match self.salvage() {
             Some(salvage) => salvage.needs_replay() && salvage.is_auth_enabled(),
             None => {

@@ -4,10 +4,12 @@
 
 use cluster::access::DiscoveredNode;
 use etcd_api::Endpoint;
-use machine::systemd::{RancherServer, Source, Unit};
+use machine::systemd::{RancherServer, SettingSource, Unit};
 
 pub(crate) use diagnosis::distributions::rancher::reset::Server;
-use diagnosis::distributions::rancher::reset::{self, DATA, JOIN_CONFIG, MANIFEST};
+use diagnosis::distributions::rancher::reset::{
+    self, ETCD_DATA_PATH, ETCD_MANIFEST_PATH, JOIN_CONFIG,
+};
 use diagnosis::model::{Observation, Refusal, RefusalId, Remedy};
 use diagnosis::recovery::Evidence;
 use diagnosis::view::Target;
@@ -24,14 +26,16 @@ pub(crate) async fn read_server(
 ) -> Option<Server> {
     let machine = node.machine.as_ref().ok()?.as_ref();
     let installation = node.installation.as_ref()?;
-    let distribution = installation.distribution.filter(|it| it.joins_itself())?;
+    let distribution = installation
+        .distribution
+        .filter(|it| it.joins_automatically())?;
     let unit = installation.unit.clone()?;
     let loaded_unit = Unit::list(machine, &[&unit]).await.ok()?.pop()?;
     let settings = RancherServer::load(machine, distribution, Some(&loaded_unit));
     let settings = settings.await.ok()?;
     let mut endpoint = Endpoint::parse(target.peer_urls.first()?, true).ok()?;
     (endpoint.tls, endpoint.port) = (true, settings.join_port());
-    let join_file = Source::File(format!("{}/{JOIN_CONFIG}", settings.drop_in_directory));
+    let join_file = SettingSource::File(format!("{}/{JOIN_CONFIG}", settings.drop_in_directory));
     // Sources sort by precedence, so this `server` setting would override the join file.
     let server_override = settings
         .setting("server")
@@ -42,7 +46,7 @@ pub(crate) async fn read_server(
         url: endpoint.to_string(),
         host: endpoint.host,
         unit,
-        data_directory: settings.path(""),
+        data_directory: settings.data_path(""),
         drop_in_directory: settings.drop_in_directory.clone(),
         snapshot_directory: settings.get("etcd-snapshot-dir").map(str::to_owned),
         fixed_server: server_override.map(|(value, source)| (value.to_owned(), source.to_string())),
@@ -52,8 +56,10 @@ pub(crate) async fn read_server(
             .get("token")
             .or(settings.get("token-file"))
             .is_some(),
-        has_data: machine.exists(&settings.path(DATA)).await,
-        has_manifest: machine.exists(&settings.path(MANIFEST)).await,
+        has_data: machine.exists(&settings.data_path(ETCD_DATA_PATH)).await,
+        has_manifest: machine
+            .exists(&settings.data_path(ETCD_MANIFEST_PATH))
+            .await,
         is_provisioned_by_rancher: settings.is_provisioned_by_rancher,
         stamp: stamp.to_owned(),
     };
@@ -90,7 +96,7 @@ pub(crate) fn refusal<'a>(
         Some(best) => format!("{} is the most advanced member with intact files", best.name),
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
             let mut refusal = refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned());
-            if distribution.joins_itself() {
+            if distribution.joins_automatically() {
                 refusal.steps = reset::restore_steps(distribution, "UNCOMPRESSED_SNAPSHOT");
             }
             return Some(refusal);
@@ -100,8 +106,8 @@ pub(crate) fn refusal<'a>(
     let remedy = format!(
         "{source_advice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {steps}"
     );
-    let mut refusal = refusal(remedy).with(commands);
-    if distribution.joins_itself() {
+    let mut refusal = refusal(remedy).with_commands(commands);
+    if distribution.joins_automatically() {
         refusal.steps = best
             .and_then(|best| reset::steps(&best.name, &evidence.candidates, &servers))
             .unwrap_or_else(|| reset::general_steps(distribution, ""));

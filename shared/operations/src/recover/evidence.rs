@@ -19,9 +19,9 @@ use futures_util::future::try_join_all;
 use node::view::RuntimeState;
 
 use super::Recovery;
-use super::member::{Member, advertised};
+use super::member::{Member, with_advertised_urls};
 use super::record::MemberRecord;
-use crate::member_files::files::{self, MemberFiles, listed, local_error};
+use crate::member_files::files::{self, MemberFiles, local_error, to_listed_member};
 use engine::refuse;
 
 impl Recovery {
@@ -30,10 +30,15 @@ impl Recovery {
         let mut unread_members = self.observed_list();
         let view = ClusterView::new(&self.observation);
         // The list of a restored or forced member leaves out the nodes that have the other data.
-        if has_quorum(&self.observation) || view.is_divided() || view.quorum.voters == 1 {
-            unread_members.extend(view.unlisted_relatives());
+        if has_quorum(&self.observation) || view.has_diverged() || view.quorum.voters == 1 {
+            unread_members.extend(view.unlisted_related_members());
         }
-        unread_members.retain(|entry| !self.members.iter().any(|m| m.is_at(&entry.peer_urls)));
+        unread_members.retain(|entry| {
+            !self
+                .members
+                .iter()
+                .any(|m| m.has_any_peer_url(&entry.peer_urls))
+        });
         // Old etcd versions can leave a removed member's entry in the list.
         unread_members.sort_by(|a, b| a.peer_urls.cmp(&b.peer_urls));
         unread_members.dedup_by(|a, b| a.peer_urls == b.peer_urls);
@@ -107,7 +112,7 @@ impl Recovery {
         }
         let listed = self.observation.listed();
         listed
-            .map(|(entry, observed)| advertised(entry, observed))
+            .map(|(entry, observed)| with_advertised_urls(entry, observed))
             .collect()
     }
 
@@ -117,7 +122,7 @@ impl Recovery {
             let files = &member.files;
             let is_uncopied = files.is_copied && files.summary.is_none();
             let listing = match &member.workspace {
-                Some(workspace) if is_uncopied => &files::list(workspace).await?,
+                Some(workspace) if is_uncopied => &files::list_member_files(workspace).await?,
                 _ => &files.listing,
             };
             for (_, metadata) in listing.values() {
@@ -152,18 +157,19 @@ impl Recovery {
 
     pub(crate) fn evidence(&self) -> Result<Evidence, ShownError> {
         if let Some(name) = &self.record.choices.source {
-            self.position(name)?;
+            self.member_index(name)?;
         }
         Ok(self.survey().evidence())
     }
 
     /// The position of the member that `--source` names, if it has been found yet.
-    pub(super) fn requested(&self) -> Option<usize> {
-        self.position(self.record.choices.source.as_deref()?).ok()
+    pub(super) fn requested_source(&self) -> Option<usize> {
+        self.member_index(self.record.choices.source.as_deref()?)
+            .ok()
     }
 
     fn survey(&self) -> Survey<'_> {
-        self.survey_for(self.requested())
+        self.survey_for(self.requested_source())
     }
 
     /// Collects the facts about all members, with the member at index `requested` as the chosen
@@ -175,20 +181,20 @@ impl Recovery {
                 .iter()
                 .map(|m| self.member_facts(m, requested))
                 .collect(),
-            snapshot: self.snapshot.as_ref().and_then(database_facts),
+            snapshot: self.snapshot_summary.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
             live_list: match self.observation.list_source {
                 ListSource::Serializable { .. } => self.observed_list(),
                 _ => Vec::new(),
             },
-            requested,
+            requested_source: requested,
             earlier_revision: self.record.highest_revision,
         }
     }
 
     fn member_facts<'a>(&self, member: &'a Member, source: Option<usize>) -> MemberFacts<'a> {
         let (files, view) = (&member.files, member.node.as_ref().map(|node| &node.view));
-        let observed = member.seen(&self.observation);
+        let observed = member.find_in(&self.observation);
         let status = observed.and_then(|observed| observed.status.value());
         let listed = observed.and_then(|observed| observed.listed.as_ref());
         let mut peer_urls = member.record.target.peer_urls.clone();
@@ -198,7 +204,7 @@ impl Recovery {
             (None, Some(process)) => process.state == ProcessState::Running,
             (None, None) => false,
         };
-        let mut problems = Vec::from_iter(member.absence.clone());
+        let mut problems = Vec::from_iter(member.unreachable_reason.clone());
         if member.workspace.is_some() {
             problems.extend(file_problems(files));
         }
@@ -229,7 +235,7 @@ impl Recovery {
                 applied_index: status.raft_applied_index,
                 revision: status.header.revision,
             }),
-            differs_from: self.opponents_of(member),
+            differs_from: self.members_differing_from(member),
             shared_revision: (member.record.shared_revision)
                 .or_else(|| self.shared_revision(member, source?)),
             has_files: files.summary.is_some(),
@@ -314,7 +320,7 @@ fn database_facts(summary: &DatabaseSummary) -> Option<DatabaseFacts> {
             Some(state) => state.learners.contains(&member.id),
             None => member.is_learner,
         },
-        ..listed(member)
+        ..to_listed_member(member)
     });
     let removed = identity.removed_members.iter();
     let alarms = identity.alarms.iter();

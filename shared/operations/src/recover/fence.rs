@@ -55,10 +55,11 @@ impl Recovery {
             let observed = view.member_of(&member.record.target);
             evidence.is_some()
                 && member.node.is_some()
-                && observed.is_some_and(|observed| view.outvoted(observed).is_some())
+                && observed
+                    .is_some_and(|observed| view.majority_data_loss_evidence(observed).is_some())
         });
         let Some(name) = minority_member.map(|member| base::shell::quote(member.name())) else {
-            return refuse(refusal.with([self.context.options.health_command()]));
+            return refuse(refusal.with_commands([self.context.options.health_command()]));
         };
         let remedy = format!(
             "give {name} the data of the running cluster. Its own files are set aside, not deleted"
@@ -67,7 +68,7 @@ impl Recovery {
             .context
             .options
             .command(&format!("node {name} --even-if-more-data"));
-        refuse(Refusal { remedy, ..refusal }.with([command]))
+        refuse(Refusal { remedy, ..refusal }.with_commands([command]))
     }
 
     /// Refuses if a member that cannot be stopped responds, because it would keep serving old data.
@@ -106,7 +107,7 @@ impl Recovery {
 
     /// Checks whether a member responds. A member known only from files was not observed, so it is dialed.
     async fn probe(&self, member: &Member) -> Response {
-        if let Some(observed) = member.seen(&self.observation) {
+        if let Some(observed) = member.find_in(&self.observation) {
             return match observed.answered()
                 || observed.cannot_serve_login()
                 || observed.peer_tls.value().is_some()
@@ -122,7 +123,7 @@ impl Recovery {
                 .cluster
                 .connect(url)
                 .await
-                .map_err(|error| error.class())
+                .map_err(|error| error.probe_error_kind())
             {
                 Ok(_) | Err(ProbeErrorKind::ClientCertificate | ProbeErrorKind::NotEtcd) => {
                     Response::Running
@@ -137,7 +138,9 @@ impl Recovery {
             match client.read(false).await {
                 Ok(_) => Response::HasQuorum,
                 // etcd checks the login only after a quorum has confirmed the read.
-                Err(error) if error.class() == ProbeErrorKind::Auth => Response::HasQuorum,
+                Err(error) if error.probe_error_kind() == ProbeErrorKind::Auth => {
+                    Response::HasQuorum
+                }
                 Err(_) => Response::Running,
             }
         });

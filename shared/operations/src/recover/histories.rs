@@ -22,17 +22,17 @@ impl Recovery {
         histories: &'h [History<'v>],
         member: &Member,
     ) -> Option<&'h History<'v>> {
-        let observed = member.seen(&self.observation)?;
+        let observed = member.find_in(&self.observation)?;
         histories.iter().find(|history| {
             history
                 .members()
                 .iter()
-                .any(|m| std::ptr::eq(m.seen, observed))
+                .any(|m| std::ptr::eq(m.observed, observed))
         })
     }
 
     /// The positions of the members that answer with other data than `member`.
-    pub(super) fn opponents_of(&self, member: &Member) -> Vec<usize> {
+    pub(super) fn members_differing_from(&self, member: &Member) -> Vec<usize> {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
         let own_history = self.history_of(&histories, member);
@@ -51,7 +51,7 @@ impl Recovery {
         let histories = view.histories();
         let own_history = self.history_of(&histories, member)?;
         let source = self.history_of(&histories, &self.members[source])?;
-        (!std::ptr::eq(own_history, source) && source.contains(own_history))
+        (!std::ptr::eq(own_history, source) && source.has_all_writes_of(own_history))
             .then(|| own_history.revision())
     }
 
@@ -60,7 +60,7 @@ impl Recovery {
         for position in 0..self.members.len() {
             let member = &self.members[position];
             let shared = self
-                .requested()
+                .requested_source()
                 .and_then(|source| self.shared_revision(member, source));
             self.members[position].record.shared_revision =
                 shared.or(member.record.shared_revision);
@@ -80,7 +80,7 @@ impl Recovery {
             .map(|source| self.survey_for(Some(source)).evidence())
             .collect();
         let choices = choices(&outcomes, |name| {
-            self.command("recover --dry-run", |flags| {
+            self.rerun_command("recover --dry-run", |flags| {
                 flags.source = Some(name.to_owned())
             })
         });
@@ -88,17 +88,18 @@ impl Recovery {
     }
 
     /// Adds the command that accepts the loss which a refusal describes.
-    pub(super) fn with_consent(&self, refusal: Refusal) -> Refusal {
+    pub(super) fn with_consent_command(&self, refusal: Refusal) -> Refusal {
         let needs_consent = refusal.id == RefusalId::NewerDataExists
             && refusal.commands.is_empty()
             && !self.is_resumed;
-        refusal.with(
-            needs_consent.then(|| self.command("recover", |flags| flags.accept_data_loss = true)),
+        refusal.with_commands(
+            needs_consent
+                .then(|| self.rerun_command("recover", |flags| flags.accept_data_loss = true)),
         )
     }
 
     /// This command again, with changed flags.
-    pub(super) fn command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
+    pub(super) fn rerun_command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
         let mut flags = self.record.choices.clone();
         change(&mut flags);
         let mut words = vec![verb.to_owned()];

@@ -10,7 +10,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use diagnosis::model::{AlarmKind, Observation, RefusalId};
 use diagnosis::recovery::{Loss, REVISION_BUMP, Uncertainty};
-use engine::journal::{Event, Run, load_all};
+use engine::journal::{Event, Run, load_runs};
 use engine::lock;
 use engine::run::execute;
 use engine::{Cluster, Failure};
@@ -30,10 +30,10 @@ const SHORT_DOWNLOAD: Duration = Duration::from_secs(2);
 
 impl Recovery {
     /// Starts the first member with the restored data, and checks that it accepts writes.
-    pub(crate) async fn start(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn start_new_cluster(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
         self.update_snapshot_path().await?;
-        let (node, _) = self.first().reached()?;
+        let (node, _) = self.first_member().node_and_workspace()?;
         if !self.has_new_data(node) {
             return Err(Failure::failed(format!(
                 "{} does not have the restored data",
@@ -41,12 +41,12 @@ impl Recovery {
             )));
         }
         node.manager
-            .write_start(&self.new_start(node), &self.record.stamp)
+            .write_join_settings(&self.new_start(node), &self.record.stamp)
             .await?;
         node.manager
             .start(&self.definition(self.record.first)?)
             .await?;
-        let activity = format!("waiting for {} to start", self.first().name());
+        let activity = format!("waiting for {} to start", self.first_member().name());
         let (client, header) = self
             .context
             .wait_for(&activity, async || {
@@ -54,7 +54,7 @@ impl Recovery {
                     let client = self
                         .context
                         .cluster
-                        .client(&self.endpoint_of(self.first())?.to_string())
+                        .client(&self.endpoint_of(self.first_member())?.to_string())
                         .await?;
                     let header = client.read(false).await?.header;
                     Ok::<_, ShownError>((client, header))
@@ -87,11 +87,11 @@ impl Recovery {
             )));
         }
         self.enable_writes(
-            &client.with_timeout(self.context.options.wait()),
+            &client.with_timeout(self.context.options.wait_timeout()),
             header.revision,
         )
         .await?;
-        let name = self.first().name();
+        let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));
         // Waiting for the node ends its API server's back-off, which a long download must not delay.
         let end_api_server_backoff = async {
@@ -123,17 +123,17 @@ impl Recovery {
         }
         for alarm in alarms {
             client.disarm(alarm).await?;
-            self.context.write(Event::Disarmed {
+            self.context.write_event(Event::Disarmed {
                 id: alarm.member_id,
             })?;
         }
         // A write proves that the cluster works. The release also removes a lock from the old data.
         let written = async {
-            lock::take(client, &self.context.holder, &[]).await?;
+            lock::take(client, &self.context.lock_holder, &[]).await?;
             lock::release(client, |_| true).await
         };
         written.await.map_err(|error| match lock::writes_are_forbidden(&error) {
-            true => ShownError::from(error).hinted("the data exceeds etcd's quota even after compaction. Delete keys or raise `--quota-backend-bytes` on every member"),
+            true => ShownError::from(error).with_hint("the data exceeds etcd's quota even after compaction. Delete keys or raise `--quota-backend-bytes` on every member"),
             false => error.into(),
         })
     }
@@ -141,8 +141,8 @@ impl Recovery {
     /// Stops the old members after an interruption. If they have run, the data loss becomes unknown.
     pub(crate) async fn stop_old_members_again(&mut self) -> Result<(), Failure> {
         let mut changed = Vec::new();
-        for (position, node) in self.nodes() {
-            if node.is_locked_by(&self.context.holder.run)
+        for (position, node) in self.reached_nodes() {
+            if node.is_locked_by(&self.context.lock_holder.run)
                 && node.view.data.identity.is_some()
                 && !self.has_new_data(node)
             {
@@ -167,14 +167,14 @@ impl Recovery {
     pub(super) async fn join(&mut self, position: usize) -> Result<(), Failure> {
         let mut options = self.context.options.clone();
         options.choices.snapshot_dir = Some(options.snapshot_dir());
-        options.runs = self.member_runs(position);
+        options.runs_dir = self.member_runs_dir(position);
         // A second voter would halt the cluster until it has started, so a learner is always safer.
         options.choices.overridden.push(RefusalId::VoterBesideOne);
-        let earlier_run = load_all(&options.runs)?.pop();
+        let earlier_run = load_runs(&options.runs_dir)?.pop();
         if earlier_run.as_ref().is_none_or(Run::is_unfinished) {
-            self.context.run_mut().snapshot = Some(self.data()?.snapshot.clone());
-            let (node, _) = self.members[position].reached()?;
-            if !node.is_locked_by(&self.context.holder.run) && !self.has_new_data(node) {
+            self.context.run_mut().snapshot = Some(self.recovered_data()?.snapshot.clone());
+            let (node, _) = self.members[position].node_and_workspace()?;
+            if !node.is_locked_by(&self.context.lock_holder.run) && !self.has_new_data(node) {
                 let place = &node.view.place;
                 return Err(Failure::failed(format!(
                     "{place} is no longer locked by this recovery"
@@ -210,7 +210,7 @@ impl Recovery {
             .node
             .iter_mut()
             .for_each(|node| node.view.lock = None);
-        Ok(self.store()?)
+        Ok(self.save_record()?)
     }
 
     /// The readiness of the new members' nodes, for the kinds of node that can report it.
@@ -222,10 +222,10 @@ impl Recovery {
     }
 
     async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {
-        let seed = self.joined_member().unwrap_or(self.first());
+        let seed = self.joined_member().unwrap_or(self.first_member());
         self.context
             .wait_for("waiting for the new cluster", async || {
-                let cluster = self.context.cluster.rediscover();
+                let cluster = self.context.cluster.clone_without_discovery();
                 let observation = cluster.observe_at(vec![self.endpoint_of(seed)?]).await?;
                 match observation.cluster_id == self.record.new_cluster {
                     true => Ok((cluster, observation)),
@@ -240,20 +240,20 @@ impl Recovery {
 
     /// A member through which others can join, preferably the first one.
     pub(crate) fn joined_member(&self) -> Option<&Member> {
-        let mut members = std::iter::once(self.first()).chain(&self.members);
+        let mut members = std::iter::once(self.first_member()).chain(&self.members);
         members.find(|member| member.record.has_joined && member.node.is_some())
     }
 
     pub(crate) fn endpoint_of(&self, member: &Member) -> Result<Endpoint, ShownError> {
         let known = member
-            .seen(&self.observation)
+            .find_in(&self.observation)
             // A member that has moved was asked at its old address.
             .filter(|observed| {
                 observed.answered()
                     || observed
                         .listed
                         .iter()
-                        .any(|entry| member.is_at(&entry.peer_urls))
+                        .any(|entry| member.has_any_peer_url(&entry.peer_urls))
             })
             .and_then(|observed| observed.endpoint.as_ref());
         let url = known.or(member.record.target.client_urls.first());
@@ -262,7 +262,7 @@ impl Recovery {
 
     pub(crate) fn definition(&self, position: usize) -> Result<MemberDefinition, ShownError> {
         let name = self.members[position].name();
-        self.saved(position)?
+        self.saved_definition(position)?
             .ok_or_else(|| ShownError::failed(format!("the journal has no definition of {name}")))
     }
 }

@@ -9,9 +9,9 @@ use base::shell::quote;
 use diagnosis::model::ListedMember;
 use diagnosis::view::quorum_size;
 use engine::Failure;
-use engine::journal::{Event, Outcome, load_all};
+use engine::journal::{Event, Outcome, load_runs};
 use etcd_api::EtcdClient;
-use node::NewStart;
+use node::JoinSettings;
 
 use super::Recovery;
 use super::member::Member;
@@ -25,15 +25,15 @@ impl Recovery {
     pub(crate) async fn remove_destroyed(&mut self) -> Result<(), Failure> {
         let mut is_needed = false;
         for (position, member) in self.members.iter().enumerate() {
-            let has_begun =
-                position == self.record.first || !load_all(&self.member_runs(position))?.is_empty();
+            let has_begun = position == self.record.first
+                || !load_runs(&self.member_runs_dir(position))?.is_empty();
             is_needed |= has_begun && self.was_destroyed_during_run(member);
         }
         if !is_needed {
             return Ok(());
         }
         self.check_unreached_are_silent().await?;
-        let timeout = NO_QUORUM_TIMEOUT.min(self.context.options.wait());
+        let timeout = NO_QUORUM_TIMEOUT.min(self.context.options.wait_timeout());
         let began = Instant::now();
         let (list, has_quorum) = self
             .context
@@ -56,7 +56,7 @@ impl Recovery {
                 self.members[position].record.has_joined = false;
             }
         }
-        Ok(self.store()?)
+        Ok(self.save_record()?)
     }
 
     fn was_destroyed_during_run(&self, member: &Member) -> bool {
@@ -65,13 +65,14 @@ impl Recovery {
 
     fn is_destroyed_entry(&self, entry: &ListedMember) -> bool {
         let mut members = self.members.iter();
-        members
-            .any(|member| self.was_destroyed_during_run(member) && member.is_at(&entry.peer_urls))
+        members.any(|member| {
+            self.was_destroyed_during_run(member) && member.has_any_peer_url(&entry.peer_urls)
+        })
     }
 
     /// The list of the first member of the new cluster that answers. A learner gives none.
     async fn member_list(&self) -> Option<(EtcdClient, Vec<ListedMember>)> {
-        for (position, node) in self.nodes() {
+        for (position, node) in self.reached_nodes() {
             if self.has_new_data(node)
                 && let Ok(endpoint) = self.endpoint_of(&self.members[position])
                 && let Ok(client) = self.context.cluster.client(&endpoint.to_string()).await
@@ -105,16 +106,18 @@ impl Recovery {
     /// Ends the run and returns the error that says how to continue.
     async fn close_without_quorum(&mut self, list: &[ListedMember]) -> Result<ShownError, Failure> {
         let (mut waiting, mut has_source) = (Vec::new(), false);
-        for (position, node) in self.nodes() {
+        for (position, node) in self.reached_nodes() {
             let member = &self.members[position];
             let mut learners = list.iter().filter(|entry| entry.is_learner);
-            if self.has_new_data(node) && !learners.any(|entry| member.is_at(&entry.peer_urls)) {
+            if self.has_new_data(node)
+                && !learners.any(|entry| member.has_any_peer_url(&entry.peer_urls))
+            {
                 has_source = true;
-            } else if node.is_locked_by(&self.context.holder.run) {
+            } else if node.is_locked_by(&self.context.lock_holder.run) {
                 self.leave_waiting(position).await?;
                 waiting.push(quote(member.name()));
             }
-            if node.is_locked_by(&self.context.holder.run) {
+            if node.is_locked_by(&self.context.lock_holder.run) {
                 node.manager.release().await?;
             }
         }
@@ -125,7 +128,7 @@ impl Recovery {
         let lost: Vec<_> = lost.map(|member| quote(member.name())).collect();
         let mut command = "recover".to_owned();
         if !has_source {
-            let snapshot = self.data()?.snapshot.to_string_lossy();
+            let snapshot = self.recovered_data()?.snapshot.to_string_lossy();
             command += &format!(" --snapshot {}", quote(&snapshot));
         }
         command.extend(lost.iter().map(|name| format!(" --destroyed {name}")));
@@ -133,9 +136,9 @@ impl Recovery {
             "the new cluster has no quorum without {}, so this recovery was closed",
             lost.join(", ")
         ))
-        .hinted(format!(
+        .with_hint(format!(
             "About the data that it restored: {}\nRecover the new cluster:\n  {}",
-            self.data()?.loss,
+            self.recovered_data()?.loss,
             self.context.options.command(&command)
         ));
         if has_source && !waiting.is_empty() {
@@ -143,12 +146,12 @@ impl Recovery {
             let joins: Vec<_> = joins
                 .map(|words| self.context.options.command(&words))
                 .collect();
-            error = error.hinted(format!(
+            error = error.with_hint(format!(
                 "Then join the other members:\n  {}",
                 joins.join("\n  ")
             ));
         }
-        self.context.write(Event::Finished {
+        self.context.write_event(Event::Finished {
             outcome: Outcome::Withdrawn,
         })?;
         Ok(error)
@@ -158,18 +161,22 @@ impl Recovery {
     /// a cluster. It keeps failing to start until it is added.
     async fn leave_waiting(&self, position: usize) -> Result<(), Failure> {
         let member = &self.members[position];
-        let (node, _) = member.reached()?;
+        let (node, _) = member.node_and_workspace()?;
         node.manager.stop().await?;
         let stamp = match self.has_new_data(node) {
             true => engine::stamp(jiff::Timestamp::now()),
             false => self.record.stamp.clone(),
         };
         node.manager.set_aside(&stamp).await?;
-        let start = NewStart {
-            initial_cluster: format!("{},{}", self.first().peers(), member.peers()),
+        let start = JoinSettings {
+            initial_cluster: format!(
+                "{},{}",
+                self.first_member().initial_cluster_entries(),
+                member.initial_cluster_entries()
+            ),
             ..self.new_start(node)
         };
-        node.manager.write_start(&start, &stamp).await?;
+        node.manager.write_join_settings(&start, &stamp).await?;
         Ok(node.manager.start(&self.definition(position)?).await?)
     }
 }

@@ -13,7 +13,7 @@ use diagnosis::view::Target;
 use engine::target;
 use etcd_api::Endpoint;
 use node::view::{NodeView, RuntimeState};
-use node::{MemberManager, NodeRequest, Opened, Places};
+use node::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
 
 use super::Recovery;
 use super::distributions;
@@ -35,7 +35,7 @@ pub(crate) struct Member {
     pub workspace: Option<Workspace>,
     pub files: MemberFiles,
     /// Why its node was not reached, if that is known.
-    pub absence: Option<String>,
+    pub unreachable_reason: Option<String>,
     /// Why its node must not be changed.
     pub refusal: Option<Refusal>,
     /// The node's RKE2 or k3s settings, from which that distribution's procedure is written.
@@ -51,9 +51,9 @@ pub(crate) struct Node {
 
 /// A listed member at the peer URLs of its own settings, with which it would be started. The list
 /// can come from another member's outdated configuration.
-pub(crate) fn advertised(entry: &ListedMember, seen: &MemberObservation) -> ListedMember {
+pub(crate) fn with_advertised_urls(entry: &ListedMember, seen: &MemberObservation) -> ListedMember {
     ListedMember {
-        peer_urls: Target::of(Some(entry), seen.process.as_ref()).peer_urls,
+        peer_urls: Target::new(Some(entry), seen.process.as_ref()).peer_urls,
         ..entry.clone()
     }
 }
@@ -65,7 +65,9 @@ impl Node {
         // A lock file that could not be read must not be taken for a missing one.
         let mut obstacles = self.view.obstacles.iter();
         match obstacles.find(|obstacle| obstacle.refusal == RefusalId::HelperFailed) {
-            Some(obstacle) => Err(ShownError::failed(&obstacle.sentence).hinted(&obstacle.remedy)),
+            Some(obstacle) => {
+                Err(ShownError::failed(&obstacle.sentence).with_hint(&obstacle.remedy))
+            }
             None => Ok(()),
         }
     }
@@ -89,10 +91,10 @@ impl Member {
             settings: recovery.context.cluster.settings(),
             observation,
             target: &record.target,
-            named: &record.target.name,
+            target_name: &record.target.name,
             process: process.as_ref(),
             aside_dir: None,
-            run: &recovery.context.holder.run,
+            run_id: &recovery.context.lock_holder.run,
         };
         let mut member = Self::default();
         member.connect(recovery, &request).await?;
@@ -102,7 +104,7 @@ impl Member {
                 peer_urls: record.target.peer_urls,
                 ..Target::default()
             };
-            target::complete(&mut configured, &node.view.settings);
+            target::fill_from_config(&mut configured, &node.view.settings);
             if configured.name.is_empty() {
                 configured.name = record.target.name;
             }
@@ -131,7 +133,7 @@ impl Member {
             .as_ref()
             .map(|node| node.machine.clone())
             .transpose();
-        self.absence = machine
+        self.unreachable_reason = machine
             .as_ref()
             .err()
             .map(|error| error.message().to_owned());
@@ -142,7 +144,12 @@ impl Member {
             }
             let installation = discovered.and_then(|node| node.installation);
             self.workspace = machine.zip(installation).map(|(machine, installation)| {
-                Workspace::new(machine, false, Places::of(&installation.config, "/"), stamp)
+                Workspace::new(
+                    machine,
+                    false,
+                    DataPaths::from_config(&installation.config, "/"),
+                    stamp,
+                )
             });
             return Ok(());
         }
@@ -161,9 +168,9 @@ impl Member {
             .open_node(request, &recovery.context.options)
             .await?
         {
-            Opened::Ready(manager) => Rc::<dyn MemberManager>::from(manager),
-            Opened::Refused(refusal) => {
-                self.absence = Some(format!(
+            OpenOutcome::Ready(manager) => Rc::<dyn MemberManager>::from(manager),
+            OpenOutcome::Refused(refusal) => {
+                self.unreachable_reason = Some(format!(
                     "no etcd that can be managed was found on {address}"
                 ));
                 let is_absent = matches!(
@@ -176,13 +183,13 @@ impl Member {
         };
         let view = manager.observe().await?;
         if view.runtime == RuntimeState::Absent && view.set_aside_definition.is_none() {
-            self.absence = Some(view.runtime_text);
+            self.unreachable_reason = Some(view.runtime_text);
             return Ok(());
         }
-        let places = Places {
+        let places = DataPaths {
             data_dir: view.data.data_dir.clone(),
             wal_dir: view.data.wal_dir.clone(),
-            ..Places::of(&view.settings, "/")
+            ..DataPaths::from_config(&view.settings, "/")
         };
         if view.joins_itself {
             self.refusal = Some(Refusal::new(
@@ -197,7 +204,7 @@ impl Member {
                 "copy the data out with `docker cp` and re-create the container with that directory mounted",
             ));
         } else {
-            self.workspace = match manager.container().await? {
+            self.workspace = match manager.helper_container().await? {
                 Some(container) => Some(Workspace::new(container, true, places, stamp)),
                 None => machine.map(|machine| Workspace::new(machine, false, places, stamp)),
             };
@@ -215,7 +222,7 @@ impl Member {
     }
 
     /// Whether `name` is the member's name, its id or the name of its node.
-    pub fn is_called(&self, name: &str) -> bool {
+    pub fn matches_name(&self, name: &str) -> bool {
         let node = self
             .process
             .as_ref()
@@ -227,7 +234,7 @@ impl Member {
     }
 
     /// Formats this member's part of an `--initial-cluster` value.
-    pub fn peers(&self) -> String {
+    pub fn initial_cluster_entries(&self) -> String {
         let urls = self.record.target.peer_urls.iter();
         let pairs = urls.map(|url| format!("{}={url}", self.name()));
         pairs.collect::<Vec<_>>().join(",")
@@ -255,7 +262,7 @@ impl Member {
         addresses
     }
 
-    pub fn is_at(&self, peer_urls: &[String]) -> bool {
+    pub fn has_any_peer_url(&self, peer_urls: &[String]) -> bool {
         self.record
             .target
             .peer_urls
@@ -264,27 +271,32 @@ impl Member {
     }
 
     /// Finds this member in an observation by its peer URLs.
-    pub fn seen<'a>(&self, observation: &'a Observation) -> Option<&'a MemberObservation> {
+    pub fn find_in<'a>(&self, observation: &'a Observation) -> Option<&'a MemberObservation> {
         let mut listed = observation.listed();
         let entry = listed.find(|(entry, seen)| {
-            self.is_at(&entry.peer_urls) || self.is_at(&advertised(entry, seen).peer_urls)
+            self.has_any_peer_url(&entry.peer_urls)
+                || self.has_any_peer_url(&with_advertised_urls(entry, seen).peer_urls)
         });
         entry.map(|(_, seen)| seen).or_else(|| {
             let mut answering = observation.members.iter().filter(|seen| seen.answered());
-            answering.find(|seen| self.is_at(&Target::of(None, seen.process.as_ref()).peer_urls))
+            answering.find(|seen| {
+                self.has_any_peer_url(&Target::new(None, seen.process.as_ref()).peer_urls)
+            })
         })
     }
 
     /// Returns the node and the workspace, or an error if the node is unreachable.
-    pub fn reached(&self) -> Result<(&Node, &Workspace), ShownError> {
+    pub fn node_and_workspace(&self) -> Result<(&Node, &Workspace), ShownError> {
         self.node
             .as_ref()
             .zip(self.workspace.as_ref())
-            .ok_or_else(|| self.unreachable())
+            .ok_or_else(|| self.unreachable_error())
     }
 
-    pub fn unreachable(&self) -> ShownError {
+    pub fn unreachable_error(&self) -> ShownError {
         let error = ShownError::unknown(format!("the node of {} is unreachable", self.name()));
-        self.absence.iter().fold(error, ShownError::caused_by)
+        self.unreachable_reason
+            .iter()
+            .fold(error, ShownError::caused_by)
     }
 }

@@ -28,5 +28,5 @@ mod salvaging;
 mod steps;
 
 pub use operation::Recovery;
-pub use programs::{etcd_download, version_in};
+pub use programs::{etcd_download, parse_version_output};
 pub use record::Choices;

@@ -57,13 +57,16 @@ impl Recovery {
     async fn observe(context: Context, record: Record) -> Result<Self, ShownError> {
         Ok(Self {
             observation: context.cluster.observe_fully().await?,
-            copies: CopyDirectory::create(&context.options.snapshot_dir(), &context.holder.token)?,
+            copy_directory: CopyDirectory::create(
+                &context.options.snapshot_dir(),
+                &context.lock_holder.token,
+            )?,
             is_resumed: context.has_begun(),
             members: Vec::new(),
-            snapshot: None,
+            snapshot_summary: None,
             salvage: None,
             source: None,
-            replayed: None,
+            replayed_summary: None,
             programs: Programs::default(),
             plan: Plan::default(),
             context,
@@ -78,7 +81,10 @@ impl Recovery {
         let opened = join_all(records.into_iter().map(|record| Member::open(self, record))).await;
         for member in opened {
             let mut member = member?;
-            member.files.directory = self.copies.path.join(self.members.len().to_string());
+            member.files.directory = self
+                .copy_directory
+                .path
+                .join(self.members.len().to_string());
             // A salvage searches the files of all members together.
             member.files.is_copied = self.record.choices.salvage;
             self.members.push(member);
@@ -86,25 +92,25 @@ impl Recovery {
         Ok(())
     }
 
-    pub(crate) fn position(&self, name: &str) -> Result<usize, ShownError> {
+    pub(crate) fn member_index(&self, name: &str) -> Result<usize, ShownError> {
         self.members
             .iter()
-            .position(|member| member.is_called(name))
+            .position(|member| member.matches_name(name))
             .ok_or_else(|| {
                 let names: Vec<_> = self.members.iter().map(Member::name).collect();
                 ShownError::usage(format!("there is no member \"{name}\""))
-                    .hinted(format!("the members are {}", names.join(", ")))
+                    .with_hint(format!("the members are {}", names.join(", ")))
             })
     }
 
     /// Fails if `--destroyed` names an unknown member, or one whose node is reachable.
     pub(crate) fn check_destroyed(&self, names: &[String]) -> Result<(), ShownError> {
         for name in names {
-            if self.members[self.position(name)?].node.is_some() {
+            if self.members[self.member_index(name)?].node.is_some() {
                 return Err(ShownError::usage(format!(
                     "the node of {name} is reachable, so it is not destroyed"
                 ))
-                .hinted("omit `--destroyed` for this member"));
+                .with_hint("omit `--destroyed` for this member"));
             }
         }
         Ok(())
@@ -115,11 +121,11 @@ impl Recovery {
             .choices
             .destroyed
             .iter()
-            .any(|name| member.is_called(name))
+            .any(|name| member.matches_name(name))
     }
 
     /// The first member of the new cluster.
-    pub(crate) fn first(&self) -> &Member {
+    pub(crate) fn first_member(&self) -> &Member {
         &self.members[self.record.first]
     }
 }

@@ -27,16 +27,16 @@ pub struct Recovery {
     pub(super) observation: Observation,
     /// Members are only ever appended, because the record refers to them by position.
     pub(super) members: Vec<Member>,
-    pub(super) copies: CopyDirectory,
+    pub(super) copy_directory: CopyDirectory,
     /// The check of `--snapshot`.
-    pub(super) snapshot: Option<DatabaseSummary>,
+    pub(super) snapshot_summary: Option<DatabaseSummary>,
     /// The result of `--salvage`, unless the sound files are enough. A refusal is stored here, so
     /// that other refusals can be reported first.
     pub(super) salvage: Option<Result<Salvage, Refusal>>,
     /// The database and log that were chosen for the restore.
     pub(super) source: Option<Source>,
     /// The check of the replayed database, if that is restored on its node and not from a snapshot.
-    pub(super) replayed: Option<DatabaseSummary>,
+    pub(super) replayed_summary: Option<DatabaseSummary>,
     pub(super) programs: Programs,
     /// Empty in a resumed run.
     pub(super) plan: Plan,
@@ -82,7 +82,7 @@ impl Operation for Recovery {
         if next != StepId::Observe {
             self.record.step = next;
         }
-        self.store()
+        self.save_record()
     }
 
     fn can_roll_back(&self) -> bool {
@@ -102,7 +102,7 @@ impl Operation for Recovery {
 
     /// A resumed run stays unfinished, because the user may only have to add a flag.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        let undoes = !self.is_resumed && !self.has_started();
+        let undoes = !self.is_resumed && !self.has_new_cluster_started();
         if undoes {
             self.undo().await?;
         }
@@ -162,14 +162,15 @@ impl Step<Recovery> for Stage {
             Self::Join { position, .. } => {
                 let record = &recovery.members[*position].record;
                 // A node that was unreachable when the others were locked is left alone.
-                record.has_joined || (recovery.has_started() && record.address.is_none())
+                record.has_joined
+                    || (recovery.has_new_cluster_started() && record.address.is_none())
             }
             _ => recovery.record.step > self.id(),
         }
     }
 
     fn describe(&self, recovery: &Recovery) -> StepText {
-        let first = recovery.first().name();
+        let first = recovery.first_member().name();
         let effect = match self {
             Self::Reobserve => "Check what has changed since the interruption.".to_owned(),
             Self::Lock => "Lock every reachable node, and save its configuration.".to_owned(),
@@ -210,11 +211,12 @@ impl Step<Recovery> for Stage {
             Self::Choose => recovery.choose_again().await,
             Self::Replay => recovery.recover_data().await,
             Self::Restore => {
-                recovery.record.new_cluster = Some(recovery.restore(recovery.data()?).await?);
+                recovery.record.new_cluster =
+                    Some(recovery.restore(recovery.recovered_data()?).await?);
                 Ok(())
             }
             Self::Swap => recovery.swap().await,
-            Self::Start => recovery.start().await,
+            Self::Start => recovery.start_new_cluster().await,
             Self::Join { position, .. } => recovery.join(*position).await,
             Self::Unlock => recovery.unlock().await,
         }

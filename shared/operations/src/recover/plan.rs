@@ -17,9 +17,9 @@ use etcd_files::DatabaseSummary;
 use super::Recovery;
 use super::distributions;
 use super::member::Member;
-use super::programs::{Needs, Programs};
+use super::programs::{Programs, ReplayRequirements};
 use super::record::Salvaged;
-use crate::member_files::files::sound;
+use crate::member_files::files::state_if_sound;
 
 /// The planned source, members and expected result of a recovery, or the reasons to refuse it.
 #[derive(Debug, Default)]
@@ -42,8 +42,18 @@ impl Recovery {
     pub(super) async fn make_plan(&mut self) -> Result<(), ShownError> {
         let mut plan = Plan::default();
         match self.prepare(&mut plan).await {
-            Ok(()) => self.context.run_mut().place = self.first().reached()?.0.view.place.clone(),
-            Err(Failure::Refused(refusals)) => plan.refusals = self.with_backups(refusals).await,
+            Ok(()) => {
+                self.context.run_mut().place = self
+                    .first_member()
+                    .node_and_workspace()?
+                    .0
+                    .view
+                    .place
+                    .clone()
+            }
+            Err(Failure::Refused(refusals)) => {
+                plan.refusals = self.with_backup_advice(refusals).await
+            }
             Err(failure) => return Err(failure.into_error()),
         }
         self.record.promised_no_loss = plan.loss == Some(Loss::None);
@@ -80,18 +90,18 @@ impl Recovery {
         self.check_certificates(&evidence)?;
         plan.salvage = self.expected_salvage()?;
         // The flags that these refusals suggest must not be offered while the cluster is running.
-        let source = match self.choose(&evidence) {
+        let source = match self.choose_source(&evidence) {
             Err(failure) if !is_about_unreached(&failure) => return Err(failure),
             source => self.check_unreached_are_silent().await.and(source)?,
         };
-        plan.source = Some(self.describe(source));
+        plan.source = Some(self.describe_source(source));
         plan.loss = Some(evidence.loss(source, None));
         self.record.first = self.choose_first_member(source)?;
         let others = self
             .members
             .iter()
-            .filter(|member| rejoins(member) && member.name() != self.first().name());
-        let members = std::iter::once(self.first()).chain(others);
+            .filter(|member| rejoins(member) && member.name() != self.first_member().name());
+        let members = std::iter::once(self.first_member()).chain(others);
         plan.members = members.map(|member| member.name().to_owned()).collect();
         self.check_snapshot_version()?;
         self.check_space(source)?;
@@ -102,13 +112,13 @@ impl Recovery {
             .iter()
             .flat_map(|member| &member.record.target.peer_urls);
         let peers_use_tls = urls.all(|url| url.starts_with("https://"));
-        let needs = Needs {
+        let needs = ReplayRequirements {
             replays: source.log.is_some() || source.base != BaseData::Snapshot,
             peers_use_tls,
             replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
-            oldest_etcd: self.oldest_etcd(source, evidence.base(source)),
+            oldest_etcd: self.minimum_etcd_version(source, evidence.base(source)),
         };
-        self.programs = Programs::find(self.first(), &self.record.choices, needs).await?;
+        self.programs = Programs::find(self.first_member(), &self.record.choices, needs).await?;
         Ok(())
     }
 
@@ -121,11 +131,11 @@ impl Recovery {
         let members = self.members.iter().zip(&evidence.candidates);
         let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);
         let processes = stopped.filter_map(|(member, _)| member.process.as_ref());
-        refuse(refusal.with(processes.filter_map(|p| start_command(&self.observation, p))))
+        refuse(refusal.with_commands(processes.filter_map(|p| start_command(&self.observation, p))))
     }
 
     /// The source, unless the members' files give a reason to refuse.
-    pub(crate) fn choose(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
+    pub(crate) fn choose_source(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
         self.check_is_needed(evidence)?;
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
         if let Some(refusal) = self.choice_refusal(evidence) {
@@ -143,7 +153,7 @@ impl Recovery {
             ));
         }
         let blocker = self.with_salvage_advice(blocker, evidence);
-        let blocker = blocker.map(|refusal| self.with_consent(refusal));
+        let blocker = blocker.map(|refusal| self.with_consent_command(refusal));
         if let Some(refusal) = self.foreign_database_refusal().or(blocker) {
             return refuse(refusal);
         }
@@ -161,16 +171,22 @@ impl Recovery {
             let identity = database.identity.as_ref();
             identity.is_some_and(|identity| !self.is_of_this_cluster(identity))
         };
-        if let Some(snapshot) = self.snapshot.as_ref().filter(|report| is_foreign(report)) {
+        if let Some(snapshot) = self
+            .snapshot_summary
+            .as_ref()
+            .filter(|report| is_foreign(report))
+        {
             // Each restore changes the ids, so an older backup only has the addresses in common.
             let entries = &snapshot.identity.as_ref()?.members;
             // The other members are only known from the snapshot itself.
-            let mut known = self
-                .members
-                .iter()
-                .filter(|member| member.node.is_some() || member.seen(&self.observation).is_some());
-            let shares_address =
-                known.any(|member| entries.iter().any(|entry| member.is_at(&entry.peer_urls)));
+            let mut known = self.members.iter().filter(|member| {
+                member.node.is_some() || member.find_in(&self.observation).is_some()
+            });
+            let shares_address = known.any(|member| {
+                entries
+                    .iter()
+                    .any(|entry| member.has_any_peer_url(&entry.peer_urls))
+            });
             if !shares_address || self.record.choices.source.is_some() {
                 let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
                 return Some(Refusal::new(
@@ -185,7 +201,7 @@ impl Recovery {
         }
         let member = self.members.iter().find(|member| {
             member.files.database().is_some_and(|report| {
-                sound(report).is_some_and(|database| database.applied_index > 0)
+                state_if_sound(report).is_some_and(|database| database.applied_index > 0)
                     && is_foreign(report)
             })
         })?;
@@ -221,7 +237,7 @@ impl Recovery {
         }
     }
 
-    pub(crate) fn describe(&self, source: Source) -> String {
+    pub(crate) fn describe_source(&self, source: Source) -> String {
         let base = match source.base {
             BaseData::Member(member) => format!("the database of {}", self.members[member].name()),
             BaseData::Snapshot => "the snapshot file".to_owned(),

@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 
 use super::member::Member;
 use super::record::Choices;
-use crate::member_files::workspace::{Workspace, in_time};
+use crate::member_files::workspace::{Workspace, with_io_timeout};
 
 const BINARY_DIRECTORIES: [&str; 7] = [
     "/usr/local/bin",
@@ -41,13 +41,13 @@ pub(crate) struct Programs {
     pub restore: Program,
     /// Whether the node can bump the revision and check a database by itself, so that a replayed
     /// database need not make a round trip to this machine.
-    pub restores_alone: bool,
+    pub can_restore_on_node: bool,
     /// The flags with which the replaying etcd accepts everything that the members accepted.
     pub etcd_flags: Vec<String>,
 }
 
 /// Why a program ended.
-pub(crate) fn failure(output: io::Result<CommandOutput>) -> String {
+pub(crate) fn exit_reason(output: io::Result<CommandOutput>) -> String {
     let text = match output {
         Ok(output) => {
             String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
@@ -60,7 +60,7 @@ pub(crate) fn failure(output: io::Result<CommandOutput>) -> String {
 
 /// The requirements of the replay on the node and its etcd.
 #[derive(Clone, Copy)]
-pub(crate) struct Needs {
+pub(crate) struct ReplayRequirements {
     /// False only if a snapshot is restored alone.
     pub replays: bool,
     pub peers_use_tls: bool,
@@ -127,19 +127,23 @@ impl Program {
         workspace: &Workspace,
         arguments: &[&str],
     ) -> Result<String, ShownError> {
-        let output = in_time(self.run(workspace, "/", arguments)).await;
+        let output = with_io_timeout(self.run(workspace, "/", arguments)).await;
         let output = output.map_err(|error| workspace.error("run a program", error))?;
         Ok(String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     }
 }
 
 impl Programs {
-    pub async fn find(member: &Member, choices: &Choices, needs: Needs) -> Result<Self, Failure> {
+    pub async fn find(
+        member: &Member,
+        choices: &Choices,
+        needs: ReplayRequirements,
+    ) -> Result<Self, Failure> {
         let for_replay = async {
             if !needs.replays {
                 return Ok(Self::default());
             }
-            let (node, workspace) = member.reached()?;
+            let (node, workspace) = member.node_and_workspace()?;
             let (etcd, can_inspect) = tokio::join!(
                 find_replay_etcd(member, choices, needs),
                 workspace.can_inspect()
@@ -149,7 +153,7 @@ impl Programs {
             Ok::<_, Failure>(Self {
                 etcd,
                 restore: Program::default(),
-                restores_alone: can_inspect?,
+                can_restore_on_node: can_inspect?,
                 etcd_flags: replay_flags(&help, &node.view.settings),
             })
         };
@@ -157,7 +161,7 @@ impl Programs {
         let ((restore, can_bump), for_replay) = (restore?, for_replay?);
         Ok(Self {
             restore,
-            restores_alone: can_bump && for_replay.restores_alone,
+            can_restore_on_node: can_bump && for_replay.can_restore_on_node,
             ..for_replay
         })
     }
@@ -178,7 +182,7 @@ fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
 }
 
 /// The version in the output of `etcd --version`, `etcdctl version` or `etcdutl version`.
-pub fn version_in(text: &str) -> Option<Version> {
+pub fn parse_version_output(text: &str) -> Option<Version> {
     let lines = text.lines().filter(|line| line.starts_with("etcd"));
     lines
         .filter_map(|line| line.split_once("ersion:")?.1.parse().ok())
@@ -197,7 +201,7 @@ fn can_bump(help: &str, tool: Option<Version>) -> bool {
 
 /// Finds an etcdutl or etcdctl that can restore, and returns whether it can also bump the revision.
 async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Program, bool), Failure> {
-    let (node, workspace) = member.reached()?;
+    let (node, workspace) = member.node_and_workspace()?;
     for program in
         candidate_programs(member, choices.etcdutl.as_deref(), &["etcdutl", "etcdctl"]).await?
     {
@@ -206,7 +210,8 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
             .await?;
         // From 3.6, etcdctl cannot restore.
         if help.contains("--initial-cluster-token") {
-            let version = version_in(&program.output_text(workspace, &["version"]).await?);
+            let version =
+                parse_version_output(&program.output_text(workspace, &["version"]).await?);
             if can_restore_for(version, member.version) {
                 return Ok((program, can_bump(&help, version)));
             }
@@ -239,9 +244,9 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
 async fn find_replay_etcd(
     member: &Member,
     choices: &Choices,
-    needs: Needs,
+    needs: ReplayRequirements,
 ) -> Result<Program, Failure> {
-    let (node, workspace) = member.reached()?;
+    let (node, workspace) = member.node_and_workspace()?;
     let Some(installed) = node.view.etcd_version else {
         return refuse(Refusal::new(
             RefusalId::NoRestoreTool,
@@ -255,7 +260,7 @@ async fn find_replay_etcd(
     let required_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
     let required_fix = |version| required_fix(version).filter(|_| needs.replays_a_learner);
     for program in candidate_programs(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
-        let version = version_in(&program.output_text(workspace, &["--version"]).await?);
+        let version = parse_version_output(&program.output_text(workspace, &["--version"]).await?);
         if version
             .is_some_and(|v| v.minor_pair() == installed.minor_pair() && required_fix(v).is_none())
         {
@@ -305,7 +310,7 @@ async fn isolate(
     if workspace.is_container {
         return Ok(program);
     }
-    let probe = in_time(workspace.machine.run(&["unshare", "--net", "true"])).await;
+    let probe = with_io_timeout(workspace.machine.run(&["unshare", "--net", "true"])).await;
     let unshares_network = probe
         .map_err(|error| workspace.error("run unshare", error))?
         .code
@@ -340,7 +345,7 @@ fn download_refusal(sentence: String, version: Version, program: &str, flag: &st
     let remedy = format!(
         "download etcd's Linux release to this machine (arm64 for ARM nodes), then run this command again with `{flag} {release}/{program}`"
     );
-    Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with([command])
+    Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with_commands([command])
 }
 
 /// The file that the user gave, or else the programs in the member's image and on its node.
@@ -352,11 +357,11 @@ async fn candidate_programs(
     if let Some(path) = given {
         return Ok(vec![Program::from_file(path)?]);
     }
-    let (node, workspace) = member.reached()?;
+    let (node, workspace) = member.node_and_workspace()?;
     let mut programs = Vec::new();
     if let Some(image) = node.manager.pod_image().await? {
         let _mount_guard = MOUNT_LOCK.lock().await;
-        let found = in_time(from_image(workspace, &image, names)).await;
+        let found = with_io_timeout(from_image(workspace, &image, names)).await;
         programs.extend(found.map_err(|error| workspace.error("read etcd's image", error))?);
     }
     for name in names {
@@ -413,7 +418,7 @@ mod tests {
     #[test]
     fn an_etcd_that_would_empty_a_password_is_refused() {
         let refusal = |minor, oldest| too_old_refusal("cp1", Version::new(3, minor, 23), oldest);
-        let hashed = Some(salvage::HASHES_PASSWORDS);
+        let hashed = Some(salvage::FIRST_VERSION_WITH_PASSWORD_HASHES);
         assert!(
             refusal(4, hashed)
                 .unwrap()
@@ -425,8 +430,8 @@ mod tests {
 
     #[test]
     fn a_restore_tool_must_be_as_new_as_the_server() {
-        let tool = version_in("etcdctl version: 3.4.45\nAPI version: 3.4\n");
-        let server = |text| version_in(text);
+        let tool = parse_version_output("etcdctl version: 3.4.45\nAPI version: 3.4\n");
+        let server = |text| parse_version_output(text);
         assert!(can_restore_for(tool, server("etcd Version: 3.4.23\n")));
         assert!(!can_restore_for(tool, server("etcd Version: 3.6.14\n")));
         assert!(!can_restore_for(None, server("etcd Version: 3.5.16\n")));

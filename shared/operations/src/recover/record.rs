@@ -100,7 +100,7 @@ impl Record {
     }
 
     pub fn store(&self, journal: &Journal) -> Result<(), ShownError> {
-        Ok(journal.keep_json(FILE, self)?)
+        Ok(journal.save_json(FILE, self)?)
     }
 }
 

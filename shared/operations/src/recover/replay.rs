@@ -13,11 +13,13 @@ use diagnosis::recovery::{BaseData, Database, Source};
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
 use etcd_files::{ChangeKind, DatabaseSummary};
 use machine::{Machine, Socket};
-use salvage::{HASHES_PASSWORDS, MinorVersion, REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE};
+use salvage::{
+    FIRST_VERSION_WITH_PASSWORD_HASHES, MinorVersion, REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE,
+};
 
 use super::Recovery;
-use super::programs::failure;
-use crate::member_files::workspace::{Workspace, in_time};
+use super::programs::exit_reason;
+use crate::member_files::workspace::{Workspace, with_io_timeout};
 
 /// The size of the SHA-256 checksum at the end of a snapshot file.
 const CHECKSUM_BYTES: u64 = 32;
@@ -35,12 +37,17 @@ impl Recovery {
     }
 
     /// The oldest etcd that reads every replayed entry of `source` correctly, if there is a limit.
-    pub(crate) fn oldest_etcd(&self, source: Source, base: Database) -> Option<MinorVersion> {
+    pub(crate) fn minimum_etcd_version(
+        &self,
+        source: Source,
+        base: Database,
+    ) -> Option<MinorVersion> {
         if source.base == BaseData::Salvaged {
             return Some(self.salvage()?.oldest_etcd());
         }
         let replay = self.members[source.log?].files.log()?.replay.as_ref()?;
-        (replay.last_hashed_password? > base.applied_index).then_some(HASHES_PASSWORDS)
+        (replay.last_hashed_password? > base.applied_index)
+            .then_some(FIRST_VERSION_WITH_PASSWORD_HASHES)
     }
 
     /// Replays the source and leaves the result in the scratch directory. Returns its check and revision.
@@ -48,18 +55,20 @@ impl Recovery {
         &self,
         source: Source,
     ) -> Result<(DatabaseSummary, i64), ShownError> {
-        let (_, workspace) = self.first().reached()?;
+        let (_, workspace) = self.first_member().node_and_workspace()?;
         let commit = async |client: EtcdClient| {
             let revision = client.status().await?.header.revision;
             // etcd commits its database before it sends the first part of a snapshot.
             client.snapshot().await?.next().await?;
             Ok(revision)
         };
-        let applied = self.replay(self.stage(source).await?, commit).await?;
+        let applied = self
+            .replay(self.stage_for_replay(source).await?, commit)
+            .await?;
         self.wait_for_exit(workspace).await?;
         let _progress = self.context.progress("checking the database", None);
         let path = workspace.scratch_path(STAGED_DATABASE);
-        let summary = workspace.sound_database(&path).await?;
+        let summary = workspace.verify_database(&path).await?;
         match summary.revision.unwrap_or(0) {
             stored if stored >= applied => Ok((summary, applied)),
             stored => Err(workspace.error(
@@ -80,8 +89,8 @@ impl Recovery {
     }
 
     /// Assembles a data directory in which the whole log is committed. Returns its last index.
-    pub(super) async fn stage(&self, source: Source) -> Result<u64, ShownError> {
-        let workspace = self.empty_scratch().await?;
+    pub(super) async fn stage_for_replay(&self, source: Source) -> Result<u64, ShownError> {
+        let workspace = self.recreate_scratch().await?;
         let applied_index = self.evidence()?.base(source).applied_index;
         let parts = || {
             let owner = source.log?;
@@ -95,7 +104,7 @@ impl Recovery {
             parts().ok_or_else(|| ShownError::failed("the log does not continue the database"))?;
         let staged = |name: &str| workspace.scratch_path(&format!("member/{name}"));
         for directory in ["", "snap", "wal"] {
-            workspace.helper(&["mkdir", &staged(directory)]).await?;
+            workspace.run_helper(&["mkdir", &staged(directory)]).await?;
         }
         let segments = segments
             .iter()
@@ -112,7 +121,9 @@ impl Recovery {
             .progress("copying the log and the database", Some(0));
         match (
             source.base,
-            self.snapshot_file().as_ref().zip(self.snapshot.as_ref()),
+            self.snapshot_file()
+                .as_ref()
+                .zip(self.snapshot_summary.as_ref()),
         ) {
             (BaseData::Member(member), _) => {
                 files_to_copy.insert(0, (member, "snap/db".to_owned(), u64::MAX))
@@ -170,15 +181,15 @@ impl Recovery {
         end: u64,
         use_client: impl AsyncFnOnce(EtcdClient) -> Result<i64, ShownError>,
     ) -> Result<i64, ShownError> {
-        let (_, workspace) = self.first().reached()?;
-        let data_dir = format!("--data-dir={}", workspace.scratch);
+        let (_, workspace) = self.first_member().node_and_workspace()?;
+        let data_dir = format!("--data-dir={}", workspace.scratch_dir);
         let flags = self.programs.etcd_flags.iter().map(String::as_str);
         let arguments: Vec<_> =
             (REPLAY_FLAGS.into_iter().chain([&*data_dir]).chain(flags)).collect();
         let work = async { use_client(self.replayed_client(workspace, end).await?).await };
         tokio::select! {
-            output = self.programs.etcd.run(workspace, &workspace.scratch, &arguments) => {
-                Err(workspace.error("replay the log", failure(output)))
+            output = self.programs.etcd.run(workspace, &workspace.scratch_dir, &arguments) => {
+                Err(workspace.error("replay the log", exit_reason(output)))
             }
             result = work => result,
         }
@@ -198,7 +209,7 @@ impl Recovery {
             ..Default::default()
         };
         let tls = Arc::new(net::client_config(&unused)?);
-        let dialer = Dialer::new(tls, timeout).over(Arc::new(socket));
+        let dialer = Dialer::new(tls, timeout).with_tunnel(Arc::new(socket));
         let endpoint = Endpoint::parse("http://replay:2379", false)?;
         let mut client = self
             .context
@@ -206,7 +217,9 @@ impl Recovery {
                 let client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
                 // etcd answers nothing, not even with a denial, until it has replayed the log.
                 match client.read(false).await {
-                    Err(error) if error.class() != ProbeErrorKind::Auth => Err(error.into()),
+                    Err(error) if error.probe_error_kind() != ProbeErrorKind::Auth => {
+                        Err(error.into())
+                    }
                     _ => Ok(client),
                 }
             })
@@ -227,13 +240,14 @@ impl Recovery {
     async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
         let UnixSocket(machine, path) = UnixSocket::of_replay(workspace);
         self.context
-            .wait_for("waiting for the replay to exit", async || {
-                match in_time(machine.connect(Socket::Unix(&path))).await {
+            .wait_for(
+                "waiting for the replay to exit",
+                async || match with_io_timeout(machine.connect(Socket::Unix(&path))).await {
                     Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
                     Err(error) => Err(workspace.error("check the replay's socket", error)),
                     Ok(_) => Err(ShownError::failed("its etcd is still running")),
-                }
-            })
+                },
+            )
             .await
     }
 }
@@ -245,7 +259,7 @@ impl UnixSocket {
     fn of_replay(workspace: &Workspace) -> Self {
         let directory = match workspace.is_container {
             true => "",
-            false => &workspace.scratch,
+            false => &workspace.scratch_dir,
         };
         let path = format!("{directory}/{REPLAY_SOCKET}");
         Self(Arc::clone(&workspace.machine), path)

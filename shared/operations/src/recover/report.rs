@@ -4,7 +4,7 @@
 //! What the plan and the report say about a recovery.
 
 use base::error::ShownError;
-use base::human::counted;
+use base::human::pluralize;
 use cli::output::Style;
 use diagnosis::blockers::CLUSTER_API_WARNING;
 use diagnosis::recovery::{Candidate, Lineage, Loss, Role};
@@ -70,7 +70,10 @@ impl Recovery {
     }
 
     pub(super) fn describe_result(&self) -> Result<Report, ShownError> {
-        let (data, cluster_id) = (self.data()?, self.record.new_cluster.unwrap_or_default());
+        let (data, cluster_id) = (
+            self.recovered_data()?,
+            self.record.new_cluster.unwrap_or_default(),
+        );
         let names = |is_wanted: fn(&&Member) -> bool| -> Vec<&str> {
             self.members
                 .iter()
@@ -110,7 +113,7 @@ impl Recovery {
         Ok(Report {
             subject: format!(
                 "the cluster with {}",
-                counted(members.len() as u64, "member")
+                pluralize(members.len() as u64, "member")
             ),
             result: members.join(", "),
             facts: (data.salvage.iter().flat_map(salvage_facts).chain([
@@ -120,7 +123,7 @@ impl Recovery {
                 ("cluster", cluster_id.to_string()),
                 (
                     "old data",
-                    format!("{} in each member's data directory", self.old_data()),
+                    format!("{} in each member's data directory", self.old_data_name()),
                 ),
             ]))
             .collect(),
@@ -132,7 +135,7 @@ impl Recovery {
                 "salvage": data.salvage,
                 "members": members,
                 "left_out": left_out,
-                "old_data": self.old_data(),
+                "old_data": self.old_data_name(),
             }),
             snapshot: Some(data.snapshot.clone()),
             next,

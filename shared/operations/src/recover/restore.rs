@@ -10,16 +10,16 @@ use base::error::ShownError;
 use diagnosis::model::ClusterId;
 use diagnosis::recovery::{BaseData, REVISION_BUMP, Source};
 use etcd_files::DatabaseSummary;
-use salvage::{STAGED_DATABASE, write_bumped};
+use salvage::{STAGED_DATABASE, write_bumped_snapshot};
 
 use super::Recovery;
-use super::programs::failure;
+use super::programs::exit_reason;
 use super::record::RecoveredData;
-use crate::member_files::files::{append_checksum, blocking, check_database, local_error};
+use crate::member_files::files::{append_checksum, check_database, local_error, run_blocking};
 use crate::member_files::workspace::Workspace;
 
 /// The new member directory, below the scratch directory.
-pub(crate) const RESTORED: &str = "restored/member";
+pub(crate) const RESTORED_MEMBER_DIR: &str = "restored/member";
 /// A revision from this value up can only be the result of damage.
 const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
 
@@ -29,7 +29,7 @@ impl Recovery {
     pub(super) fn restores_on_node(&self) -> bool {
         let is_replayed =
             |source: Source| source.log.is_some() && source.base != BaseData::Salvaged;
-        self.programs.restores_alone && self.source.is_some_and(is_replayed)
+        self.programs.can_restore_on_node && self.source.is_some_and(is_replayed)
     }
 
     /// Returns a snapshot of the source on this machine, and its revision.
@@ -41,19 +41,19 @@ impl Recovery {
         let path = self.snapshot_path("");
         match (source.log, source.base) {
             (Some(_), _) => {
-                let end = self.stage(source).await?;
+                let end = self.stage_for_replay(source).await?;
                 let revision = self.replay_to_snapshot(end, &path).await?;
                 Ok((path, revision))
             }
             (None, BaseData::Member(member)) => {
                 let member = &self.members[member];
                 let (workspace, checked) = (member.workspace.as_ref().zip(member.files.database()))
-                    .ok_or_else(|| member.unreachable())?;
+                    .ok_or_else(|| member.unreachable_error())?;
                 let copy = member.files.directory.join("snap/db");
                 if member.files.is_copied {
                     self.keep_as_snapshot(&copy, checked, &path).await?;
                 } else {
-                    let from = workspace.places.database();
+                    let from = workspace.paths.database();
                     self.save_database(workspace, &from, checked, &path).await?;
                 }
                 Ok((path, base.revision))
@@ -69,7 +69,7 @@ impl Recovery {
 
     /// Where this run keeps a snapshot on this machine.
     pub(crate) fn snapshot_path(&self, suffix: &str) -> PathBuf {
-        let name = format!("etcd-{}{suffix}.db", self.context.holder.run);
+        let name = format!("etcd-{}{suffix}.db", self.context.lock_holder.run);
         self.context.options.snapshot_dir().join(name)
     }
 
@@ -81,7 +81,7 @@ impl Recovery {
         checked: &DatabaseSummary,
         path: &Path,
     ) -> Result<(), ShownError> {
-        let copy = self.copies.path.join("snapshot.db.part");
+        let copy = self.copy_directory.path.join("snapshot.db.part");
         let progress = self.context.progress("saving the snapshot", Some(0));
         let copied = workspace.download(from, checked.file_bytes, &copy, &progress);
         let copied = tokio::select! {
@@ -121,19 +121,22 @@ impl Recovery {
             .chain(data.salvage.iter().map(|s| s.summary.highest_revision))
             .fold(self.record.highest_revision.max(data.revision), i64::max);
         let revision = highest + REVISION_BUMP;
-        match &self.replayed {
+        match &self.replayed_summary {
             Some(replayed) => {
                 self.restore_replayed(replayed, &data.snapshot, revision)
                     .await?
             }
             None => self.restore_snapshot(&data.snapshot, revision).await?,
         }
-        let (_, workspace) = self.first().reached()?;
+        let (_, workspace) = self.first_member().node_and_workspace()?;
         adopt_ownership(workspace).await?;
-        let segment = workspace.scratch_path(&format!("{RESTORED}/wal/{0:016x}-{0:016x}.wal", 0));
+        let segment = workspace.scratch_path(&format!(
+            "{RESTORED_MEMBER_DIR}/wal/{0:016x}-{0:016x}.wal",
+            0
+        ));
         let head = workspace.machine.read_range(&segment, 0, 4096).await;
-        let identity =
-            head.and_then(|head| etcd_files::wal_identity_of(&head).map_err(std::io::Error::other));
+        let identity = head
+            .and_then(|head| etcd_files::parse_wal_identity(&head).map_err(std::io::Error::other));
         Ok(ClusterId(
             identity
                 .map_err(|error| workspace.error("read the restored log", error))?
@@ -148,7 +151,7 @@ impl Recovery {
         path: &Path,
         revision: i64,
     ) -> Result<(), ShownError> {
-        let (_, workspace) = self.first().reached()?;
+        let (_, workspace) = self.first_member().node_and_workspace()?;
         let staged = workspace.scratch_path(STAGED_DATABASE);
         // The tool adds this amount to the revision of the last record.
         let amount = revision - replayed.last_record.unwrap_or(0);
@@ -156,9 +159,9 @@ impl Recovery {
         let restore = async {
             let flags = ["--skip-hash-check", "--mark-compacted", &bump];
             self.run_restore_tool(&staged, &flags).await?;
-            let restored = workspace.scratch_path(&format!("{RESTORED}/snap/db"));
+            let restored = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}/snap/db"));
             match workspace
-                .sound_database(&restored)
+                .verify_database(&restored)
                 .await?
                 .revision
                 .unwrap_or(0)
@@ -181,29 +184,37 @@ impl Recovery {
     /// Removes the scratch directory. A replayed database in it is first saved as the snapshot, so its
     /// presence tells a resumed run that the snapshot is still to be saved.
     pub(super) async fn save_and_remove_scratch(&self) -> Result<(), ShownError> {
-        let (_, workspace) = self.first().reached()?;
+        let (_, workspace) = self.first_member().node_and_workspace()?;
         let staged = workspace.scratch_path(STAGED_DATABASE);
         if workspace.metadata(&staged).await?.is_some() {
-            let checked = match &self.replayed {
+            let checked = match &self.replayed_summary {
                 Some(checked) => checked,
-                None => &workspace.sound_database(&staged).await?,
+                None => &workspace.verify_database(&staged).await?,
             };
-            self.save_database(workspace, &staged, checked, &self.data()?.snapshot)
-                .await?;
+            self.save_database(
+                workspace,
+                &staged,
+                checked,
+                &self.recovered_data()?.snapshot,
+            )
+            .await?;
         }
         workspace.remove_scratch().await
     }
 
     /// Applies the `--snapshot-dir` of a resumed run, which may differ because the first one was full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
-        let ((_, workspace), path) = (self.first().reached()?, self.snapshot_path(""));
+        let ((_, workspace), path) = (
+            self.first_member().node_and_workspace()?,
+            self.snapshot_path(""),
+        );
         let staged = workspace
             .metadata(&workspace.scratch_path(STAGED_DATABASE))
             .await?;
         match &mut self.record.data {
             Some(data) if staged.is_some() && data.snapshot != path => {
                 data.snapshot = path;
-                self.store()
+                self.save_record()
             }
             _ => Ok(()),
         }
@@ -212,11 +223,16 @@ impl Recovery {
     /// Bumps the revision on this machine, because the restore tools before etcd 3.4.27 and 3.5.10
     /// cannot, and restores that copy.
     async fn restore_snapshot(&self, path: &Path, revision: i64) -> Result<(), ShownError> {
-        let workspace = self.empty_scratch().await?;
-        let (from, to) = (path.to_owned(), self.copies.path.join("bumped.db"));
+        let workspace = self.recreate_scratch().await?;
+        let (from, to) = (path.to_owned(), self.copy_directory.path.join("bumped.db"));
         let progress = self.context.progress("bumping the revision", Some(0));
-        let bumped = blocking(move || {
-            write_bumped(&from, &to, revision, &db_report::follow(&progress))?;
+        let bumped = run_blocking(move || {
+            write_bumped_snapshot(
+                &from,
+                &to,
+                revision,
+                &db_report::progress_callback(&progress),
+            )?;
             Ok(to)
         })
         .await?;
@@ -233,8 +249,8 @@ impl Recovery {
     }
 
     async fn run_restore_tool(&self, snapshot: &str, flags: &[&str]) -> Result<(), ShownError> {
-        let (_, workspace) = self.first().reached()?;
-        let target = &self.first().record.target;
+        let (_, workspace) = self.first_member().node_and_workspace()?;
+        let target = &self.first_member().record.target;
         let arguments = [
             "snapshot",
             "restore",
@@ -245,29 +261,34 @@ impl Recovery {
                 "--initial-advertise-peer-urls={}",
                 target.peer_urls.join(",")
             ),
-            &format!("--initial-cluster={}", self.first().peers()),
+            &format!(
+                "--initial-cluster={}",
+                self.first_member().initial_cluster_entries()
+            ),
             // With the old token, the old members could take the new cluster for their own.
             &format!(
                 "--initial-cluster-token=recovered-{}",
-                self.context.holder.token
+                self.context.lock_holder.token
             ),
         ];
         let arguments = [&arguments, flags].concat();
         let restore = self
             .programs
             .restore
-            .run(workspace, &workspace.scratch, &arguments);
-        let output = tokio::time::timeout(self.context.options.wait(), restore).await;
+            .run(workspace, &workspace.scratch_dir, &arguments);
+        let output = tokio::time::timeout(self.context.options.wait_timeout(), restore).await;
         match output.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(output) if output.code == Some(0) => Ok(()),
-            output => Err(workspace.error("restore the snapshot", failure(output))),
+            output => Err(workspace.error("restore the snapshot", exit_reason(output))),
         }
     }
 
-    pub(super) async fn empty_scratch(&self) -> Result<&Workspace, ShownError> {
-        let (_, workspace) = self.first().reached()?;
+    pub(super) async fn recreate_scratch(&self) -> Result<&Workspace, ShownError> {
+        let (_, workspace) = self.first_member().node_and_workspace()?;
         workspace.remove_scratch().await?;
-        workspace.helper(&["mkdir", &workspace.scratch]).await?;
+        workspace
+            .run_helper(&["mkdir", &workspace.scratch_dir])
+            .await?;
         Ok(workspace)
     }
 }
@@ -275,20 +296,20 @@ impl Recovery {
 /// Gives the restored files the owner and SELinux label of the old ones, and syncs them. They hold
 /// every Secret, so only the owner gets access, whatever the old modes were.
 async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
-    let places = &workspace.places;
+    let places = &workspace.paths;
     let existing =
         async |path: String| Ok::<_, ShownError>(workspace.metadata(&path).await?.map(|_| path));
-    let old_directory = existing(places.member())
+    let old_directory = existing(places.member_dir())
         .await?
         .unwrap_or_else(|| places.data_dir.clone());
     let old_file = existing(places.database())
         .await?
         .unwrap_or_else(|| old_directory.clone());
     for name in ["/snap", "/wal", ""] {
-        let directory = workspace.scratch_path(&format!("{RESTORED}{name}"));
-        for (file, _) in workspace.files(&directory).await? {
+        let directory = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}{name}"));
+        for (file, _) in workspace.list_files(&directory).await? {
             workspace
-                .helper(&[
+                .run_helper(&[
                     "like",
                     &old_file,
                     &format!("{directory}/{file}"),
@@ -297,7 +318,7 @@ async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
                 .await?;
         }
         workspace
-            .helper(&["like", &old_directory, &directory, "--private"])
+            .run_helper(&["like", &old_directory, &directory, "--private"])
             .await?;
     }
     Ok(())

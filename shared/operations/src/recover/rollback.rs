@@ -19,12 +19,12 @@ use engine::refuse;
 
 impl Recovery {
     /// Whether the new cluster was started, or that was attempted.
-    pub(super) fn has_started(&self) -> bool {
+    pub(super) fn has_new_cluster_started(&self) -> bool {
         self.record.step >= StepId::Start
     }
 
     pub(super) fn too_late_refusal(&self) -> Option<Refusal> {
-        (self.has_started() && !self.is_new_cluster_destroyed()).then(|| {
+        (self.has_new_cluster_started() && !self.is_new_cluster_destroyed()).then(|| {
             Refusal::new(
                 RefusalId::TooLate,
                 "the new cluster has been started and may have accepted writes",
@@ -34,20 +34,20 @@ impl Recovery {
     }
 
     fn is_new_cluster_destroyed(&self) -> bool {
-        self.is_only_member_unreachable() && self.is_destroyed(self.first())
+        self.is_only_member_unreachable() && self.is_destroyed(self.first_member())
     }
 
     /// Whether the start of the first member has begun but not finished, and its node is reachable.
     pub(super) fn is_start_pending(&self) -> bool {
-        let first = self.first();
+        let first = self.first_member();
         self.record.step == StepId::Start && !first.record.has_joined && first.node.is_some()
     }
 
     /// Stops the first member and returns to the step before its start, unless it has taken a write.
     async fn undo_start(&mut self) -> Result<(), Failure> {
-        let (node, workspace) = self.first().reached()?;
+        let (node, workspace) = self.first_member().node_and_workspace()?;
         let is_unused = async || {
-            let history = read_history(&self.context, workspace, &self.copies).await?;
+            let history = read_history(&self.context, workspace, &self.copy_directory).await?;
             let complete_history = history.filter(|history| history.offset() == 0);
             Ok::<_, ShownError>(complete_history.is_some_and(|history| !history.has_writes()))
         };
@@ -58,7 +58,7 @@ impl Recovery {
         node.manager.stop().await?;
         if is_unused().await? {
             self.record.step = StepId::Swap;
-            self.store()?;
+            self.save_record()?;
         }
         Ok(())
     }
@@ -66,7 +66,7 @@ impl Recovery {
     /// Whether the first member is unreachable while all others still have their old data in place.
     pub(crate) fn is_only_member_unreachable(&self) -> bool {
         let mut others = self.members.iter().filter(|member| {
-            member.record.address.is_some() && member.name() != self.first().name()
+            member.record.address.is_some() && member.name() != self.first_member().name()
         });
         self.is_first_unreachable()
             && others.all(|member| {
@@ -77,8 +77,8 @@ impl Recovery {
     }
 
     fn is_first_unreachable(&self) -> bool {
-        let observed = self.first().seen(&self.observation);
-        self.first().node.is_none()
+        let observed = self.first_member().find_in(&self.observation);
+        self.first_member().node.is_none()
             && !observed
                 .is_some_and(|observed| observed.answered() || observed.peer_tls.value().is_some())
     }
@@ -89,16 +89,16 @@ impl Recovery {
             .members
             .iter()
             .any(|member| rejoins(member) && !member.record.has_joined);
-        let was_removed = self.is_destroyed(self.first()) && self.joined_member().is_some();
+        let was_removed = self.is_destroyed(self.first_member()) && self.joined_member().is_some();
         if !has_joins || was_removed || !self.is_first_unreachable() {
             return Ok(());
         }
-        let name = self.first().name();
+        let name = self.first_member().name();
         let error = ShownError::failed(format!(
             "{name}, the first member of the new cluster, is unreachable"
         ))
-        .hinted("Bring its node back, then resume.");
-        Err(error.hinted(match self.is_only_member_unreachable() {
+        .with_hint("Bring its node back, then resume.");
+        Err(error.with_hint(match self.is_only_member_unreachable() {
             true => format!("If that machine is permanently lost, roll back and recover again:\n  {} --destroyed {}", self.context.rollback_command(), quote(name)),
             false => format!("If that machine is permanently lost, run:\n  {} --destroyed {}", self.context.resume_command(), quote(name)),
         }))
@@ -111,9 +111,9 @@ impl Recovery {
         }
         self.too_late_refusal().map_or(Ok(()), refuse)?;
         self.undo().await?;
-        if self.has_started() {
-            let name = self.first().name();
-            let snapshot = &self.data()?.snapshot;
+        if self.has_new_cluster_started() {
+            let name = self.first_member().name();
+            let snapshot = &self.recovered_data()?.snapshot;
             let (purpose, flags) = match snapshot.exists() {
                 true => (
                     "To restore the recovered data on the other members",
@@ -135,19 +135,19 @@ impl Recovery {
 
     /// Restores the saved definition on each node that this run has locked, and releases the locks.
     pub(crate) async fn undo(&mut self) -> Result<(), Failure> {
-        if !self.has_started() {
+        if !self.has_new_cluster_started() {
             self.undo_swap().await?;
         }
         for (position, node) in self
-            .nodes()
-            .filter(|(_, node)| node.is_locked_by(&self.context.holder.run))
+            .reached_nodes()
+            .filter(|(_, node)| node.is_locked_by(&self.context.lock_holder.run))
         {
-            if let Some(saved) = self.saved(position)? {
+            if let Some(saved) = self.saved_definition(position)? {
                 node.manager.restore(&saved).await?;
             }
             node.manager.release().await?;
         }
-        self.check_none_was_lost()?;
+        self.check_stopped_nodes_reachable()?;
         self.report_kept_snapshots();
         Ok(())
     }
@@ -167,9 +167,9 @@ impl Recovery {
     /// Gives the first member its old data back, and removes the scratch directory.
     pub(crate) async fn undo_swap(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
-        let is_gone = self.first().node.is_none() && self.is_destroyed(self.first());
+        let is_gone = self.first_member().node.is_none() && self.is_destroyed(self.first_member());
         if self.record.step == StepId::Swap && !is_gone {
-            let (node, workspace) = self.first().reached()?;
+            let (node, workspace) = self.first_member().node_and_workspace()?;
             if self.has_new_data(node) {
                 // It is kept, because somebody may have started it by hand and written to it.
                 node.manager.stop().await?;
@@ -177,21 +177,23 @@ impl Recovery {
                 let later = Timestamp::now() + SignedDuration::from_secs(1);
                 node.manager.set_aside(&stamp(later)).await?;
             }
-            if let Some(saved) = self.saved(self.record.first)? {
-                node.manager.undo_start(&saved, &self.record.stamp).await?;
+            if let Some(saved) = self.saved_definition(self.record.first)? {
+                node.manager
+                    .undo_join_settings(&saved, &self.record.stamp)
+                    .await?;
             }
-            let old = workspace.places.beside(&self.old_data());
+            let old = workspace.paths.in_data_dir(&self.old_data_name());
             if workspace.metadata(&old).await?.is_some() {
                 workspace
-                    .helper(&["rename", &old, &workspace.places.member()])
+                    .run_helper(&["rename", &old, &workspace.paths.member_dir()])
                     .await?;
             }
         }
-        if let Some(workspace) = &self.first().workspace {
+        if let Some(workspace) = &self.first_member().workspace {
             workspace.remove_scratch().await?;
         }
         self.record.step = StepId::Lock;
-        self.store()?;
+        self.save_record()?;
         Ok(self.refresh_nodes().await?)
     }
 }

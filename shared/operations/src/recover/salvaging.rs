@@ -10,12 +10,13 @@ use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::recovery::{Evidence, Lineage, SalvageFacts};
 use engine::{Failure, refuse};
 use salvage::{
-    Case, Options, Replay, STAGED_DATABASE, STAGED_LOG, Salvage, SalvageError, Summary, Watch,
+    Options, ProgressCallback, Replay, STAGED_DATABASE, STAGED_LOG, Salvage, SalvageCompleteness,
+    SalvageError, Summary,
 };
 
 use super::Recovery;
 use super::record::Salvaged;
-use crate::member_files::files::{blocking, listed, local_error, sound};
+use crate::member_files::files::{local_error, run_blocking, state_if_sound, to_listed_member};
 
 impl Recovery {
     pub(super) fn salvage(&self) -> Option<&Salvage> {
@@ -37,7 +38,7 @@ impl Recovery {
             replay: Replay::Possible,
             auth_was_off: self.record.choices.auth_was_off,
         };
-        let read = move |watch: Watch<'_>| Ok(Salvage::read(&paths, options, watch));
+        let read = move |watch: ProgressCallback<'_>| Ok(Salvage::read(&paths, options, watch));
         self.salvage = Some(match self.run_with_progress(read).await? {
             Ok(salvage) => Ok(salvage),
             Err(error) => Err(refusal_of(error)?),
@@ -52,13 +53,15 @@ impl Recovery {
             evidence.may_gain_from_salvage()
                 && member.files.summary.is_some()
                 && candidate.history != Lineage::Different
-                && evidence.requested.is_none_or(|only| only == *position)
+                && evidence
+                    .requested_source
+                    .is_none_or(|only| only == *position)
         });
         let mut paths = Vec::new();
         for (_, (member, candidate)) in members {
             let files = &member.files;
             // A CORRUPT alarm disqualifies a database whose pages look sound.
-            if files.database().and_then(sound).is_none() || candidate.database.is_some() {
+            if files.database().and_then(state_if_sound).is_none() || candidate.database.is_some() {
                 paths.push(files.directory.clone());
             } else if files.log_owner().is_some() {
                 paths.push(files.directory.join("wal"));
@@ -137,7 +140,7 @@ impl Recovery {
                     refusal.remedy
                 );
                 let command = self.context.options.command(&command);
-                Some(Refusal { remedy, ..refusal }.with([command]))
+                Some(Refusal { remedy, ..refusal }.with_commands([command]))
             }
             (_, blocker) => blocker,
         }
@@ -152,7 +155,7 @@ impl Recovery {
             return Err(Failure::failed("there is no data to salvage"));
         };
         let accepts_data_loss = self.record.choices.accept_data_loss;
-        let draft = self.copies.path.join("salvaged.db");
+        let draft = self.copy_directory.path.join("salvaged.db");
         let (mut salvage, mut summary) = self.write_draft(salvage, &draft).await?;
         if summary.differing_records > 0 && accepts_data_loss && salvage.retry() {
             (salvage, summary) = self.write_draft(salvage, &draft).await?;
@@ -181,11 +184,12 @@ impl Recovery {
         draft: &Path,
     ) -> Result<(Salvage, Summary), ShownError> {
         let replayed = salvage.needs_replay();
-        let replayed = replayed.then(|| self.copies.path.join("replayed.db"));
+        let replayed = replayed.then(|| self.copy_directory.path.join("replayed.db"));
         if let Some(replayed) = &replayed {
-            let local = self.copies.path.join("staged");
+            let local = self.copy_directory.path.join("staged");
             let directory = local.clone();
-            let stage = move |watch: Watch<'_>| Ok((salvage.stage(&directory, watch)?, salvage));
+            let stage =
+                move |watch: ProgressCallback<'_>| Ok((salvage.stage(&directory, watch)?, salvage));
             let end;
             (end, salvage) = self.run_with_progress(stage).await?;
             self.upload_staged(&local).await?;
@@ -201,10 +205,10 @@ impl Recovery {
     }
 
     async fn upload_staged(&self, local: &Path) -> Result<(), ShownError> {
-        let workspace = self.empty_scratch().await?;
+        let workspace = self.recreate_scratch().await?;
         for directory in ["member", "member/snap", "member/wal"] {
             let directory = workspace.scratch_path(directory);
-            workspace.helper(&["mkdir", &directory]).await?;
+            workspace.run_helper(&["mkdir", &directory]).await?;
         }
         let progress = self
             .context
@@ -220,18 +224,18 @@ impl Recovery {
 
     async fn run_with_progress<T: Send + 'static>(
         &self,
-        work: impl FnOnce(Watch<'_>) -> Result<T, SalvageError> + Send + 'static,
+        work: impl FnOnce(ProgressCallback<'_>) -> Result<T, SalvageError> + Send + 'static,
     ) -> Result<T, ShownError> {
         let progress = self.context.progress("salvaging", Some(0));
-        blocking(move || Ok(work(&db_report::follow(&progress))?)).await
+        run_blocking(move || Ok(work(&db_report::progress_callback(&progress))?)).await
     }
 }
 
 fn facts_of(salvage: &Salvage, summary: &Summary) -> SalvageFacts {
     SalvageFacts {
         applied_index: salvage.last_index(),
-        members: salvage.members().iter().map(listed).collect(),
-        is_complete: summary.case == Case::Complete,
+        members: salvage.members().iter().map(to_listed_member).collect(),
+        is_complete: summary.case == SalvageCompleteness::Complete,
         missing_revisions: summary.missing_revisions,
         leaves_out_writes: !summary.omissions.is_empty(),
     }

@@ -7,26 +7,26 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::recovery::{BaseData, Database, Loss};
-use engine::journal::{Event, Journal, definition_in};
+use engine::journal::{Event, Journal, load_definition};
 use engine::{Failure, StepId, refuse};
 use etcd_api::EtcdClient;
 use futures_util::future::join_all;
 use node::view::RuntimeState;
-use node::{MemberDefinition, NewStart};
+use node::{JoinSettings, MemberDefinition};
 
 use super::Recovery;
 use super::member::Node;
 use super::plan::Plan;
 use super::record::RecoveredData;
-use super::restore::RESTORED;
-use crate::member_files::files::sound;
+use super::restore::RESTORED_MEMBER_DIR;
+use crate::member_files::files::state_if_sound;
 use crate::replace::api_server;
 use crate::steps::save_snapshot;
 
 impl Recovery {
     /// The first step of a resumed run.
     pub(super) async fn reobserve(&mut self) -> Result<(), Failure> {
-        if !self.has_started() {
+        if !self.has_new_cluster_started() {
             self.undo_swap().await?;
             return self.prepare(&mut Plan::default()).await;
         }
@@ -39,12 +39,15 @@ impl Recovery {
 
     /// Locks every node and saves its definition.
     pub(super) async fn lock(&mut self) -> Result<(), Failure> {
-        for (position, node) in self.nodes() {
-            node.manager.lock(&self.context.holder).await?;
-            let journal = Journal::open(&self.member_runs(position), &self.context.holder.run)?;
+        for (position, node) in self.reached_nodes() {
+            node.manager.lock(&self.context.lock_holder).await?;
+            let journal = Journal::open(
+                &self.member_runs_dir(position),
+                &self.context.lock_holder.run,
+            )?;
             // A second definition would be that of a member which this run has stopped.
-            if self.saved(position)?.is_none() {
-                journal.keep_definition(&node.manager.definition(&self.new_start(node)).await?)?;
+            if self.saved_definition(position)?.is_none() {
+                journal.save_definition(&node.manager.definition(&self.new_start(node)).await?)?;
             }
         }
         Ok(())
@@ -66,7 +69,7 @@ impl Recovery {
             if candidate.live.is_some()
                 && member.files.database().is_none()
                 && let Some(endpoint) = member
-                    .seen(&self.observation)
+                    .find_in(&self.observation)
                     .and_then(|observed| observed.endpoint.as_ref())
             {
                 let path = self.snapshot_path(&format!("-live-{position}"));
@@ -89,7 +92,7 @@ impl Recovery {
             }
         }
         let _progress = self.context.progress("stopping the members", None);
-        for result in join_all(self.nodes().map(|(_, node)| node.manager.stop())).await {
+        for result in join_all(self.reached_nodes().map(|(_, node)| node.manager.stop())).await {
             result?;
         }
         Ok(self.refresh_nodes().await?)
@@ -103,14 +106,14 @@ impl Recovery {
             }
         }
         self.read_members().await?;
-        self.choose(&self.evidence()?).map(drop)
+        self.choose_source(&self.evidence()?).map(drop)
     }
 
     /// Replays, salvages or copies the source. Refuses if the loss is worse than the user has
     /// accepted.
     pub(super) async fn recover_data(&mut self) -> Result<(), Failure> {
         let mut evidence = self.evidence()?;
-        let source = self.choose(&evidence)?;
+        let source = self.choose_source(&evidence)?;
         let (snapshot, revision, salvage) = match source.base {
             BaseData::Salvaged => {
                 let (snapshot, salvaged) = self.run_salvage(&mut evidence).await?;
@@ -118,7 +121,7 @@ impl Recovery {
             }
             _ if self.restores_on_node() => {
                 let (replayed, revision) = self.replay_on_node(source).await?;
-                self.replayed = Some(replayed);
+                self.replayed_summary = Some(replayed);
                 (self.snapshot_path(""), revision, None)
             }
             _ => {
@@ -141,7 +144,7 @@ impl Recovery {
             ));
         }
         self.record.data = Some(RecoveredData {
-            source: self.describe(source),
+            source: self.describe_source(source),
             snapshot,
             revision,
             loss,
@@ -153,11 +156,11 @@ impl Recovery {
     /// Sets the first member's old data aside, and moves the restored data into its place.
     pub(super) async fn swap(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
-        for (position, node) in self.nodes() {
+        for (position, node) in self.reached_nodes() {
             let stays_stopped =
                 node.view.runtime == RuntimeState::Stopped && !node.view.restarts_by_itself;
             if !stays_stopped
-                || !node.is_locked_by(&self.context.holder.run)
+                || !node.is_locked_by(&self.context.lock_holder.run)
                 || self.has_log_changed(position).await?
             {
                 return Err(Failure::failed(format!(
@@ -167,31 +170,31 @@ impl Recovery {
             }
         }
         self.set_aside(self.record.first).await?;
-        let (_, workspace) = self.first().reached()?;
+        let (_, workspace) = self.first_member().node_and_workspace()?;
         Ok(workspace
-            .helper(&[
+            .run_helper(&[
                 "rename",
-                &workspace.scratch_path(RESTORED),
-                &workspace.places.member(),
+                &workspace.scratch_path(RESTORED_MEMBER_DIR),
+                &workspace.paths.member_dir(),
             ])
             .await?)
     }
 
     pub(crate) async fn has_log_changed(&self, position: usize) -> Result<bool, ShownError> {
         let member = &self.members[position];
-        Ok(member.reached()?.1.log_modified().await? != member.record.log_modified)
+        Ok(member.node_and_workspace()?.1.log_modified().await? != member.record.log_modified)
     }
 
     pub(crate) async fn set_aside(&self, position: usize) -> Result<(), Failure> {
-        let (node, _) = self.members[position].reached()?;
+        let (node, _) = self.members[position].node_and_workspace()?;
         for (from, to) in node.manager.set_aside(&self.record.stamp).await? {
-            self.context.write(Event::SetAside { from, to })?;
+            self.context.write_event(Event::SetAside { from, to })?;
         }
         Ok(())
     }
 
     pub(super) async fn unlock(&mut self) -> Result<(), Failure> {
-        self.check_none_was_lost()?;
+        self.check_stopped_nodes_reachable()?;
         let progress = self
             .context
             .progress("waiting for the nodes and their API servers", None);
@@ -204,8 +207,8 @@ impl Recovery {
             self.context.warn(&warning);
         }
         for (_, node) in self
-            .nodes()
-            .filter(|(_, node)| node.is_locked_by(&self.context.holder.run))
+            .reached_nodes()
+            .filter(|(_, node)| node.is_locked_by(&self.context.lock_holder.run))
         {
             node.manager.release().await?;
         }
@@ -213,7 +216,7 @@ impl Recovery {
     }
 
     /// Fails if a node that this run has stopped is now unreachable.
-    pub(crate) fn check_none_was_lost(&self) -> Result<(), ShownError> {
+    pub(crate) fn check_stopped_nodes_reachable(&self) -> Result<(), ShownError> {
         let lost = self.members.iter().find(|member| {
             member.record.address.is_some()
                 && member.node.is_none()
@@ -222,17 +225,17 @@ impl Recovery {
         });
         lost.map_or(Ok(()), |member| {
             let name = base::shell::quote(member.name());
-            Err(member.unreachable().hinted(format!(
+            Err(member.unreachable_error().with_hint(format!(
                 "if that machine is gone for good, add `--destroyed {name}`"
             )))
         })
     }
 
-    pub(crate) fn old_data(&self) -> String {
+    pub(crate) fn old_data_name(&self) -> String {
         format!("member.before-{}", self.record.stamp)
     }
 
-    pub(crate) fn data(&self) -> Result<&RecoveredData, ShownError> {
+    pub(crate) fn recovered_data(&self) -> Result<&RecoveredData, ShownError> {
         self.record
             .data
             .as_ref()
@@ -246,14 +249,14 @@ impl Recovery {
             .is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
     }
 
-    pub(crate) fn new_start(&self, node: &Node) -> NewStart {
-        NewStart {
-            initial_cluster: self.first().peers(),
+    pub(crate) fn new_start(&self, node: &Node) -> JoinSettings {
+        JoinSettings {
+            initial_cluster: self.first_member().initial_cluster_entries(),
             removed: node.view.forbidden_flags.clone(),
         }
     }
 
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
+    pub(crate) fn reached_nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
         self.members
             .iter()
             .enumerate()
@@ -272,17 +275,22 @@ impl Recovery {
     }
 
     /// The directory of a member's own journal, with its definition and the steps of its join.
-    pub(crate) fn member_runs(&self, position: usize) -> PathBuf {
+    pub(crate) fn member_runs_dir(&self, position: usize) -> PathBuf {
         self.context.run().folder.join(format!("member-{position}"))
     }
 
-    pub(crate) fn saved(&self, position: usize) -> Result<Option<MemberDefinition>, ShownError> {
-        Ok(definition_in(
-            &self.member_runs(position).join(&self.context.holder.run),
+    pub(crate) fn saved_definition(
+        &self,
+        position: usize,
+    ) -> Result<Option<MemberDefinition>, ShownError> {
+        Ok(load_definition(
+            &self
+                .member_runs_dir(position)
+                .join(&self.context.lock_holder.run),
         )?)
     }
 
-    pub(crate) fn store(&mut self) -> Result<(), ShownError> {
+    pub(crate) fn save_record(&mut self) -> Result<(), ShownError> {
         if self.record.step == StepId::Lock {
             for member in self
                 .members
@@ -308,10 +316,10 @@ impl Recovery {
     ) -> Result<Database, ShownError> {
         let (from, partial) = (
             client.endpoint().to_string(),
-            self.copies.path.join("snapshot.db.part"),
+            self.copy_directory.path.join("snapshot.db.part"),
         );
         let saved = save_snapshot(&self.context, client, &from, &partial, path).await;
-        sound(&(&saved.map_err(Failure::into_error)?.report).into())
+        state_if_sound(&(&saved.map_err(Failure::into_error)?.report).into())
             .ok_or_else(|| ShownError::failed(format!("the snapshot from {from} has no revision")))
     }
 }

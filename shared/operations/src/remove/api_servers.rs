@@ -8,7 +8,7 @@ use etcd_api::Endpoint;
 use etcd_api::wire::RangeRequest;
 
 use super::Removal;
-use crate::steps::OnCluster as _;
+use crate::steps::ClusterOperation as _;
 
 const KUBEADM_CONFIG_KEY: &str = "/registry/configmaps/kube-system/kubeadm-config";
 /// kubeadm writes the control-plane endpoint to this kubeconfig.
@@ -37,12 +37,15 @@ impl Removal {
 
     async fn find_api_clients(&self) -> Option<ApiClients> {
         let server = self.state.node.dependent_api_server?;
-        let listed = self.candidate().member().and_then(|m| m.seen.node.clone());
+        let listed = self
+            .candidate()
+            .member()
+            .and_then(|m| m.observed.node.clone());
         let mut node = NodeObservation {
             name: self.record.node.clone(),
             ..listed.unwrap_or_default()
         };
-        node.addresses.extend(self.old_hosts());
+        node.addresses.extend(self.member_hosts());
         node.addresses.push(server.ip().to_string());
         let stored = stored_endpoint(&self.context).await;
         let mut endpoints =
@@ -54,12 +57,12 @@ impl Removal {
                 .addresses
                 .iter()
                 .chain([&node.name])
-                .any(|name| other.is_called(name));
+                .any(|name| other.has_name(name));
             if let (false, Ok(machine)) = (is_target, other.machine) {
                 hosts += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
                 let config = machine.read_text(ADMIN_CONFIG).await.unwrap_or_default();
                 let source = format!("{ADMIN_CONFIG} on {}", machine.name());
-                endpoints.extend(node::server_in(&config).map(|url| (url, source)));
+                endpoints.extend(node::kubeconfig_server(&config).map(|url| (url, source)));
             }
         }
         endpoints.first()?;
@@ -92,7 +95,10 @@ impl Removal {
                       kube-proxy and cluster-info ConfigMaps, in every kubelet.conf and admin.conf, \
                       and in your users' kubeconfigs.";
         let refusal = Refusal::new(RefusalId::ControlPlaneEndpoint, sentence, remedy);
-        self.candidate().member()?.is_own.then_some(refusal)
+        self.candidate()
+            .member()?
+            .answers_as_listed
+            .then_some(refusal)
     }
 
     /// Says what stops working together with the member.
@@ -132,7 +138,7 @@ impl Removal {
     }
 
     fn is_member_url(&self, server: &ApiServer, url: &str) -> bool {
-        let hosts = self.old_hosts();
+        let hosts = self.member_hosts();
         let server_host = server.node.rsplit('@').next().unwrap_or_default();
         let is_on_same_node =
             server_host == self.record.node || hosts.iter().any(|host| host == server_host);
@@ -142,7 +148,7 @@ impl Removal {
     }
 
     /// The distinct hosts in the member's peer and client URLs, except for loopback addresses.
-    pub(super) fn old_hosts(&self) -> Vec<String> {
+    pub(super) fn member_hosts(&self) -> Vec<String> {
         let target = &self.record.target;
         let urls = target.peer_urls.iter().chain(&target.client_urls);
         let hosts = urls.filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
@@ -155,7 +161,7 @@ impl Removal {
 
     /// The nodes whose API server still names the removed member. `None` if no flags were read.
     pub(super) fn stale_api_servers(&self) -> Option<Vec<&str>> {
-        let hosts = self.old_hosts();
+        let hosts = self.member_hosts();
         let is_old = |url: &String| {
             Endpoint::parse(url, true).is_ok_and(|endpoint| hosts.contains(&endpoint.host))
         };
@@ -209,7 +215,13 @@ async fn stored_endpoint(context: &Context) -> Option<String> {
         key: KUBEADM_CONFIG_KEY.into(),
         ..RangeRequest::default()
     };
-    let response = context.survivor().await.ok()?.range(request).await.ok()?;
+    let response = context
+        .survivor_client()
+        .await
+        .ok()?
+        .range(request)
+        .await
+        .ok()?;
     parse_control_plane_endpoint(&String::from_utf8_lossy(&response.kvs.first()?.value))
 }
 

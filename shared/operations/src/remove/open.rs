@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::blockers::{CLUSTER_API_DIRECTORY, Candidate, Machine};
+use diagnosis::blockers::{CLUSTER_API_DIRECTORY, Candidate, MachineAccess};
 use diagnosis::model::Observation;
 use diagnosis::view::{ClusterView, Target};
-use engine::journal::{Run, definition_in};
-use engine::target::{self, Located};
+use engine::journal::{Run, load_definition};
+use engine::target::{self, ResolvedTarget};
 use engine::{Context, Environment, Kind};
 use node::NodeRequest;
 use node::view::{NodeView, RuntimeState};
@@ -55,11 +55,13 @@ impl Removal {
             is_prompted,
         } = request;
         let cluster = environment.cluster();
-        let runs = environment.unfinished(Kind::Remove)?;
+        let runs = environment.unfinished_runs(Kind::Remove)?;
         let found = target::locate(&cluster, name, None, |_| None).await;
         let is_same = |run: &&Run| match &found {
-            Ok((observation, _, resolved)) => resolved.is_of(run, name, observation.cluster_id),
-            Err(_) => run.is_called(name),
+            Ok((observation, _, resolved)) => {
+                resolved.is_subject_of(run, name, observation.cluster_id)
+            }
+            Err(_) => run.is_unfinished_with_name(name),
         };
         if let Some(run) = runs.iter().find(is_same) {
             return Self::reopen(environment, run, destroyed).await;
@@ -105,8 +107,8 @@ impl Removal {
             removal.state.compare_files(&removal.context, node).await;
         }
         removal.record.stops_member = removal.context.node.is_some();
-        if removal.machine == Machine::Unreachable && (is_prompted || !destroyed.is_empty()) {
-            removal.machine = Machine::Destroyed;
+        if removal.machine == MachineAccess::Unreachable && (is_prompted || !destroyed.is_empty()) {
+            removal.machine = MachineAccess::Destroyed;
         }
         removal.inspect_api_servers().await;
         Ok(removal)
@@ -118,16 +120,16 @@ impl Removal {
         destroyed: &[String],
     ) -> Result<Self, ShownError> {
         let record: Record = run.read_json(Record::FILE)?;
-        environment.reach_node_of(run);
+        environment.add_ssh_destination_of(run);
         let cluster = environment.cluster();
         // After the removal, a member that is gone cannot be found any more.
         let (observation, resolved) =
             match target::locate(&cluster, &run.named, Some(run), |_| None).await {
                 Ok((observation, _, resolved)) => (observation, resolved),
-                Err(_) => (cluster.observe_fully().await?, Located::default()),
+                Err(_) => (cluster.observe_fully().await?, ResolvedTarget::default()),
             };
         run.check_cluster(&observation)?;
-        let resolved = Located {
+        let resolved = ResolvedTarget {
             target: record.target.clone(),
             ..resolved
         };
@@ -144,16 +146,16 @@ impl Removal {
             .take_if(|path| is_listed || !path.is_file());
         let mut removal = Self::new(context, observation, record).await;
         removal.state.continue_run(run);
-        removal.definition = definition_in(&run.folder)?.filter(|_| run.restart_policy.is_some());
+        removal.definition = load_definition(&run.folder)?.filter(|_| run.restart_policy.is_some());
         if removal.record.stops_member {
             removal
                 .open_node(&resolved, destroyed.is_empty(), false)
                 .await?;
         }
-        if removal.machine == Machine::Unreachable
+        if removal.machine == MachineAccess::Unreachable
             && (!removal.record.stops_member || !destroyed.is_empty())
         {
-            removal.machine = Machine::Destroyed;
+            removal.machine = MachineAccess::Destroyed;
         }
         removal.inspect_api_servers().await;
         Ok(removal)
@@ -179,7 +181,7 @@ impl Removal {
             )
             .await,
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
-            machine: Machine::Unreachable,
+            machine: MachineAccess::Unreachable,
             definition: None,
             api_servers: None,
             api_clients: Default::default(),
@@ -192,7 +194,7 @@ impl Removal {
     /// Opens the member's node. With `is_optional`, one that cannot be changed counts as unreachable.
     async fn open_node(
         &mut self,
-        resolved: &Located,
+        resolved: &ResolvedTarget,
         may_use_pod: bool,
         is_optional: bool,
     ) -> Result<(), ShownError> {
@@ -203,11 +205,11 @@ impl Removal {
             .flat_map(|kubernetes| &kubernetes.nodes);
         let is_ready = nodes.any(|node| node.name == self.record.node && node.ready == Some(true));
         let request = NodeRequest {
-            named: &run.named,
+            target_name: &run.named,
             aside_dir: self.context.options.aside_dir.as_deref(),
-            ..nodes::request(&self.context, observation, resolved)
+            ..nodes::open_request(&self.context, observation, resolved)
         };
-        let Some(node) = nodes::reach(&self.context, &request, may_use_pod && is_ready).await?
+        let Some(node) = nodes::try_open(&self.context, &request, may_use_pod && is_ready).await?
         else {
             return Ok(());
         };
@@ -220,10 +222,10 @@ impl Removal {
         }
         let mut options = self.context.options.clone();
         options.remember_node(&request);
-        target::complete(&mut self.state.target, &view.settings);
-        self.context.run_mut().place = node.manager.place();
+        target::fill_from_config(&mut self.state.target, &view.settings);
+        self.context.run_mut().place = node.manager.description();
         (self.context.options, self.context.node) = (options, Some(node.manager));
-        (self.state.node, self.machine) = (view, Machine::Reached);
+        (self.state.node, self.machine) = (view, MachineAccess::Reached);
         Ok(())
     }
 }
@@ -231,7 +233,7 @@ impl Removal {
 /// Fails unless `--destroyed`, which guards against a typing mistake, names the same member.
 fn check_destroyed(
     observation: &Observation,
-    resolved: &Located,
+    resolved: &ResolvedTarget,
     name: &str,
     destroyed: &[String],
 ) -> Result<(), ShownError> {
@@ -245,7 +247,7 @@ fn check_destroyed(
         Some(other) => Err(ShownError::usage(format!(
             "`--destroyed` names \"{other}\", but the member to remove is \"{name}\""
         ))
-        .hinted("remove one member at a time, and give its name twice")),
+        .with_hint("remove one member at a time, and give its name twice")),
         None => Ok(()),
     }
 }

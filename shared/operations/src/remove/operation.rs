@@ -4,20 +4,20 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::blockers::{Candidate, Machine, cluster_api_refusal};
+use diagnosis::blockers::{Candidate, MachineAccess, cluster_api_refusal};
 use diagnosis::model::{ApiServer, MemberId, Refusal, RefusalId};
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
 use node::view::NodeView;
-use node::{MemberDefinition, NewStart};
+use node::{JoinSettings, MemberDefinition};
 
 use super::api_servers::ApiClients;
 use super::open::Record;
 use crate::member::refusals;
 use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::steps::{
-    Lock, MoveLeader, Observe, OnCluster, OnMember, RemoveMembers, Save, SetAside, Snapshot, Stop,
-    disarm_stale_alarms,
+    ClusterOperation, Lock, MemberOperation, MoveLeader, Observe, RemoveMembers, Save, SetAside,
+    Snapshot, Stop, disarm_stale_alarms,
 };
 
 /// The remaining members may need an election after the removal.
@@ -28,7 +28,7 @@ pub struct Removal {
     /// The latest observation. `state.node` is empty unless the node was reached.
     pub(super) state: ReplacementState,
     pub(super) record: Record,
-    pub(super) machine: Machine,
+    pub(super) machine: MachineAccess,
     /// False if the member's vote is needed for its own removal, as in a cluster of two.
     pub(super) stops_first: bool,
     /// Whether a node has Cluster API's files. That shows the owner without the Kubernetes API.
@@ -98,7 +98,7 @@ impl Operation for Removal {
         if !self.context.has_begun() {
             self.context
                 .journal()?
-                .keep_json(Record::FILE, &self.record)?;
+                .save_json(Record::FILE, &self.record)?;
         }
         Ok(())
     }
@@ -120,12 +120,12 @@ impl Operation for Removal {
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         self.context.lock_for_rollback().await?;
-        self.observe_again(false).await?;
+        self.observe_uncached(false).await?;
         self.rollback_refusal().map_or(Ok(()), engine::refuse)?;
         if let Some((node, definition)) = self.context.node.as_ref().zip(self.definition.as_ref()) {
             self.context.check_lock_not_lost().await?;
             node.restore(definition).await?;
-        } else if self.record.stops_member && self.machine == Machine::Unreachable {
+        } else if self.record.stops_member && self.machine == MachineAccess::Unreachable {
             return engine::refuse(self.unreachable_node_refusal());
         }
         let sentence = format!(
@@ -150,11 +150,11 @@ impl Operation for Removal {
 }
 
 #[async_trait(?Send)]
-impl OnCluster for Removal {
+impl ClusterOperation for Removal {
     fn candidate(&self) -> Candidate<'_> {
         match self.machine {
-            Machine::Reached => self.state.candidate(&self.context.options),
-            _ => self.state.listing(),
+            MachineAccess::Reached => self.state.candidate(&self.context.options),
+            _ => self.state.base_candidate(),
         }
     }
 
@@ -164,7 +164,7 @@ impl OnCluster for Removal {
             true => Vec::new(),
             false => candidate.removal_blockers(self.machine),
         };
-        if self.record.stops_member && self.machine == Machine::Unreachable {
+        if self.record.stops_member && self.machine == MachineAccess::Unreachable {
             blockers = vec![self.unreachable_node_refusal()];
         }
         let names_an_owner = blockers
@@ -180,11 +180,11 @@ impl OnCluster for Removal {
             blockers.push(Refusal::new(RefusalId::NotOursToChange, sentence, remedy));
         }
         blockers.extend(self.endpoint_refusal());
-        refusals::before_stop(
+        refusals::check_removal(
             &self.state,
             options,
             blockers,
-            self.machine == Machine::Reached,
+            self.machine == MachineAccess::Reached,
         )
     }
 
@@ -193,12 +193,12 @@ impl OnCluster for Removal {
         if let Some(node) = &self.context.node {
             self.state.node = node.observe().await?;
         }
-        self.state.unfinished_run = Some(UnfinishedRun::of(&self.context.run()));
+        self.state.unfinished_run = Some(UnfinishedRun::from_run(&self.context.run()));
         Ok(())
     }
 }
 
-impl OnMember for Removal {
+impl MemberOperation for Removal {
     fn view(&self) -> &NodeView {
         &self.state.node
     }
@@ -222,7 +222,7 @@ impl OnMember for Removal {
         self.definition = Some(definition);
     }
 
-    fn new_start(&self) -> NewStart {
+    fn new_start(&self) -> JoinSettings {
         self.state.new_start(&self.context.options)
     }
 
@@ -278,7 +278,7 @@ impl Step<Removal> for Verify {
         engine::poll(removal, VERIFY_SECONDS, async |removal| {
             removal.observe(false).await?;
             let has_disarmed = disarm_stale_alarms(removal).await?;
-            let error = match removal.context.current_list().await {
+            let error = match removal.context.agreed_member_list().await {
                 Ok(list) if list.iter().any(|entry| Some(entry.id) == old_id) => {
                     ShownError::failed("the member is still listed")
                 }

@@ -3,15 +3,15 @@
 
 //! What the plan and the report say about a removal.
 
-use base::human::counted;
-use diagnosis::blockers::Machine;
+use base::human::pluralize;
+use diagnosis::blockers::MachineAccess;
 use diagnosis::view::{labels, tolerance};
 use engine::journal::Outcome;
 use engine::{Report, Summary};
 use serde_json::json;
 
 use super::Removal;
-use crate::steps::OnCluster as _;
+use crate::steps::ClusterOperation as _;
 
 impl Removal {
     pub(super) fn describe_plan(&self) -> Summary {
@@ -27,7 +27,7 @@ impl Removal {
         });
         let mut facts = vec![("state", status.to_owned())];
         let mut notes = Vec::new();
-        if self.machine == Machine::Reached {
+        if self.machine == MachineAccess::Reached {
             facts.push(("process", format!("{}: {}", view.place, view.runtime_text)));
         } else if run.old_id.is_none() {
             notes.push(format!("There is nothing to do: {name} is not a member, and no etcd process of it was reached."));
@@ -37,10 +37,10 @@ impl Removal {
                  confirming, you state that its machine is permanently gone."
             ));
         }
-        if self.machine != Machine::Reached
+        if self.machine != MachineAccess::Reached
             && candidate
                 .survivors()
-                .all(|m| m.seen.metrics.value().is_none())
+                .all(|m| m.observed.metrics.value().is_none())
         {
             notes.push("The members' metrics could not be read, so it is unknown whether one of them is still connected to it.".to_owned());
         }
@@ -90,10 +90,10 @@ impl Removal {
         report.subject = format!("member \"{}\"", run.member);
         report.result = format!(
             "the cluster has {}, and tolerates {}",
-            counted(quorum.voters as u64, "voting member"),
+            pluralize(quorum.voters as u64, "voting member"),
             match quorum.tolerance {
                 ..=0 => "no failure".to_owned(),
-                count => counted(count.unsigned_abs(), "failure"),
+                count => pluralize(count.unsigned_abs(), "failure"),
             }
         );
         report.facts.push((
@@ -121,15 +121,15 @@ impl Removal {
         report.warnings.extend(self.rejoin_warning());
         let stale = self.stale_api_servers();
         match &stale {
-_ if self.old_hosts().is_empty() => {}
+_ if self.member_hosts().is_empty() => {}
             None => report.next.push(format!(
                 "No API server's flags could be read. Check that `--etcd-servers` no longer has {}.",
-                self.old_hosts().join(" or ")
+                self.member_hosts().join(" or ")
             )),
             Some(nodes) if nodes.is_empty() => {}
             Some(nodes) => report.next.push(format!(
                 "Remove {} from `--etcd-servers` of the API servers on: {}.",
-                self.old_hosts().join(" and "),
+                self.member_hosts().join(" and "),
                 nodes.join(", ")
             )),
         }
@@ -170,7 +170,7 @@ _ if self.old_hosts().is_empty() => {}
     /// Warns that a removed k3s or RKE2 server writes a tombstone, and discards its data at its next start.
     fn rejoin_warning(&self) -> Option<String> {
         let distribution = self.state.observation.distribution()?;
-        (distribution.joins_itself() && self.machine != Machine::Reached).then(|| format!(
+        (distribution.joins_automatically() && self.machine != MachineAccess::Reached).then(|| format!(
             "If that machine can start again, disable its {} service first. A removed server sets its \
              data aside and joins again. Without a `server` setting, it can create an empty cluster.",
             distribution.name()

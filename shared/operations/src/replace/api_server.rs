@@ -24,7 +24,7 @@ pub(crate) async fn readiness(
         Ok(target) => target,
         Err(error) => return Some(Err(error.to_string())),
     };
-    let mut retry = Retry::for_seconds(if cluster.has_api_server() {
+    let mut retry = Retry::for_seconds(if cluster.is_api_server_reachable() {
         READY_TIMEOUT_SECONDS
     } else {
         0
@@ -33,7 +33,7 @@ pub(crate) async fn readiness(
         let Err(error) = is_ready(&target).await else {
             return Some(Ok(format!("the API server {server} is ready")));
         };
-        if stop.is_set() || !error.is_transient() || !retry.again() {
+        if stop.is_set() || !error.is_transient() || !retry.next_attempt() {
             return Some(Err(describe_failed_checks(&server, &error.to_string())));
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
 use base::shell::quote;
-use diagnosis::view::followed_leader;
+use diagnosis::view::majority_leader;
 use engine::journal::Event;
 use engine::{Failure, Options, Step, StepId, StepText};
 use indicatif::ProgressBar;
@@ -18,7 +18,7 @@ use node::view::RuntimeState;
 use super::Replacement;
 use crate::member::state::{ProcessState, ReplacementState};
 use crate::replace::promote::request_promotion;
-use crate::steps::{OnCluster as _, OnMember as _};
+use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
 /// After a removal, etcd accepts a new member only when all connections have lasted for five seconds.
 const ADD_SECONDS: u32 = 20;
@@ -59,24 +59,30 @@ impl Step<Replacement> for Add {
         let learner = replacement.candidate().adds_learner();
         engine::poll(replacement, ADD_SECONDS, async |replacement| {
             let (context, target) = (&replacement.context, &replacement.state.target);
-            context.may_change().await?;
+            context.check_before_change().await?;
             let urls = target.peer_urls.clone();
-            let request = async { Ok(context.survivor().await?.member_add(urls, learner).await?) };
+            let request = async {
+                Ok(context
+                    .survivor_client()
+                    .await?
+                    .member_add(urls, learner)
+                    .await?)
+            };
             let response: Result<_, ShownError> = request.await;
             // The response can be lost, so only the member list decides whether the member was added.
-            let list = match context.current_list().await {
+            let list = match context.agreed_member_list().await {
                 Ok(list) => list,
                 Err(error) => return Ok(Some(error)),
             };
             let Some(id) = list
                 .iter()
-                .find(|entry| target.is_at(&entry.peer_urls))
+                .find(|entry| target.has_any_peer_url(&entry.peer_urls))
                 .map(|entry| entry.id)
             else {
                 let missing = "the new member is not in the member list after it was added";
                 return Ok(response.err().or(Some(ShownError::failed(missing))));
             };
-            context.write(Event::Added { id, learner })?;
+            context.write_event(Event::Added { id, learner })?;
             Ok(None)
         })
         .await?;
@@ -114,11 +120,13 @@ impl Step<Replacement> for Recreate {
             &replacement.new_start(),
             &replacement.context.run().stamp,
         );
-        let commands = replacement.node.commands(NodeStep::Recreate { new, stamp });
+        let commands = replacement
+            .node
+            .manual_commands(NodeStep::Recreate { new, stamp });
         if let Some(effect) = &view.terms.recreate {
             return StepText::new(effect, commands);
         }
-        if replacement.state.definition_is_new() {
+        if replacement.state.has_join_settings() {
             return StepText::new(
                 format!(
                     "Start {}. Its configuration is already correct.",
@@ -148,14 +156,14 @@ impl Step<Replacement> for Recreate {
         let definition = replacement.definition().ok_or_else(|| {
             Failure::failed("cannot start the member because its configuration was not saved")
         })?;
-        replacement.context.may_change().await?;
+        replacement.context.check_before_change().await?;
         replacement
             .node
-            .write_start(&replacement.new_start(), &replacement.context.run().stamp)
+            .write_join_settings(&replacement.new_start(), &replacement.context.run().stamp)
             .await?;
-        replacement.context.may_change().await?;
+        replacement.context.check_before_change().await?;
         replacement.node.start(definition).await?;
-        replacement.observe_again(false).await
+        replacement.observe_uncached(false).await
     }
 }
 
@@ -220,7 +228,7 @@ async fn wait_until_voter(
         if Wait.is_done(replacement) {
             return Ok(());
         }
-        let awaited = awaited(&replacement.state);
+        let awaited = waiting_message(&replacement.state);
         let is_current = replacement.state.observation.has_current_list();
         match replacement.state.entry().cloned() {
             // Waiting does not fix wrong data. The next step reports it.
@@ -249,10 +257,10 @@ async fn wait_until_voter(
         }
         if may_have_quorum(&replacement.state) {
             election = Retry::for_seconds(ELECTION_SECONDS);
-        } else if !election.again() {
-            return Err(replacement.context.no_survivor().into());
+        } else if !election.next_attempt() {
+            return Err(replacement.context.no_survivor_error().into());
         }
-        if begun.elapsed() > replacement.context.options.wait() {
+        if begun.elapsed() > replacement.context.options.wait_timeout() {
             return Err(timeout_failure(
                 &replacement.state,
                 &replacement.context.options,
@@ -297,14 +305,14 @@ async fn stop_if_separate(replacement: &Replacement) -> Result<(), Failure> {
     if replacement.state.process_state() != ProcessState::RunningForeign {
         return Ok(());
     }
-    replacement.context.may_change().await?;
+    replacement.context.check_before_change().await?;
     replacement.node.stop().await?;
     let error = ShownError::failed(format!(
         "{} created a separate cluster and was stopped",
         replacement.state.node.place
     ));
     Err(error
-        .hinted("Check its `server` setting before you resume.")
+        .with_hint("Check its `server` setting before you resume.")
         .into())
 }
 
@@ -313,11 +321,11 @@ fn may_have_quorum(state: &ReplacementState) -> bool {
     let awaits_vote = state
         .entry()
         .is_some_and(|e| !e.is_started() && !e.is_learner);
-    awaits_vote || !state.survivors().is_empty() || followed_leader(&state.observation).is_some()
+    awaits_vote || !state.survivors().is_empty() || majority_leader(&state.observation).is_some()
 }
 
 /// Describes the condition that the new member has not yet met.
-pub(crate) fn awaited(state: &ReplacementState) -> String {
+pub(crate) fn waiting_message(state: &ReplacementState) -> String {
     let Some(entry) = state.entry() else {
         return match state.node.joins_itself {
             true => "waiting for the server to add itself".to_owned(),
@@ -327,7 +335,7 @@ pub(crate) fn awaited(state: &ReplacementState) -> String {
     if !entry.is_started() {
         return "waiting for the new member to start".to_owned();
     }
-    let status_of = |id: Option<_>| state.view().member(id?)?.seen.status.value().cloned();
+    let status_of = |id: Option<_>| state.view().member(id?)?.observed.status.value().cloned();
     let Some(new_status) = status_of(Some(entry.id)) else {
         // A member serves clients once its name is published. If that entry arrives inside the leader's
         // snapshot, it publishes again after 5 s plus twice the election timeout (publishV3 in etcd).
@@ -354,7 +362,7 @@ fn timeout_failure(
 ) -> Failure {
     let mut error = ShownError::failed(format!(
         "the new member is not in sync after {} s: {awaited}",
-        options.wait().as_secs()
+        options.wait_timeout().as_secs()
     ));
     if let Some(why) = promotion_error {
         error = error.caused_by(why.message());
@@ -370,7 +378,7 @@ fn timeout_failure(
     }
     let advice = &state.node.terms.not_started_advice;
     if state.node.runtime == RuntimeState::Stopped && !advice.is_empty() {
-        error = error.hinted(advice);
+        error = error.with_hint(advice);
     }
     Failure::Failed(Box::new(error))
 }

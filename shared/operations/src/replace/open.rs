@@ -10,12 +10,12 @@ use base::shell::quote;
 use diagnosis::blockers::Candidate;
 use diagnosis::model::{ClusterId, MemberId, Observation, RefusalId};
 use diagnosis::view::{ClusterView, Target};
-use engine::journal::{Event, Journal, Outcome, Run, definition_in, is_in_use, load_all};
-use engine::target::{self, Located};
+use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_definition, load_runs};
+use engine::target::{self, ResolvedTarget};
 use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
 use jiff::Timestamp;
 use node::view::LockHolder;
-use node::{LOCK_FILE, MemberDefinition, MemberManager, NodeRequest, Opened, RunRecord};
+use node::{LOCK_FILE, MemberDefinition, MemberManager, NodeRequest, OpenOutcome, RunRecord};
 use node::{RECORD_FILE, RESCUE_AFTER, RESCUE_BEFORE};
 
 use super::Replacement;
@@ -78,7 +78,7 @@ struct LocatedMember {
     observation: Observation,
     /// The name under which the member was found.
     named: String,
-    located: Located,
+    located: ResolvedTarget,
     unfinished: Option<Run>,
 }
 
@@ -88,9 +88,9 @@ impl LocatedMember {
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        let runs = environment.unfinished(Kind::Node)?;
-        let same_name = || runs.iter().filter(|run| run.is_called(name));
-        same_name().for_each(|run| environment.reach_node_of(run));
+        let runs = environment.unfinished_runs(Kind::Node)?;
+        let same_name = || runs.iter().filter(|run| run.is_unfinished_with_name(name));
+        same_name().for_each(|run| environment.add_ssh_destination_of(run));
         let cluster = environment.cluster();
         let resumed_run = same_name().find(|_| takes_over);
         let hint = |observation: &Observation| {
@@ -109,8 +109,10 @@ impl LocatedMember {
         if let Some(resumed_run) = resumed_run {
             check_same_cluster(&resumed_run.member, &resumed_run.cluster, cluster_id)?;
         }
-        let unfinished =
-            resumed_run.or_else(|| runs.iter().find(|run| located.is_of(run, name, cluster_id)));
+        let unfinished = resumed_run.or_else(|| {
+            runs.iter()
+                .find(|run| located.is_subject_of(run, name, cluster_id))
+        });
         Ok(Self {
             unfinished: unfinished.cloned(),
             environment,
@@ -142,7 +144,8 @@ impl Replacement {
             return Ok(self);
         }
         let outcome = Outcome::Overtaken;
-        Journal::open(&environment.options.runs, &run.run)?.write(Event::Finished { outcome })?;
+        Journal::open(&environment.options.runs_dir, &run.run)?
+            .write(Event::Finished { outcome })?;
         Self::find(environment, name, false).await
     }
 
@@ -157,7 +160,7 @@ impl Replacement {
         if state.unfinished_run.is_none() {
             return Err(
                 ShownError::usage(format!("no replacement of \"{name}\" is unfinished"))
-                    .hinted("start one with `kubectl etcd-replace node NAME`"),
+                    .with_hint("start one with `kubectl etcd-replace node NAME`"),
             );
         }
         let recorded = state
@@ -170,8 +173,9 @@ impl Replacement {
                 if continuation == Continuation::Resume && context.options.aside_dir.is_none() =>
             {
                 let message = format!("this replacement was started with `--aside-dir {path}`");
-                Err(ShownError::usage(message)
-                    .hinted("pass the same flag again, because the old data is being moved there"))
+                Err(ShownError::usage(message).with_hint(
+                    "pass the same flag again, because the old data is being moved there",
+                ))
             }
             _ => Ok(replacement),
         }
@@ -185,7 +189,7 @@ impl Replacement {
         joiner: Joiner,
     ) -> Result<Self, ShownError> {
         let outer = parent.run();
-        let mut run = load_all(&options.runs)?.pop().unwrap_or_else(|| Run {
+        let mut run = load_runs(&options.runs_dir)?.pop().unwrap_or_else(|| Run {
             run: outer.run,
             stamp: outer.stamp,
             ..Run::new(Kind::Node, &joiner.target.name)
@@ -211,7 +215,7 @@ impl Replacement {
         context.node = Some(Rc::clone(&node));
         context.set_peers(&state.observation, &state.target);
         let run = context.run_mut();
-        run.place = node.place();
+        run.place = node.description();
         if run.begun_at.is_none() {
             run.member.clone_from(&state.target.name);
             run.cluster = state
@@ -231,7 +235,7 @@ impl Replacement {
                 .collect(),
             snapshot_stamp: stamp(Timestamp::now()),
             is_rejoin: false,
-            api_server: None,
+            api_server_status: None,
             context,
             node,
             state,
@@ -305,13 +309,13 @@ impl Replacement {
 async fn open_node(
     cluster: &Cluster,
     observation: &Observation,
-    located: &Located,
+    located: &ResolvedTarget,
     named: &str,
     run: &Run,
     options: &mut Options,
 ) -> Result<Box<dyn MemberManager>, ShownError> {
     // A command that only reads must not take over the helpers of a process that is still running.
-    let helper_run = match is_in_use(&options.runs, &run.run)? {
+    let helper_run = match is_in_use(&options.runs_dir, &run.run)? {
         true => Run::new(Kind::Node, named).run,
         false => run.run.clone(),
     };
@@ -320,18 +324,18 @@ async fn open_node(
         settings: cluster.settings(),
         observation,
         target: &located.target,
-        named,
+        target_name: named,
         process: located.process.as_ref(),
         aside_dir: aside_dir.as_deref(),
-        run: &helper_run,
+        run_id: &helper_run,
     };
     match cluster.open_node(&request, options).await? {
-        Opened::Ready(mut node) => {
+        OpenOutcome::Ready(mut node) => {
             options.remember_node(&request);
             node.set_run_id(&run.run);
             Ok(node)
         }
-        Opened::Refused(mut refusal) => {
+        OpenOutcome::Refused(mut refusal) => {
             let is_listed = observation
                 .listed()
                 .any(|(entry, _)| Some(entry.id) == run.old_id);
@@ -350,12 +354,12 @@ async fn retry_incomplete_probes(
     cluster: &Cluster,
     state: &mut ReplacementState,
 ) -> Result<(), ShownError> {
-    if state.hangs_in_a_handshake() {
+    if state.has_handshake_timeout() {
         // A busy machine responds late, and a frozen one does not respond at all.
-        state.observation = cluster.observe_slowly().await?;
+        state.observation = cluster.observe_with_long_timeout().await?;
     }
     for _ in 1..HASH_ATTEMPTS {
-        if state.listing().should_compare_again() {
+        if state.base_candidate().should_compare_again() {
             tokio::time::sleep(Duration::from_secs(1)).await;
             state.observation = cluster.observe_members(true).await?;
         }
@@ -378,7 +382,7 @@ fn update_run(
         .take_if(|path| can_be_renewed || !path.is_file());
     // If the step was interrupted before it was recorded, the record on the node may be missing.
     let stored = match run.restart_policy {
-        Some(_) => definition_in(&run.folder)?,
+        Some(_) => load_definition(&run.folder)?,
         None => None,
     };
     Ok(stored.or_else(|| saved_on_node(state.node.record.as_ref(), &run.run, run.old_id)))
@@ -398,8 +402,8 @@ fn check_same_cluster(
         Some(answering) if !matches_cluster(cluster, Some(answering)) => Err(ShownError::usage(format!(
             "the unfinished replacement of \"{member}\" belongs to cluster {cluster}, but cluster {answering} was reached"
         ))
-        .hinted("pass the access flags with which the replacement was started")
-        .hinted(format!(
+        .with_hint("pass the access flags with which the replacement was started")
+        .with_hint(format!(
             "if that cluster no longer exists, for example after a restore, move \"{LOCK_FILE}\" and \"{RECORD_FILE}\" out of the member's data directory, and start again with `kubectl etcd-replace node {}`",
             quote(member)
         ))),
@@ -413,7 +417,7 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();
     let missing = missing.find(|member| member.name == name || member.host == name)?;
-    let command = view.command_naming(
+    let command = view.command_including_node(
         &missing,
         &format!("kubectl etcd-replace node {}", quote(name)),
     );
@@ -430,7 +434,7 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
 /// How to re-create a process that disappeared during a run, from the definition in the journal.
 fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
     run.last_at?;
-    definition_in(&run.folder).ok()??;
+    load_definition(&run.folder).ok()??;
     let script = if is_listed {
         RESCUE_BEFORE
     } else {

@@ -13,14 +13,15 @@ use engine::journal::{Event, Outcome};
 use engine::{Context, Failure, Operation, Report, StepId, Steps, Summary};
 use jiff::Timestamp;
 use node::view::NodeView;
-use node::{MemberDefinition, MemberManager, NewStart, RunRecord};
+use node::{JoinSettings, MemberDefinition, MemberManager, RunRecord};
 
 use super::join::{Add, Recreate, Wait};
 use super::verify::Verify;
 use crate::member::refusals;
 use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::steps::{
-    Lock, MoveLeader, Observe, OnCluster, OnMember, RemoveMembers, Save, SetAside, Snapshot, Stop,
+    ClusterOperation, Lock, MemberOperation, MoveLeader, Observe, RemoveMembers, Save, SetAside,
+    Snapshot, Stop,
 };
 
 /// Removes a member and adds its successor: a new member with a new id on the same node.
@@ -36,7 +37,7 @@ pub struct Replacement {
     pub(super) others: Vec<(MemberId, String)>,
     /// The API server's readiness at the end, as a sentence. It is an error if the server is not
     /// ready.
-    pub(super) api_server: Option<Result<String, String>>,
+    pub(super) api_server_status: Option<Result<String, String>>,
 }
 
 #[async_trait(?Send)]
@@ -50,7 +51,7 @@ impl Operation for Replacement {
     }
 
     fn summary(&self) -> Summary {
-        self.describe()
+        self.describe_plan()
     }
 
     fn steps(&self) -> Steps<Self> {
@@ -89,9 +90,9 @@ impl Operation for Replacement {
         // The journal has a restart policy once the definition is saved. A recovery saves its own.
         let is_stored = run.restart_policy.is_some() || self.is_rejoin;
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
-            self.context.journal()?.keep_definition(definition)?;
+            self.context.journal()?.save_definition(definition)?;
             if run.last_at.is_some() {
-                self.context.write(Event::saved(definition))?;
+                self.context.write_event(Event::saved(definition))?;
             }
         }
         Ok(())
@@ -115,7 +116,7 @@ impl Operation for Replacement {
 }
 
 #[async_trait(?Send)]
-impl OnCluster for Replacement {
+impl ClusterOperation for Replacement {
     fn candidate(&self) -> Candidate<'_> {
         self.state.candidate(&self.context.options)
     }
@@ -128,7 +129,7 @@ impl OnCluster for Replacement {
         let (observation, view) =
             futures_util::join!(self.context.observe(hashes), self.node.observe());
         (self.state.observation, self.state.node) = (observation?, view?);
-        self.state.unfinished_run = Some(UnfinishedRun::of(&self.context.run()));
+        self.state.unfinished_run = Some(UnfinishedRun::from_run(&self.context.run()));
         Ok(())
     }
 
@@ -141,15 +142,16 @@ impl OnCluster for Replacement {
             "the new member {old_id} cannot continue with its data, so it is replaced as well"
         ));
         let stamp = engine::stamp(Timestamp::now());
-        self.context.journal()?.keep_earlier_definition(&stamp)?;
-        self.context.write(Event::BegunAgain { old_id, stamp })?;
+        self.context.journal()?.archive_definition(&stamp)?;
+        self.context
+            .write_event(Event::BegunAgain { old_id, stamp })?;
         self.definition = None;
-        self.state.unfinished_run = Some(UnfinishedRun::of(&self.context.run()));
+        self.state.unfinished_run = Some(UnfinishedRun::from_run(&self.context.run()));
         Ok(())
     }
 }
 
-impl OnMember for Replacement {
+impl MemberOperation for Replacement {
     fn view(&self) -> &NodeView {
         &self.state.node
     }
@@ -168,7 +170,7 @@ impl OnMember for Replacement {
         self.definition = Some(definition);
     }
 
-    fn new_start(&self) -> NewStart {
+    fn new_start(&self) -> JoinSettings {
         self.state.new_start(&self.context.options)
     }
 
@@ -177,7 +179,7 @@ impl OnMember for Replacement {
         Some(RunRecord {
             run: run.run,
             who: run.who,
-            since: self.context.holder.since.clone(),
+            since: self.context.lock_holder.since.clone(),
             member: self.state.target.name.clone(),
             cluster: run.cluster,
             old_id: run.old_id,

@@ -16,8 +16,8 @@ use engine::{
 use node::view::LockHolder;
 use serde_json::json;
 
-use super::verify::new_voter_fault;
-use crate::steps::{Lock, Observe, OnCluster};
+use super::verify::new_voter_error;
+use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// How long each step is repeated. The members may be electing a leader.
 const STEP_TIMEOUT_SECONDS: u32 = 30;
@@ -90,7 +90,7 @@ impl Promotion {
     fn notes(&self) -> Vec<String> {
         let candidate = self.candidate();
         let fixed_version = candidate
-            .versions()
+            .survivor_versions()
             .filter_map(|version| UNSAFE_LEARNERS.fixed_in(version))
             .max();
         let defect_note = fixed_version.map(|fixed_version| {
@@ -192,11 +192,11 @@ impl Operation for Promotion {
 }
 
 #[async_trait(?Send)]
-impl OnCluster for Promotion {
+impl ClusterOperation for Promotion {
     fn candidate(&self) -> Candidate<'_> {
         let view = ClusterView::new(&self.observation);
         let target = match view.member(self.id) {
-            Some(member) => Target::of(member.listed(), None),
+            Some(member) => Target::new(member.listed(), None),
             None => Target {
                 name: self.id.to_string(),
                 ..Target::default()
@@ -265,17 +265,17 @@ impl Step<Promotion> for Promote {
 
 /// Asks for the promotion, preferably from the leader. With authentication, no other member accepts it.
 pub(crate) async fn request_promotion(
-    operation: &impl OnCluster,
+    operation: &impl ClusterOperation,
     id: MemberId,
 ) -> Result<(), Failure> {
     let (context, candidate) = (operation.context(), operation.candidate());
-    context.may_change().await?;
+    context.check_before_change().await?;
     let client = match candidate
         .survivors()
         .find(|voter| Some(voter.id()) == candidate.leader())
     {
         Some(leader) => context.cluster.client(leader.endpoint()).await?,
-        None => context.survivor().await?,
+        None => context.survivor_client().await?,
     };
     Ok(client.member_promote(id).await.map(drop)?)
 }
@@ -315,11 +315,13 @@ impl Step<Promotion> for Verify {
                     sentence,
                     "Replace it, as the health report advises.",
                 );
-                return engine::refuse(refusal.with([promotion.context.options.health_command()]));
+                return engine::refuse(
+                    refusal.with_commands([promotion.context.options.health_command()]),
+                );
             }
             let options = &promotion.context.options;
             let hint = format!("For the next step, run:\n  {}", options.health_command());
-            Ok(new_voter_fault(&promotion.candidate(), options).map(|fault| fault.hinted(hint)))
+            Ok(new_voter_error(&promotion.candidate(), options).map(|fault| fault.with_hint(hint)))
         })
         .await
     }

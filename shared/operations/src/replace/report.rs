@@ -12,10 +12,10 @@ use serde_json::json;
 
 use super::Replacement;
 use super::start::start;
-use crate::steps::{OnCluster as _, OnMember as _};
+use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
 impl Replacement {
-    pub(super) fn describe(&self) -> Summary {
+    pub(super) fn describe_plan(&self) -> Summary {
         let (state, candidate, new) = (&self.state, self.candidate(), self.new_start());
         let (view, name) = (&state.node, &state.target.name);
         let (healthy, others) = (
@@ -95,7 +95,7 @@ impl Replacement {
         let mut with_unknown_config = self.state.others();
         // Once a configuration file was read, its content replaces the flag that names it.
         with_unknown_config.retain(|member| {
-            let process = member.seen.process.as_ref();
+            let process = member.observed.process.as_ref();
             process.is_none_or(|process| process.config.get("config-file").is_some())
         });
         match with_unknown_config.is_empty() {
@@ -145,7 +145,7 @@ impl Replacement {
                 .facts
                 .push(("old data", format!("{path} in {}", state.node.place)));
         }
-        match self.api_server.clone() {
+        match self.api_server_status.clone() {
             Some(Ok(status)) => report.facts.push(("Kubernetes", status)),
             Some(Err(status)) => report.warnings.push(status),
             None => {}

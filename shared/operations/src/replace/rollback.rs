@@ -7,7 +7,7 @@ use engine::journal::Outcome;
 use engine::{Failure, StepId, refuse};
 
 use super::Replacement;
-use crate::steps::{OnCluster as _, remove_member};
+use crate::steps::{ClusterOperation as _, remove_member};
 
 impl Replacement {
     fn has_begun(&self, step: StepId) -> bool {
@@ -59,7 +59,8 @@ impl Replacement {
             return Ok(false);
         }
         let lock = self.state.node.lock.as_ref();
-        if self.definition.is_some() || lock.is_some_and(|lock| lock.run == self.context.holder.run)
+        if self.definition.is_some()
+            || lock.is_some_and(|lock| lock.run == self.context.lock_holder.run)
         {
             self.context.lock_for_rollback().await?;
             self.restore().await?;
@@ -70,7 +71,7 @@ impl Replacement {
     /// Restores the old member if that is still possible, or else withdraws the new one.
     pub(super) async fn undo(&mut self) -> Result<(Outcome, String), Failure> {
         self.context.lock_for_rollback().await?;
-        self.observe_again(true).await?;
+        self.observe_uncached(true).await?;
         let name = self.state.target.name.clone();
         if self.can_restore() {
             self.restore().await?;
@@ -106,7 +107,7 @@ impl Replacement {
                 sentence,
                 "Resume the replacement instead.",
             );
-            return refuse(refusal.with([self.context.resume_command()]));
+            return refuse(refusal.with_commands([self.context.resume_command()]));
         }
         if let Some(voter) = entry.as_ref().filter(|e| e.is_started() && !e.is_learner) {
             // The run is closed even so, because a new replacement checks every refusal.
@@ -120,7 +121,7 @@ impl Replacement {
             }
             return Ok(Outcome::Overtaken);
         }
-        self.context.may_change().await?;
+        self.context.check_before_change().await?;
         self.node.stop().await?;
         // An interrupted rollback may have removed the entry already.
         if let Some(entry) = entry {

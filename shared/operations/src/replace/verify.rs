@@ -11,7 +11,7 @@ use engine::{Failure, Options, Step, StepId, StepText};
 
 use super::{Replacement, api_server};
 use crate::member::state::ReplacementState;
-use crate::steps::{OnCluster as _, disarm_stale_alarms};
+use crate::steps::{ClusterOperation as _, disarm_stale_alarms};
 
 /// Allows for an election, and for a new member that serves clients late.
 const VERIFY_TIMEOUT_SECONDS: u32 = 30;
@@ -58,13 +58,14 @@ impl Step<Replacement> for Verify {
         let _progress = replacement
             .context
             .progress("waiting for the node and its API server", None);
-        replacement.api_server = match replacement.node.wait_ready(&replacement.context.stop).await
-        {
-            None => {
-                api_server::readiness(&replacement.context.cluster, &replacement.context.stop).await
-            }
-            node_status => node_status,
-        };
+        replacement.api_server_status =
+            match replacement.node.wait_ready(&replacement.context.stop).await {
+                None => {
+                    api_server::readiness(&replacement.context.cluster, &replacement.context.stop)
+                        .await
+                }
+                node_status => node_status,
+            };
         Ok(())
     }
 }
@@ -78,7 +79,7 @@ async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
             let message = "the alarms of removed members could not be disarmed";
             return Ok(Some(ShownError::failed(message)));
         }
-        let fault = fault(&replacement.state, &replacement.context.options);
+        let fault = verification_error(&replacement.state, &replacement.context.options);
         Ok(fault.inspect(|fault| progress.set_message(fault.message().to_owned())))
     })
     .await
@@ -86,12 +87,16 @@ async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
 
 /// Returns the reason that the replacement is not complete, if any. Another member that is down is
 /// no reason, because it can be replaced only after this run has finished.
-pub(crate) fn fault(state: &ReplacementState, options: &Options) -> Option<ShownError> {
-    new_voter_fault(&state.listing(), options).or_else(|| alarm_error(&state.view(), options))
+pub(crate) fn verification_error(
+    state: &ReplacementState,
+    options: &Options,
+) -> Option<ShownError> {
+    new_voter_error(&state.base_candidate(), options)
+        .or_else(|| alarm_error(&state.view(), options))
 }
 
 /// Why the target is not a healthy voter with the same leader and data as the others.
-pub(crate) fn new_voter_fault(candidate: &Candidate<'_>, options: &Options) -> Option<ShownError> {
+pub(crate) fn new_voter_error(candidate: &Candidate<'_>, options: &Options) -> Option<ShownError> {
     let fail = |message: String| Some(ShownError::failed(message));
     let (view, name) = (&candidate.view, &candidate.target.name);
     let Some(member) = candidate.member().filter(|m| m.is_voter()) else {
@@ -126,12 +131,15 @@ pub(crate) fn new_voter_fault(candidate: &Candidate<'_>, options: &Options) -> O
 }
 
 fn alarm_error(view: &ClusterView<'_>, options: &Options) -> Option<ShownError> {
-    if view.own().all(|m| m.seen.alarms.value().is_none()) {
+    if view
+        .responding_members()
+        .all(|m| m.observed.alarms.value().is_none())
+    {
         return Some(ShownError::failed("no member reports its alarms"));
     }
     let kind = view.alarms().first()?.kind;
     let error = ShownError::failed(format!("etcd rejects writes because of a {kind} alarm"));
-    Some(error.hinted(format!(
+    Some(error.with_hint(format!(
         "Resolve it as the health report describes, then resume:\n  {}",
         options.health_command()
     )))

@@ -16,10 +16,10 @@ use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{self, Access, Settings, SourceResult};
 use diagnosis::model::{AccessReport, ProcessObservation, ProcessState, Via};
-use engine::journal::JOURNAL;
+use engine::journal::JOURNAL_FILE;
 use engine::{Backend, Environment, Options};
 use etcd_api::Endpoint;
-use node::{MemberManager, NodeRequest, Opened};
+use node::{MemberManager, NodeRequest, OpenOutcome};
 use tokio::sync::Notify;
 
 use super::World;
@@ -64,7 +64,7 @@ impl Simulator {
         );
         Environment {
             options: Options {
-                runs: self.0.runs.clone(),
+                runs_dir: self.0.runs.clone(),
                 ..Options::default()
             },
             settings: settings.unwrap(),
@@ -81,7 +81,7 @@ impl Simulator {
     }
 
     /// Returns when the run has reached this point. The run waits there for [`proceed`](Self::proceed).
-    pub fn reach(&self, point: usize) -> impl Future<Output = ()> {
+    pub fn pause_at(&self, point: usize) -> impl Future<Output = ()> {
         self.0.interrupt_at.store(point, Relaxed);
         self.0.interrupted.notified()
     }
@@ -90,7 +90,7 @@ impl Simulator {
         self.0.resumed.notify_one();
     }
 
-    pub fn points(&self) -> usize {
+    pub fn points_passed(&self) -> usize {
         self.0.points.load(Relaxed)
     }
 
@@ -139,7 +139,7 @@ impl Simulator {
 
 fn journal_bytes(path: &Path) -> u64 {
     let children = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let bytes = children.map(|child| match child.file_name() == JOURNAL {
+    let bytes = children.map(|child| match child.file_name() == JOURNAL_FILE {
         true => child.metadata().unwrap().len(),
         false => journal_bytes(&child.path()),
     });
@@ -190,16 +190,16 @@ impl Backend for Simulator {
             kubernetes: None,
             expected: Default::default(),
             cache_keys: Default::default(),
-            silent: Default::default(),
+            silent_hosts: Default::default(),
             settings: Arc::new(settings),
         })
     }
 
-    async fn node(&self, request: &NodeRequest<'_>, _: &str) -> Result<Opened, ShownError> {
+    async fn node(&self, request: &NodeRequest<'_>, _: &str) -> Result<OpenOutcome, ShownError> {
         let nodes = self.world().nodes.clone();
         let position = nodes
             .iter()
-            .position(|node| request.target.is_at(&[node.peer_url()]));
-        Ok(Opened::Ready(self.manager(position.unwrap())))
+            .position(|node| request.target.has_any_peer_url(&[node.peer_url()]));
+        Ok(OpenOutcome::Ready(self.manager(position.unwrap())))
     }
 }

@@ -227,7 +227,7 @@ fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -
             {
                 return Err("etcdserver: Peer URLs already exists");
             }
-            world.add(request.peer_urls, request.is_learner);
+            world.add_member(request.peer_urls, request.is_learner);
         }
         "MemberRemove" => {
             world.entries.retain(|entry| entry.id != member());

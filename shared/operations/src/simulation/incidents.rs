@@ -51,7 +51,7 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
             destroyed_node.nodes[1] = Node {
                 is_gone: true,
                 is_started: false,
-                restarts: false,
+                restarts_automatically: false,
                 ..destroyed_node.nodes[1].clone()
             };
             destroyed_node.alarms.push(Alarm {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base::error::ShownError;
-use engine::journal::{Outcome, Run, load_all};
+use engine::journal::{Outcome, Run, load_runs};
 use engine::{Failure, Kind, Operation, Plan, StepId, run};
 
 use super::incidents::{RAISED_QUOTA, incidents, start};
@@ -49,7 +49,7 @@ impl Driver for Process<'_> {
                     .map(drop)
                     .map_err(|halt| halt.failure);
             }
-            Failure::unless_overridden(Plan::of(&operation).summary.refusals)?;
+            Failure::check_refusals(Plan::for_operation(&operation).summary.refusals)?;
             run::execute(&mut operation)
                 .await
                 .map(drop)
@@ -57,7 +57,9 @@ impl Driver for Process<'_> {
         };
         let killed = async {
             if let Some((interruption, point)) = self.interruption {
-                self.simulator.reach(self.simulator.points() + point).await;
+                self.simulator
+                    .pause_at(self.simulator.points_passed() + point)
+                    .await;
                 if interruption == Interruption::Kill {
                     return;
                 }
@@ -107,7 +109,7 @@ impl Trial {
     }
 
     fn run(&self) -> Run {
-        load_all(&self.simulator.environment().options.runs)
+        load_runs(&self.simulator.environment().options.runs_dir)
             .unwrap()
             .remove(0)
     }
@@ -165,7 +167,14 @@ impl Trial {
                     world
                         .nodes
                         .iter()
-                        .map(|n| (n.identity(), n.is_started, n.restarts, n.joins.clone()))
+                        .map(|n| {
+                            (
+                                n.identity(),
+                                n.is_started,
+                                n.restarts_automatically,
+                                n.initial_cluster.clone(),
+                            )
+                        })
                         .collect()
                 };
                 assert_eq!(members(&world), members(&self.before));
@@ -173,11 +182,11 @@ impl Trial {
                     world.cluster != self.before.cluster || world.entries == self.before.entries
                 );
             }
-            Outcome::Withdrawn => assert_eq!(world.entries.len(), world.voters().len()),
-            Outcome::Overtaken => assert_eq!(world.voters().len(), self.voters),
+            Outcome::Withdrawn => assert_eq!(world.entries.len(), world.serving_voters().len()),
+            Outcome::Overtaken => assert_eq!(world.serving_voters().len(), self.voters),
             _ => {
                 assert_eq!(
-                    (world.voters().len(), world.entries.len()),
+                    (world.serving_voters().len(), world.entries.len()),
                     (self.voters, self.voters)
                 );
                 assert_eq!((&world.alarms, &world.lock), (&Vec::new(), &None));
@@ -185,7 +194,8 @@ impl Trial {
                     world
                         .nodes
                         .iter()
-                        .all(|node| node.restarts == node.is_started && !node.is_fragmented)
+                        .all(|node| node.restarts_automatically == node.is_started
+                            && !node.is_fragmented)
                 );
             }
         }
@@ -235,7 +245,7 @@ fn check_interruptions(interruption: Interruption, continuation: Continuation, s
                 }
             }
             trial.assert_finished();
-            if result.is_some() && point >= uninterrupted.simulator.points() {
+            if result.is_some() && point >= uninterrupted.simulator.points_passed() {
                 break;
             }
         }

@@ -13,12 +13,12 @@ use machine::{CommandOutput, Machine, Metadata, Socket};
 use node::quota::{Direction, FileEdit, QuotaChange, QuotaPlan};
 use node::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
 use node::{
-    DataAccess, Leftover, MemberData, MemberDefinition, MemberManager, NewStart, NodeError,
+    DataAccess, JoinSettings, Leftover, MemberData, MemberDefinition, MemberManager, NodeError,
     NodeStep, RunRecord,
 };
 
 use super::Simulator;
-use super::world::{DATA_DIR, MEMBER_DIR, Node, RESTORED_CLUSTER, SEGMENT, log_of};
+use super::world::{DATA_DIR, MEMBER_DIR, Node, RESTORED_CLUSTER, SEGMENT, wal_header};
 
 type Renames = Result<Vec<(String, String)>, NodeError>;
 
@@ -46,7 +46,8 @@ impl SimulatedNode {
         self.simulator
             .change(|world| {
                 let node = &mut world.nodes[self.position];
-                (node.restarts, node.is_database_held) = (saved.restart_policy == "always", false);
+                (node.restarts_automatically, node.is_database_held) =
+                    (saved.restart_policy == "always", false);
                 world.boot(self.position);
             })
             .await;
@@ -55,12 +56,17 @@ impl SimulatedNode {
 }
 
 fn restart_policy_of(node: &Node) -> String {
-    if node.restarts { "always" } else { "no" }.to_owned()
+    if node.restarts_automatically {
+        "always"
+    } else {
+        "no"
+    }
+    .to_owned()
 }
 
 #[async_trait(?Send)]
 impl MemberManager for SimulatedNode {
-    fn place(&self) -> String {
+    fn description(&self) -> String {
         format!("the stand-in on node {}", self.position + 1)
     }
 
@@ -70,19 +76,19 @@ impl MemberManager for SimulatedNode {
         let node = self.read(Node::clone).await;
         let is_serving = self.simulator.world().serving(self.position).is_some();
         Ok(NodeView {
-            place: self.place(),
+            place: self.description(),
             runtime: match (is_serving, node.is_started) {
                 (true, _) => RuntimeState::Running,
                 (false, true) => RuntimeState::CrashLooping,
                 (false, false) => RuntimeState::Stopped,
             },
-            restarts_by_itself: node.restarts,
+            restarts_by_itself: node.restarts_automatically,
             restart_policy: restart_policy_of(&node),
             settings: node.config(),
             etcd_version: Some(Version::new(3, 5, 30)),
             data: DataView {
                 data_dir: DATA_DIR.to_owned(),
-                member_present: node.has(MEMBER_DIR),
+                member_present: node.has_directory(MEMBER_DIR),
                 identity: node.identity(),
                 locked_by_us: node.is_database_held,
                 free_bytes: 1 << 40,
@@ -97,7 +103,7 @@ impl MemberManager for SimulatedNode {
 
     fn clear_cache(&self) {}
 
-    async fn definition(&self, _: &NewStart) -> Result<MemberDefinition, NodeError> {
+    async fn definition(&self, _: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         Ok(self
             .read(|node| MemberDefinition {
                 restart_policy: restart_policy_of(node),
@@ -115,7 +121,7 @@ impl MemberManager for SimulatedNode {
         self.change(|node| node.lock = Some(holder.clone())).await
     }
 
-    async fn record(&self, record: &RunRecord) -> Result<(), NodeError> {
+    async fn write_record(&self, record: &RunRecord) -> Result<(), NodeError> {
         self.change(|node| node.record = Some(record.clone())).await
     }
 
@@ -126,7 +132,11 @@ impl MemberManager for SimulatedNode {
 
     async fn stop(&self) -> Result<(), NodeError> {
         self.change(|node| {
-            (node.is_started, node.restarts, node.is_database_held) = (false, false, true)
+            (
+                node.is_started,
+                node.restarts_automatically,
+                node.is_database_held,
+            ) = (false, false, true)
         })
         .await
     }
@@ -135,14 +145,16 @@ impl MemberManager for SimulatedNode {
         let to = format!("{MEMBER_DIR}.before-{stamp}");
         self.change(|node| {
             assert!(!node.is_started, "the data of a running member was renamed");
-            let renames = node.has(MEMBER_DIR).then(|| node.rename(MEMBER_DIR, &to));
+            let renames = node
+                .has_directory(MEMBER_DIR)
+                .then(|| node.rename(MEMBER_DIR, &to));
             Vec::from_iter(renames.map(|()| (MEMBER_DIR.to_owned(), to)))
         })
         .await
     }
 
-    async fn write_start(&self, new: &NewStart, _: &str) -> Result<(), NodeError> {
-        self.change(|node| node.joins = Some(new.initial_cluster.clone()))
+    async fn write_join_settings(&self, new: &JoinSettings, _: &str) -> Result<(), NodeError> {
+        self.change(|node| node.initial_cluster = Some(new.initial_cluster.clone()))
             .await
     }
 
@@ -150,8 +162,8 @@ impl MemberManager for SimulatedNode {
         self.start_with_definition(saved).await
     }
 
-    async fn undo_start(&self, _: &MemberDefinition, _: &str) -> Result<(), NodeError> {
-        self.change(|node| node.joins = None).await
+    async fn undo_join_settings(&self, _: &MemberDefinition, _: &str) -> Result<(), NodeError> {
+        self.change(|node| node.initial_cluster = None).await
     }
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
@@ -217,11 +229,11 @@ impl MemberManager for SimulatedNode {
         panic!("an operation deleted old data")
     }
 
-    async fn container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
+    async fn helper_container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
         Ok(Some(Arc::new(self.clone())))
     }
 
-    fn commands(&self, _: NodeStep<'_>) -> Vec<String> {
+    fn manual_commands(&self, _: NodeStep<'_>) -> Vec<String> {
         Vec::new()
     }
 }
@@ -252,7 +264,7 @@ impl Machine for SimulatedNode {
         let size_and_mode = |node: &Node| match node.files.get(path) {
             Some(bytes) => Some((bytes.len(), 0o100_600)),
             None if path == ETCDUTL => Some((1, 0o100_700)),
-            None => node.has(path).then_some((0, 0o040_700)),
+            None => node.has_directory(path).then_some((0, 0o040_700)),
         };
         let (size, mode) = self
             .read(size_and_mode)
@@ -322,7 +334,7 @@ fn run_helper(node: &mut Node, arguments: &[&str], input: &[u8]) {
             let directory = arguments
                 .iter()
                 .find_map(|word| word.strip_prefix("--data-dir="));
-            let log = log_of(WalIdentity {
+            let log = wal_header(WalIdentity {
                 member: MemberId(0xb1),
                 cluster: RESTORED_CLUSTER,
             });

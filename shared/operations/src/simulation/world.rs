@@ -31,7 +31,7 @@ pub struct World {
     /// How long the members have no leader after a removal, and when that last began.
     pub election_time: Duration,
     pub removed_at: Option<Instant>,
-    pub added: usize,
+    pub added_count: usize,
     /// The value of the lock's key in etcd.
     pub lock: Option<Vec<u8>>,
     pub alarms: Vec<Alarm>,
@@ -43,7 +43,7 @@ pub struct Node {
     pub number: usize,
     pub files: BTreeMap<String, Vec<u8>>,
     /// The member whose data makes etcd crash on this node.
-    pub corrupt: Option<MemberId>,
+    pub corrupt_member: Option<MemberId>,
     /// Whether its machine is gone.
     pub is_gone: bool,
     pub is_fragmented: bool,
@@ -51,16 +51,16 @@ pub struct Node {
     pub quota: u64,
     pub running_quota: u64,
     pub is_started: bool,
-    pub restarts: bool,
+    pub restarts_automatically: bool,
     /// The `--initial-cluster` with which it joins, once that has replaced its original settings.
-    pub joins: Option<String>,
+    pub initial_cluster: Option<String>,
     pub is_database_held: bool,
     pub lock: Option<LockHolder>,
     pub record: Option<RunRecord>,
 }
 
 /// The start of a write-ahead log: a checksum record, and the metadata with the two ids.
-pub fn log_of(identity: WalIdentity) -> Vec<u8> {
+pub fn wal_header(identity: WalIdentity) -> Vec<u8> {
     use prost::encoding::{bytes, uint64};
     let mut metadata = Vec::new();
     uint64::encode(1, &identity.member.0, &mut metadata);
@@ -106,7 +106,7 @@ impl Node {
 
     pub fn identity(&self) -> Option<WalIdentity> {
         let found =
-            etcd_files::wal_identity_of(self.files.get(&format!("{MEMBER_DIR}/{SEGMENT}"))?)
+            etcd_files::parse_wal_identity(self.files.get(&format!("{MEMBER_DIR}/{SEGMENT}"))?)
                 .ok()?;
         Some(WalIdentity {
             member: MemberId(found.member_id),
@@ -115,18 +115,18 @@ impl Node {
     }
 
     pub fn write_log(&mut self, member: MemberId, cluster: ClusterId) {
-        let log = log_of(WalIdentity { member, cluster });
+        let log = wal_header(WalIdentity { member, cluster });
         self.files.insert(format!("{MEMBER_DIR}/{SEGMENT}"), log);
     }
 
-    pub fn has(&self, path: &str) -> bool {
+    pub fn has_directory(&self, path: &str) -> bool {
         self.files
             .keys()
             .any(|file| file.starts_with(&format!("{path}/")))
     }
 
     pub fn rename(&mut self, from: &str, to: &str) {
-        assert!(!self.has(to), "{to} would be overwritten");
+        assert!(!self.has_directory(to), "{to} would be overwritten");
         let moved = |(path, bytes): (String, Vec<u8>)| match path.strip_prefix(&format!("{from}/"))
         {
             Some(rest) => (format!("{to}/{rest}"), bytes),
@@ -139,7 +139,7 @@ impl Node {
     }
 
     pub fn config(&self) -> EtcdConfig {
-        let state = if self.joins.is_some() {
+        let state = if self.initial_cluster.is_some() {
             "existing"
         } else {
             "new"
@@ -153,7 +153,7 @@ impl Node {
             format!("--quota-backend-bytes={}", self.quota),
         ];
         let list = self
-            .joins
+            .initial_cluster
             .iter()
             .map(|list| format!("--initial-cluster={list}"));
         let flags: Vec<_> = flags.into_iter().chain(list).collect();
@@ -172,19 +172,23 @@ impl World {
         for number in 1..=size {
             let node = Node {
                 number,
-                restarts: true,
+                restarts_automatically: true,
                 ..Node::default()
             };
-            world.add(vec![node.peer_url()], false);
+            world.add_member(vec![node.peer_url()], false);
             world.nodes.push(node);
             world.boot(number - 1);
         }
         world
     }
 
-    pub fn add(&mut self, peer_urls: Vec<String>, is_learner: bool) {
-        let id = MemberId(IDS.get(self.added).copied().unwrap_or(self.added as u64));
-        self.added += 1;
+    pub fn add_member(&mut self, peer_urls: Vec<String>, is_learner: bool) {
+        let id = MemberId(
+            IDS.get(self.added_count)
+                .copied()
+                .unwrap_or(self.added_count as u64),
+        );
+        self.added_count += 1;
         self.entries.push(ListedMember {
             id,
             peer_urls,
@@ -237,11 +241,11 @@ impl World {
             .filter(|id| id.cluster == self.cluster)?
             .member;
         let entry = self.entries.iter().find(|entry| entry.id == id);
-        entry.filter(|_| node.is_started && node.corrupt != Some(id))
+        entry.filter(|_| node.is_started && node.corrupt_member != Some(id))
     }
 
     /// The voters that are serving.
-    pub fn voters(&self) -> Vec<MemberId> {
+    pub fn serving_voters(&self) -> Vec<MemberId> {
         let serving = (0..self.nodes.len()).filter_map(|position| self.serving(position));
         serving
             .filter(|entry| !entry.is_learner)
@@ -257,7 +261,7 @@ impl World {
     /// `None` without a quorum.
     pub fn leader(&self) -> Option<MemberId> {
         let (voters, listed) = (
-            self.voters(),
+            self.serving_voters(),
             self.entries.iter().filter(|entry| !entry.is_learner),
         );
         let leader = voters
@@ -270,6 +274,6 @@ impl World {
     }
 
     pub fn corrupt(&mut self, position: usize) {
-        self.nodes[position].corrupt = self.nodes[position].identity().map(|id| id.member);
+        self.nodes[position].corrupt_member = self.nodes[position].identity().map(|id| id.member);
     }
 }

@@ -11,7 +11,7 @@ use diagnosis::blockers::Candidate;
 use diagnosis::model::{MemberId, Refusal, RefusalId};
 use engine::{Failure, Operation};
 use node::view::NodeView;
-use node::{MemberDefinition, NewStart, RunRecord};
+use node::{JoinSettings, MemberDefinition, RunRecord};
 
 pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};
 #[cfg(test)]
@@ -24,7 +24,7 @@ const SETTLE_SECONDS: u32 = 15;
 
 /// An operation on a cluster that has a quorum.
 #[async_trait(?Send)]
-pub(crate) trait OnCluster: Operation {
+pub(crate) trait ClusterOperation: Operation {
     /// The members as last observed, divided into the target and the others.
     fn candidate(&self) -> Candidate<'_>;
 
@@ -45,7 +45,7 @@ pub(crate) trait OnCluster: Operation {
     }
 
     /// Observes without using anything that was cached about the node.
-    async fn observe_again(&mut self, with_hashes: bool) -> Result<(), Failure> {
+    async fn observe_uncached(&mut self, with_hashes: bool) -> Result<(), Failure> {
         if let Some(node) = &self.context().node {
             node.clear_cache();
         }
@@ -55,10 +55,10 @@ pub(crate) trait OnCluster: Operation {
     /// Observes again and checks every refusal. Those that an election causes are waited out.
     async fn recheck(&mut self) -> Result<(), Failure> {
         engine::poll(self, SETTLE_SECONDS, async |operation| {
-            operation.observe_again(true).await?;
+            operation.observe_uncached(true).await?;
             let can_be_waited_out =
                 |refusal: &Refusal| is_temporary(refusal, &operation.candidate());
-            match Failure::unless_overridden(operation.refusals()) {
+            match Failure::check_refusals(operation.refusals()) {
                 Err(Failure::Refused(all)) if !all.iter().all(can_be_waited_out) => {
                     Err(Failure::Refused(all))
                 }
@@ -70,7 +70,7 @@ pub(crate) trait OnCluster: Operation {
 }
 
 /// An operation that takes one member out of the cluster.
-pub(crate) trait OnMember: OnCluster {
+pub(crate) trait MemberOperation: ClusterOperation {
     /// The member's node as last observed.
     fn view(&self) -> &NodeView;
 
@@ -83,7 +83,7 @@ pub(crate) trait OnMember: OnCluster {
     fn set_definition(&mut self, definition: MemberDefinition);
 
     /// The settings with which the member would join again.
-    fn new_start(&self) -> NewStart;
+    fn new_start(&self) -> JoinSettings;
 
     /// The record on the node with which another machine can take the run over.
     fn record(&self, _: &MemberDefinition) -> Option<RunRecord> {

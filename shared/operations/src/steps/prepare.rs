@@ -7,13 +7,13 @@ use std::rc::Rc;
 use async_trait::async_trait;
 use diagnosis::model::MemberId;
 use diagnosis::view::MemberView;
-use engine::journal::{Event, Outcome, Run, definition_in, load_all};
+use engine::journal::{Event, Outcome, Run, load_definition, load_runs};
 use engine::lock::KEY;
 use engine::{Failure, Step, StepId, StepText};
 use jiff::{SignedDuration, Timestamp};
 use node::{MemberDefinition, MemberManager, NodeStep};
 
-use super::{OnCluster, OnMember};
+use super::{ClusterOperation, MemberOperation};
 
 /// An older observation is repeated, because the user may have taken a long time to confirm.
 const MAX_OBSERVATION_AGE: SignedDuration = SignedDuration::from_secs(10);
@@ -24,7 +24,7 @@ pub struct Observe {
 }
 
 #[async_trait(?Send)]
-impl<O: OnCluster> Step<O> for Observe {
+impl<O: ClusterOperation> Step<O> for Observe {
     fn id(&self) -> StepId {
         StepId::Observe
     }
@@ -43,7 +43,7 @@ impl<O: OnCluster> Step<O> for Observe {
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         let age = Timestamp::now().duration_since(operation.candidate().view.now());
-        let is_refused = Failure::unless_overridden(operation.refusals()).is_err();
+        let is_refused = Failure::check_refusals(operation.refusals()).is_err();
         if is_refused || age.is_negative() || age > MAX_OBSERVATION_AGE {
             operation.recheck().await?;
         }
@@ -58,7 +58,7 @@ pub struct Lock {
 }
 
 #[async_trait(?Send)]
-impl<O: OnCluster> Step<O> for Lock {
+impl<O: ClusterOperation> Step<O> for Lock {
     fn id(&self) -> StepId {
         StepId::Lock
     }
@@ -92,11 +92,11 @@ pub struct MoveLeader {
 
 impl MoveLeader {
     /// Returns the most advanced healthy voter that can take over the leadership.
-    pub fn successor<'a>(&self, operation: &'a impl OnCluster) -> Option<MemberView<'a>> {
+    pub fn successor<'a>(&self, operation: &'a impl ClusterOperation) -> Option<MemberView<'a>> {
         let candidate = operation.candidate();
         let others = candidate.survivors().filter(|m| Some(m.id()) != self.from);
         let progress = |m: &&MemberView<'_>| {
-            let status = m.seen.status.value();
+            let status = m.observed.status.value();
             status.map(|status| (status.raft_applied_index, status.raft_index))
         };
         others.max_by_key(progress).cloned()
@@ -104,7 +104,7 @@ impl MoveLeader {
 }
 
 #[async_trait(?Send)]
-impl<O: OnCluster> Step<O> for MoveLeader {
+impl<O: ClusterOperation> Step<O> for MoveLeader {
     fn id(&self) -> StepId {
         StepId::MoveLeader
     }
@@ -137,11 +137,11 @@ impl<O: OnCluster> Step<O> for MoveLeader {
         let (context, view) = (operation.context(), operation.candidate().view);
         let leader = self
             .from
-            .and_then(|id| view.member(id)?.seen.endpoint.as_ref());
+            .and_then(|id| view.member(id)?.observed.endpoint.as_ref());
         let Some((leader, successor)) = leader.zip(self.successor(operation)) else {
             return Ok(());
         };
-        context.may_change().await?;
+        context.check_before_change().await?;
         let transfer = async {
             context
                 .cluster
@@ -166,7 +166,7 @@ pub struct Save {
 }
 
 #[async_trait(?Send)]
-impl<O: OnMember> Step<O> for Save {
+impl<O: MemberOperation> Step<O> for Save {
     fn id(&self) -> StepId {
         StepId::Save
     }
@@ -182,26 +182,26 @@ impl<O: OnMember> Step<O> for Save {
     fn describe(&self, operation: &O) -> StepText {
         let place = &operation.view().place;
         let effect = format!("Save the configuration of {place}.");
-        StepText::new(effect, self.node.commands(NodeStep::Save))
+        StepText::new(effect, self.node.manual_commands(NodeStep::Save))
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         let (context, run) = (operation.context(), operation.context().run());
-        context.may_change().await?;
+        context.check_before_change().await?;
         let mut definition = self.node.definition(&operation.new_start()).await?;
         if !definition.was_running && !operation.view().restarts_by_itself {
-            let runs = load_all(&context.options.runs)?;
+            let runs = load_runs(&context.options.runs_dir)?;
             let is_same = |other: &&Run| other.member == run.member && other.cluster == run.cluster;
             if let Some(earlier) = definition_before_stop(runs.iter().filter(is_same)) {
                 definition.restart_policy = earlier.restart_policy;
                 definition.restart_maximum = earlier.restart_maximum;
             }
         }
-        context.journal()?.keep_definition(&definition)?;
+        context.journal()?.save_definition(&definition)?;
         if let Some(record) = operation.record(&definition) {
-            context.allow_full_disk(self.node.record(&record).await)?;
+            context.allow_full_disk(self.node.write_record(&record).await)?;
         }
-        context.write(Event::saved(&definition))?;
+        context.write_event(Event::saved(&definition))?;
         operation.set_definition(definition);
         Ok(())
     }
@@ -211,7 +211,7 @@ impl<O: OnMember> Step<O> for Save {
 /// definition has the original restart policy. `runs` are the member's runs, the newest first.
 fn definition_before_stop<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinition> {
     // A run that was refused early has saved nothing and changed nothing.
-    let mut saved = runs.filter_map(|run| Some((run, definition_in(&run.folder).ok()??)));
+    let mut saved = runs.filter_map(|run| Some((run, load_definition(&run.folder).ok()??)));
     let (last, definition) = saved.next()?;
     matches!(last.outcome, Some(Outcome::Withdrawn | Outcome::Removed)).then_some(definition)
 }
@@ -232,7 +232,7 @@ mod tests {
                     restart_policy: policy.to_owned(),
                     ..MemberDefinition::default()
                 };
-                journal.keep_definition(&definition).unwrap();
+                journal.save_definition(&definition).unwrap();
             }
             Run {
                 folder: journal.directory().to_owned(),

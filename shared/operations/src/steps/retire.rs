@@ -13,7 +13,7 @@ use engine::{Context, Failure, Step, StepId, StepText};
 use node::view::{NodeView, RuntimeState};
 use node::{MemberManager, NodeStep};
 
-use super::{OnCluster, OnMember};
+use super::{ClusterOperation, MemberOperation};
 
 /// How long a removal is repeated if its response is lost or etcd rejects it.
 const REMOVAL_SECONDS: u32 = 15;
@@ -33,15 +33,15 @@ fn stays_down(view: &NodeView) -> bool {
 }
 
 impl Stop {
-    async fn stop(&self, operation: &mut impl OnMember) -> Result<(), Failure> {
-        operation.context().may_change().await?;
+    async fn stop(&self, operation: &mut impl MemberOperation) -> Result<(), Failure> {
+        operation.context().check_before_change().await?;
         self.node.stop().await?;
-        operation.observe_again(false).await
+        operation.observe_uncached(false).await
     }
 }
 
 #[async_trait(?Send)]
-impl<O: OnMember> Step<O> for Stop {
+impl<O: MemberOperation> Step<O> for Stop {
     fn id(&self) -> StepId {
         StepId::Stop
     }
@@ -63,7 +63,7 @@ impl<O: OnMember> Step<O> for Stop {
             "Stop {} ({}), prevent it from restarting, and lock its database.",
             view.place, view.runtime_text
         );
-        StepText::new(effect, self.node.commands(NodeStep::Stop))
+        StepText::new(effect, self.node.manual_commands(NodeStep::Stop))
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
@@ -84,7 +84,7 @@ pub struct RemoveMembers {
 }
 
 #[async_trait(?Send)]
-impl<O: OnMember> Step<O> for RemoveMembers {
+impl<O: MemberOperation> Step<O> for RemoveMembers {
     fn id(&self) -> StepId {
         StepId::Remove
     }
@@ -119,7 +119,7 @@ impl<O: OnMember> Step<O> for RemoveMembers {
                 ));
                 let hint = "Find and stop whatever restarts it (a service, a script, Compose or \
                             Swarm), then resume.";
-                return Err(error.hinted(hint).into());
+                return Err(error.with_hint(hint).into());
             }
         }
         for id in operation.removals() {
@@ -130,11 +130,15 @@ impl<O: OnMember> Step<O> for RemoveMembers {
 }
 
 /// Removes a member and confirms that in the member list, because the response can be lost.
-pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Result<(), Failure> {
+pub async fn remove_member(
+    operation: &mut impl ClusterOperation,
+    id: MemberId,
+) -> Result<(), Failure> {
     engine::poll(operation, REMOVAL_SECONDS, async |operation| {
         let context = operation.context();
-        context.may_change().await?;
-        let response = async { Ok(context.survivor().await?.member_remove(id).await?) }.await;
+        context.check_before_change().await?;
+        let response =
+            async { Ok(context.survivor_client().await?.member_remove(id).await?) }.await;
         let still_listed =
             Failure::failed(format!("member {id} is still listed after its removal"));
         let problem = response.err().unwrap_or(still_listed);
@@ -145,10 +149,10 @@ pub async fn remove_member(operation: &mut impl OnCluster, id: MemberId) -> Resu
 }
 
 /// Whether the member is listed, once the healthy members agree on their list.
-async fn is_listed(operation: &mut impl OnCluster, id: MemberId) -> Result<bool, Failure> {
+async fn is_listed(operation: &mut impl ClusterOperation, id: MemberId) -> Result<bool, Failure> {
     let mut list = Vec::new();
     engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
-        let agreed = operation.context().current_list().await;
+        let agreed = operation.context().agreed_member_list().await;
         Ok(agreed.map(|agreed| list = agreed).err())
     })
     .await?;
@@ -168,16 +172,16 @@ pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
 }
 
 /// Disarms the alarms of removed members, which still block writes. Returns whether there were any.
-pub async fn disarm_stale_alarms(operation: &impl OnCluster) -> Result<bool, Failure> {
+pub async fn disarm_stale_alarms(operation: &impl ClusterOperation) -> Result<bool, Failure> {
     let (context, stale) = (
         operation.context(),
         stale_alarms(&operation.candidate().view),
     );
     for alarm in &stale {
-        context.may_change().await?;
-        context.survivor().await?.disarm(*alarm).await?;
+        context.check_before_change().await?;
+        context.survivor_client().await?.disarm(*alarm).await?;
         let (kind, id) = (alarm.kind, alarm.member_id);
-        context.write(Event::Disarmed { id })?;
+        context.write_event(Event::Disarmed { id })?;
         context.note(&format!(
             "disarmed the {kind} alarm of the removed member {id}"
         ));
@@ -193,7 +197,7 @@ pub struct SetAside {
 }
 
 #[async_trait(?Send)]
-impl<O: OnMember> Step<O> for SetAside {
+impl<O: MemberOperation> Step<O> for SetAside {
     fn id(&self) -> StepId {
         StepId::SetAside
     }
@@ -223,28 +227,29 @@ impl<O: OnMember> Step<O> for SetAside {
         };
         StepText::new(
             effect,
-            self.node.commands(NodeStep::SetAside { view, stamp }),
+            self.node
+                .manual_commands(NodeStep::SetAside { view, stamp }),
         )
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         let context = operation.context();
-        context.may_change().await?;
+        context.check_before_change().await?;
         for (from, to) in self.node.set_aside(&self.stamp).await? {
-            context.write(Event::SetAside { from, to })?;
+            context.write_event(Event::SetAside { from, to })?;
         }
         if context.options.aside_dir.is_some() {
             self.move_to_aside_dir(context).await?;
             // If the disk was full, it has space for these files only now.
-            self.node.lock(&context.holder).await?;
+            self.node.lock(&context.lock_holder).await?;
             if let Some(record) = operation
                 .definition()
                 .and_then(|saved| operation.record(saved))
             {
-                self.node.record(&record).await?;
+                self.node.write_record(&record).await?;
             }
         }
-        operation.observe_again(false).await
+        operation.observe_uncached(false).await
     }
 }
 
@@ -256,11 +261,15 @@ impl SetAside {
             progress.set_position(done);
             !context.stop.is_set()
         };
-        for (from, to) in self.node.copy_away(&self.stamp, &on_progress).await? {
-            context.write(Event::Copied { from, to })?;
+        for (from, to) in self
+            .node
+            .copy_to_aside_dir(&self.stamp, &on_progress)
+            .await?
+        {
+            context.write_event(Event::Copied { from, to })?;
         }
         // The lock may have been lost during a long copy.
-        context.may_change().await?;
+        context.check_before_change().await?;
         Ok(self.node.remove_copied(&self.stamp).await?)
     }
 }

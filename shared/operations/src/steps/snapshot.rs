@@ -18,7 +18,7 @@ use etcd_api::EtcdClient;
 use etcd_files::{DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_streamed};
 use tokio::sync::mpsc;
 
-use super::OnCluster;
+use super::ClusterOperation;
 
 /// How long a member may take to send the next part of the stream.
 const PART_DEADLINE: Duration = Duration::from_secs(120);
@@ -40,7 +40,7 @@ impl Snapshot {
 }
 
 #[async_trait(?Send)]
-impl<O: OnCluster> Step<O> for Snapshot {
+impl<O: ClusterOperation> Step<O> for Snapshot {
     fn id(&self) -> StepId {
         StepId::Snapshot
     }
@@ -73,11 +73,11 @@ impl<O: OnCluster> Step<O> for Snapshot {
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
         let (context, candidate) = (operation.context(), operation.candidate());
         let source = candidate.most_advanced();
-        let source = source.ok_or_else(|| context.no_survivor())?;
+        let source = source.ok_or_else(|| context.no_survivor_error())?;
         let (path, directory) = (self.path(context), context.options.snapshot_dir());
         create_private_dir(&directory).map_err(|error| unwritable_refusal(&directory, &error))?;
         // The name depends only on the run, so that a file which a killed process left is removed.
-        let partial = directory.join(format!("etcd-{}.db.part", context.holder.run));
+        let partial = directory.join(format!("etcd-{}.db.part", context.lock_holder.run));
         let _ = fs::remove_file(&partial);
         check_space(&directory, source.database_bytes())?;
         operation.before_snapshot().await?;
@@ -85,7 +85,7 @@ impl<O: OnCluster> Step<O> for Snapshot {
         let client = context.cluster.client(source.endpoint()).await;
         let client = client.map_err(|error| transfer_refusal(&from, &error.into()))?;
         let saved = save_snapshot(context, &client, &from, &partial, &path).await?;
-        Ok(context.write(Event::Snapshot {
+        Ok(context.write_event(Event::Snapshot {
             path: path.display().to_string(),
             sha256: saved.sum.trailer.computed_sha256,
             bytes: saved.sum.bytes,
@@ -247,7 +247,7 @@ fn transfer_refusal(from: &str, error: &ShownError) -> Failure {
 fn damaged_refusal(from: &str, partial: &Path, report: &DbReport) -> Refusal {
     let kinds: Vec<_> = report.fault_counts.keys().cloned().collect();
     let faults = match kinds.is_empty() {
-        true => report.verdict.word().to_owned(),
+        true => report.verdict.as_str().to_owned(),
         false => kinds.join(", "),
     };
     let command = format!(
@@ -259,5 +259,5 @@ fn damaged_refusal(from: &str, partial: &Path, report: &DbReport) -> Refusal {
         format!("the snapshot of \"{from}\" failed its check: {faults}"),
         "That member's database may also be corrupt. This command shows the details.",
     )
-    .with([command])
+    .with_commands([command])
 }

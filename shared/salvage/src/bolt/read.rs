@@ -7,12 +7,12 @@ use std::io;
 use std::path::Path;
 
 use etcd_files::format::{
-    BranchElement, BucketHeader, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind,
-    USUAL_PAGE_BYTES, Window, misplaced_element, read_metas,
+    BranchElement, BucketHeader, DEFAULT_PAGE_BYTES, LeafElement, PAGE_HEADER_BYTES, PageHeader,
+    PageKind, ReadAheadBuffer, misplaced_element, read_metas,
 };
 use etcd_files::{FileSource, Meta, Source as _};
 
-use crate::overflow::own_header;
+use crate::overflow::matching_header;
 
 /// The pages that are read for each possible page size.
 const SAMPLED_PAGES: u64 = 2048;
@@ -22,19 +22,19 @@ const MAX_DEPTH: usize = 32;
 const MAX_NODE_BYTES: u64 = 256 << 20;
 
 /// The keys and values of a small bucket.
-pub(crate) type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
+pub(crate) type BucketRecords = BTreeMap<Vec<u8>, Vec<u8>>;
 
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
 
 /// A bbolt file, or a snapshot of one.
-pub(crate) struct Bolt {
+pub(crate) struct BoltFile {
     pub source: FileSource,
     pub page_bytes: u64,
     /// The newest valid meta page.
     pub meta: Option<Meta>,
 }
 
-impl Bolt {
+impl BoltFile {
     pub fn open(path: &Path) -> io::Result<Self> {
         let source = FileSource::open(path)?;
         let metas = read_metas(&source).into_iter().flatten();
@@ -48,20 +48,20 @@ impl Bolt {
     }
 
     /// The buckets of the last transaction by name, each with the value that describes it.
-    pub fn buckets(&self) -> io::Result<Pairs> {
+    pub fn buckets(&self) -> io::Result<BucketRecords> {
         let meta = self.meta.ok_or_else(|| damaged_page_error(0))?;
         self.buckets_at(meta.root.root)
     }
 
     /// Reads the list of buckets whose root is `page`.
-    pub fn buckets_at(&self, page: u64) -> io::Result<Pairs> {
-        self.pairs(&[page.to_le_bytes(), [0; 8]].concat())
+    pub fn buckets_at(&self, page: u64) -> io::Result<BucketRecords> {
+        self.read_bucket(&[page.to_le_bytes(), [0; 8]].concat())
     }
 
     /// Reads a whole bucket into memory. `bucket` is its value in the list of buckets.
-    pub fn pairs(&self, bucket: &[u8]) -> io::Result<Pairs> {
-        let mut pairs = Pairs::new();
-        self.visit(bucket, &mut |key, value| {
+    pub fn read_bucket(&self, bucket: &[u8]) -> io::Result<BucketRecords> {
+        let mut pairs = BucketRecords::new();
+        self.visit_bucket(bucket, &mut |key, value| {
             pairs.insert(key.to_vec(), value.to_vec());
             Ok(())
         })?;
@@ -69,9 +69,9 @@ impl Bolt {
     }
 
     /// Visits the keys and values of a bucket in order, and fails at any damage.
-    pub fn visit(&self, bucket: &[u8], visit: Visit<'_>) -> io::Result<()> {
+    pub fn visit_bucket(&self, bucket: &[u8], visit: Visit<'_>) -> io::Result<()> {
         let mut walk = Walk {
-            window: Window::new(&self.source),
+            window: ReadAheadBuffer::new(&self.source),
             page_bytes: self.page_bytes,
             bytes_left: self.source.len(),
             last_key: Vec::new(),
@@ -98,11 +98,11 @@ fn likely_page_bytes(source: &FileSource) -> u64 {
         let has_header = |page: &u64| {
             let mut bytes = [0; PAGE_HEADER_BYTES];
             source.read_exact_at(page * page_bytes, &mut bytes).is_ok()
-                && own_header(&bytes, *page).is_some()
+                && matching_header(&bytes, *page).is_some()
         };
         sample.filter(has_header).count()
     };
-    let usual = u64::from(USUAL_PAGE_BYTES);
+    let usual = u64::from(DEFAULT_PAGE_BYTES);
     // Try the sizes from 64 KiB down to 4 KiB. The smallest wins a tie.
     (0..=4)
         .rev()
@@ -112,7 +112,7 @@ fn likely_page_bytes(source: &FileSource) -> u64 {
 }
 
 struct Walk<'a> {
-    window: Window<'a>,
+    window: ReadAheadBuffer<'a>,
     page_bytes: u64,
     /// The pages of a tree do not overlap, so a walk that reads more than the file has gone wrong.
     bytes_left: u64,

@@ -7,13 +7,13 @@ use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
 
 use etcd_files::Meta;
 use etcd_files::format::{
-    BucketHeader, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader, PageKind,
-    USUAL_PAGE_BYTES,
+    BucketHeader, DEFAULT_PAGE_BYTES, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader,
+    PageKind,
 };
 
-use super::read::Pairs;
+use super::read::BucketRecords;
 
-const PAGE_BYTES: usize = USUAL_PAGE_BYTES as usize;
+const PAGE_BYTES: usize = DEFAULT_PAGE_BYTES as usize;
 /// bbolt keeps a bucket up to this size inside its parent.
 const MAX_INLINE_BYTES: usize = PAGE_BYTES / 4;
 /// bbolt panics when it rebalances below a branch with a single child.
@@ -26,7 +26,7 @@ type Child = (Vec<u8>, u64);
 pub(crate) struct BoltWriter<'a> {
     out: BufWriter<&'a File>,
     next_page: u64,
-    buckets: Pairs,
+    buckets: BucketRecords,
 }
 
 /// Writes one bucket. It holds one leaf and the first key of each earlier leaf.
@@ -52,12 +52,12 @@ impl<'a> BoltWriter<'a> {
         Ok(Self {
             out,
             next_page: 2,
-            buckets: Pairs::new(),
+            buckets: BucketRecords::new(),
         })
     }
 
     /// Adds a bucket. `fill` must put the keys in ascending order.
-    pub fn bucket(
+    pub fn write_bucket(
         &mut self,
         name: &[u8],
         fill: impl FnOnce(&mut BucketWriter<'_, 'a>) -> io::Result<()>,
@@ -74,8 +74,8 @@ impl<'a> BoltWriter<'a> {
         Ok(())
     }
 
-    pub fn small_bucket(&mut self, name: &[u8], pairs: &Pairs) -> io::Result<()> {
-        self.bucket(name, |bucket| bucket.put_all(pairs))
+    pub fn write_small_bucket(&mut self, name: &[u8], pairs: &BucketRecords) -> io::Result<()> {
+        self.write_bucket(name, |bucket| bucket.put_all(pairs))
     }
 
     /// Writes the list of buckets and the meta pages. Like etcd, it stores no free list.
@@ -87,7 +87,7 @@ impl<'a> BoltWriter<'a> {
         self.out.seek(SeekFrom::Start(0))?;
         for page in 0..2 {
             let meta = Meta {
-                page_size: USUAL_PAGE_BYTES,
+                page_size: DEFAULT_PAGE_BYTES,
                 root: BucketHeader { root, sequence: 0 },
                 freelist: NO_FREELIST,
                 high_water: self.next_page,
@@ -137,7 +137,7 @@ impl<'w, 'a> BucketWriter<'w, 'a> {
         Ok(())
     }
 
-    fn put_all(&mut self, pairs: &Pairs) -> io::Result<()> {
+    fn put_all(&mut self, pairs: &BucketRecords) -> io::Result<()> {
         let mut pairs = pairs.iter();
         pairs.try_for_each(|(key, value)| self.put(key, value))
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::model::Version;
-use operations::recover::{etcd_download, version_in};
-use salvage::{MinorVersion, REPLAY_FLAGS, STAGED_DATABASE, Salvage, is_replayed};
+use operations::recover::{etcd_download, parse_version_output};
+use salvage::{MinorVersion, REPLAY_FLAGS, STAGED_DATABASE, Salvage, is_replay_finished};
 
 const VERSION_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -43,7 +43,7 @@ pub async fn check_version(etcd: &Path, salvage: &Salvage) -> Result<(), ShownEr
         .map_err(io::Error::from)
         .flatten()
         .and_then(|output| {
-            version_in(&String::from_utf8_lossy(&output.stdout))
+            parse_version_output(&String::from_utf8_lossy(&output.stdout))
                 .ok_or_else(|| io::Error::other("it does not report an etcd version"))
         });
     let (oldest, etcd) = (salvage.oldest_etcd(), etcd.display());
@@ -56,7 +56,7 @@ pub async fn check_version(etcd: &Path, salvage: &Salvage) -> Result<(), ShownEr
             ShownError::failed(format!("\"{etcd}\" cannot replay the log")).caused_by(cause)
         }
     };
-    Err(error.hinted(download_hint(salvage.cluster_version())))
+    Err(error.with_hint(download_hint(salvage.cluster_version())))
 }
 
 fn command(etcd: &Path) -> tokio::process::Command {
@@ -84,7 +84,7 @@ pub async fn replay(etcd: &Path, directory: &Path) -> io::Result<()> {
     // Two checks in a row must succeed, because one can read a page of an uncommitted transaction.
     let mut was_replayed = false;
     while child.try_wait()?.is_none() {
-        let is_replayed = is_replayed(&directory.join(STAGED_DATABASE));
+        let is_replayed = is_replay_finished(&directory.join(STAGED_DATABASE));
         if std::mem::replace(&mut was_replayed, is_replayed) && is_replayed {
             return child.kill().await;
         }

@@ -19,7 +19,7 @@ pub enum ReadError {
     /// There is no shell in the image, so nothing can be read.
     NoShell,
     /// The exec failed for another reason, for example because the container has exited.
-    NotRun(String),
+    ExecFailed(String),
     /// The pod has a shell, but no complete set of files.
     NoFiles,
     /// The API server or the kubelet refused.
@@ -45,7 +45,7 @@ pub async fn read(
             return Err(ReadError::NoShell);
         }
         if output.code.is_none() {
-            return Err(ReadError::NotRun(output.message));
+            return Err(ReadError::ExecFailed(output.message));
         }
         has_shell = true;
         if let Some(tls) = parse_output(&output.stdout, &files, pod) {

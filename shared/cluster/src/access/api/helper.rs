@@ -82,7 +82,7 @@ pub async fn open(
     let etcd = &discovery.etcd;
     let node = choose_node(&discovery.observation.nodes, etcd).ok_or_else(|| {
         ShownError::unknown("no etcd node is Ready, so no helper pod can run")
-            .hinted("see `kubectl get nodes`")
+            .with_hint("see `kubectl get nodes`")
     })?;
     let pod = etcd
         .pods
@@ -93,7 +93,7 @@ pub async fn open(
         .clone()
         .or_else(|| pod.or_else(|| etcd.pods.first())?.process.image.clone())
         .ok_or_else(|| {
-            ShownError::usage("no image is known to be present on that node").hinted(
+            ShownError::usage("no image is known to be present on that node").with_hint(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
@@ -123,23 +123,23 @@ pub async fn open(
         node: node.name.clone(),
         image,
         may_pull: settings.helper_image.is_some(),
-        run,
-        words: vec!["wait".to_owned()],
-        folders,
-        own_directories: Vec::new(),
-        files: Vec::new(),
-        sees_processes: false,
+        run_id: run,
+        arguments: vec!["wait".to_owned()],
+        host_directories: folders,
+        created_directories: Vec::new(),
+        host_files: Vec::new(),
+        host_pid: false,
         deadline_seconds: Some(POD_DEADLINE_SECONDS),
     };
     let helper = match HelperPod::start(target, &spec, &program).await {
         // The etcd pod's paths may not exist on the node. The helper can still open connections.
         Err(HelperPodError::MissingPath { .. }) => {
-            spec.folders.clear();
+            spec.host_directories.clear();
             HelperPod::start(target, &spec, &program).await?
         }
         started => started?,
     };
-    let machine = helper.machine(&["agent"], HELPER_TIMEOUT).await?;
+    let machine = helper.connect_agent(&["agent"], HELPER_TIMEOUT).await?;
     let mut tls = given_tls.clone();
     if tls.cert.is_none() {
         let read = timeout(
@@ -157,7 +157,7 @@ pub async fn open(
     // The other checks do not need the manifests, so a failure is not an error.
     let mut manifests = None;
     if spec
-        .folders
+        .host_directories
         .iter()
         .any(|folder| folder == MANIFEST_DIRECTORY)
         && let Ok(Some(mut folder)) = timeout(
@@ -209,7 +209,7 @@ fn helper_binary(
     let architecture = architecture.map_or("amd64", String::as_str);
     settings
         .helper
-        .program(architecture)
+        .load_binary(architecture)
         .map_err(ShownError::failed)
 }
 

@@ -116,7 +116,7 @@ pub async fn open(
                 "no client certificate for etcd was given, and none could be read from its pods",
             )
             .caused_by(read_error.unwrap_or_default())
-            .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-exec`"));
+            .with_hint("pass `--cacert`, `--cert` and `--key`, or use `--via api-exec`"));
         }
         Some(Via::ApiPortforward) => return Ok(with_port_forward(access, target, discovery)),
         _ => {}
@@ -154,7 +154,7 @@ fn with_port_forward(
 ) -> ApiAccess {
     access.via = Via::ApiPortforward;
     let streams = PodStreams::new(Arc::clone(target), &discovery.etcd.pods);
-    access.streams = Some(Arc::new(streams.with_nodes(&discovery.observation)));
+    access.streams = Some(Arc::new(streams.with_expected_pods(&discovery.observation)));
     access
 }
 
@@ -167,7 +167,7 @@ async fn with_helper_pod(
     let helper = helper::open(settings, target, discovery, &given_tls).await?;
     let has_certificate = helper.tls.cert.is_some();
     let streams = PodStreams::new(Arc::clone(target), &discovery.etcd.pods);
-    let streams = streams.with_nodes(&discovery.observation);
+    let streams = streams.with_expected_pods(&discovery.observation);
     let streams = streams.with_helper(helper.pod);
     let mut access = ApiAccess {
         via: Via::ApiHelper,
@@ -194,7 +194,7 @@ fn with_etcdctl(
         return Err(ShownError::usage(
             "an etcd user and its password cannot be used with etcdctl in a pod",
         )
-        .hinted("pass `--cacert`, `--cert` and `--key`, or use `--via api-portforward`"));
+        .with_hint("pass `--cacert`, `--cert` and `--key`, or use `--via api-portforward`"));
     }
     access.via = Via::ApiExec;
     access.etcdctl = Some(etcdctl);
@@ -268,7 +268,7 @@ async fn read_certificate<'a>(
                 }
                 why
             }
-            Err(ReadError::NotRun(why)) => format!("cannot run a command in {place}: {why}"),
+            Err(ReadError::ExecFailed(why)) => format!("cannot run a command in {place}: {why}"),
             Err(ReadError::NoFiles) => {
                 format!("{place} has no client certificate in the usual locations")
             }
@@ -276,7 +276,7 @@ async fn read_certificate<'a>(
         };
         first_error = first_error.or(Some(why));
     }
-    client_certificate::best(&candidates)
+    client_certificate::best_index(&candidates)
         .map(|index| (candidates.swap_remove(index), source_pods[index]))
         .ok_or_else(|| first_error.unwrap_or_else(|| "no etcd pod is running".to_owned()))
 }
@@ -284,6 +284,6 @@ async fn read_certificate<'a>(
 fn no_pods_error(via: Option<Via>, etcd: &EtcdDeployment) -> ShownError {
     let via = via.map(|via| via.to_string()).unwrap_or_default();
     ShownError::unknown(format!("`--via {via}` needs etcd pods, and there are none"))
-        .caused_by(format!("etcd is {}", etcd.what))
-        .hinted("pass `--endpoints` with `--cacert`, `--cert` and `--key`, or `--docker-host`")
+        .caused_by(format!("etcd is {}", etcd.description))
+        .with_hint("pass `--endpoints` with `--cacert`, `--cert` and `--key`, or `--docker-host`")
 }

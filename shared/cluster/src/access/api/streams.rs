@@ -37,7 +37,7 @@ impl PodStreams {
     pub fn new(target: Arc<KubeTarget>, pods: &[EtcdPod]) -> Self {
         let mut pods_by_host = BTreeMap::new();
         for pod in pods {
-            let hosts = pod.own_hosts();
+            let hosts = pod.hosts();
             for host in hosts {
                 pods_by_host
                     .entry(host)
@@ -55,7 +55,7 @@ impl PodStreams {
     /// Adds the pod that each kubeadm node has while its etcd runs. A static pod's name ends with that
     /// of its node (kubernetes pkg/kubelet/config/common.go).
     #[must_use]
-    pub fn with_nodes(mut self, observation: &KubernetesObservation) -> Self {
+    pub fn with_expected_pods(mut self, observation: &KubernetesObservation) -> Self {
         self.expected_pods = expected_pods(observation);
         self
     }
@@ -126,7 +126,7 @@ fn forward_error(endpoint: String, error: &KubeError) -> EtcdError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use diagnosis::model::{EtcdPlace, NodeObservation};
+    use diagnosis::model::{EtcdDeploymentSummary, NodeObservation};
 
     /// A member that is being replaced has no pod for a while, and is reached once it has one again.
     #[test]
@@ -143,10 +143,10 @@ mod tests {
             expected_pods(&observation).is_empty(),
             "who knows where etcd is"
         );
-        observation.etcd = Some(EtcdPlace {
+        observation.etcd = Some(EtcdDeploymentSummary {
             distribution: Some(Distribution::Kubeadm),
             static_pods: true,
-            ..EtcdPlace::default()
+            ..EtcdDeploymentSummary::default()
         });
         let pod = ("kube-system".to_owned(), "etcd-cp-2".to_owned());
         assert_eq!(expected_pods(&observation).get("10.0.0.2"), Some(&pod));

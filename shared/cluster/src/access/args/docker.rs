@@ -5,7 +5,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::group::push;
+use super::group::push_flag;
 
 /// Docker's side of the access flags.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -96,10 +96,10 @@ impl fmt::Display for DockerHostArg {
 impl DockerArgs {
     pub(super) fn push_flags(&self, flags: &mut Vec<String>) {
         for host in &self.docker_host {
-            push(flags, "--docker-host", &host.to_string());
+            push_flag(flags, "--docker-host", &host.to_string());
         }
         if let Some(context) = &self.docker_context {
-            push(flags, "--docker-context", context);
+            push_flag(flags, "--docker-context", context);
         }
     }
 }

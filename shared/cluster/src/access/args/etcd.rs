@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::group::push;
+use super::group::push_flag;
 use super::parse_duration;
 
 /// etcdctl's flags, by etcdctl's names. The environment (`ETCDCTL_*`) is read by
@@ -45,7 +45,7 @@ pub struct EtcdArgs {
 impl EtcdArgs {
     pub(super) fn push_flags(&self, flags: &mut Vec<String>) {
         if !self.endpoints.is_empty() {
-            push(flags, "--endpoints", &self.endpoints.join(","));
+            push_flag(flags, "--endpoints", &self.endpoints.join(","));
         }
         let files = [
             ("--cacert", &self.cacert),
@@ -54,12 +54,12 @@ impl EtcdArgs {
         ];
         for (flag, file) in files {
             if let Some(file) = file {
-                push(flags, flag, &file.to_string_lossy());
+                push_flag(flags, flag, &file.to_string_lossy());
             }
         }
         if let Some(user) = &self.user {
             // The name only: what follows the colon is the password.
-            push(flags, "--user", user.split(':').next().unwrap_or_default());
+            push_flag(flags, "--user", user.split(':').next().unwrap_or_default());
         }
         if self.insecure_skip_tls_verify {
             flags.push("--insecure-skip-tls-verify".to_owned());

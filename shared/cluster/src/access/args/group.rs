@@ -82,13 +82,13 @@ impl AccessArgs {
         self.kube.push_flags(&mut flags);
         self.docker.push_flags(&mut flags);
         for ssh in &self.ssh {
-            push(&mut flags, "--ssh", &ssh.to_string());
+            push_flag(&mut flags, "--ssh", &ssh.to_string());
         }
         if let Some(via) = self.via().and_then(|via| via.to_possible_value()) {
-            push(&mut flags, "--via", via.get_name());
+            push_flag(&mut flags, "--via", via.get_name());
         }
         if let Some(image) = &self.helper_image {
-            push(&mut flags, "--helper-image", image);
+            push_flag(&mut flags, "--helper-image", image);
         }
         flags
     }
@@ -105,6 +105,6 @@ impl AccessArgs {
 }
 
 /// Appends `--flag value`, the value quoted for a POSIX shell.
-pub(super) fn push(flags: &mut Vec<String>, flag: &str, value: &str) {
+pub(super) fn push_flag(flags: &mut Vec<String>, flag: &str, value: &str) {
     flags.push(format!("{flag} {}", quote(value)));
 }

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::group::push;
+use super::group::push_flag;
 use super::parse_duration;
 
 /// kubectl's flags. `--user`, `--cluster` and `--insecure-skip-tls-verify` are etcd's here
@@ -57,7 +57,7 @@ impl KubeArgs {
 
     pub(super) fn push_flags(&self, flags: &mut Vec<String>) {
         if let Some(file) = &self.kubeconfig {
-            push(flags, "--kubeconfig", &file.to_string_lossy());
+            push_flag(flags, "--kubeconfig", &file.to_string_lossy());
         }
         let string_flags = [
             ("--context", &self.context),
@@ -68,11 +68,11 @@ impl KubeArgs {
         ];
         for (flag, value) in string_flags {
             if let Some(value) = value {
-                push(flags, flag, value);
+                push_flag(flags, flag, value);
             }
         }
         for group in &self.as_group {
-            push(flags, "--as-group", group);
+            push_flag(flags, "--as-group", group);
         }
         if self.kube_insecure_skip_tls_verify {
             flags.push("--kube-insecure-skip-tls-verify".to_owned());

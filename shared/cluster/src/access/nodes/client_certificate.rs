@@ -11,7 +11,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
 /// Returns the index of the certificate that most members are likely to accept. The first wins a tie.
-pub fn best(candidates: &[TlsMaterial]) -> Option<usize> {
+pub fn best_index(candidates: &[TlsMaterial]) -> Option<usize> {
     let facts = |tls: &TlsMaterial| {
         certificate_facts(&CertificateDer::from_pem_slice(&tls.cert.as_ref()?.text).ok()?).ok()
     };
@@ -34,7 +34,7 @@ pub fn best(candidates: &[TlsMaterial]) -> Option<usize> {
 /// Whether the remaining nodes need not be awaited. One valid certificate is not enough, because a
 /// node's CA may have been replaced together with it.
 pub fn is_confirmed(candidates: &[TlsMaterial]) -> bool {
-    best(candidates).is_some_and(|index| {
+    best_index(candidates).is_some_and(|index| {
         let tls = &candidates[index];
         count_with_same_ca(candidates, tls) > 1 && tls.has_valid_certificate()
     })
@@ -111,7 +111,7 @@ pub(crate) mod tests {
         for broken in broken {
             let mut candidates = [broken, valid.clone(), valid.clone()];
             for _ in 0..candidates.len() {
-                assert_eq!(candidates[best(&candidates).unwrap()], valid);
+                assert_eq!(candidates[best_index(&candidates).unwrap()], valid);
                 candidates.rotate_left(1);
             }
         }
@@ -120,8 +120,8 @@ pub(crate) mod tests {
     #[test]
     fn an_invalid_certificate_is_used_if_there_is_no_other() {
         let [_, expired, ..] = examples();
-        assert_eq!(best(&[expired]), Some(0));
-        assert_eq!(best(&[]), None);
+        assert_eq!(best_index(&[expired]), Some(0));
+        assert_eq!(best_index(&[]), None);
     }
 
     #[test]

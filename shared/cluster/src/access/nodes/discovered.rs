@@ -28,7 +28,7 @@ pub struct DiscoveredNode {
 
 impl DiscoveredNode {
     /// Whether `name` is the node's name, its member's name or one of its addresses.
-    pub fn is_called(&self, name: &str) -> bool {
+    pub fn has_name(&self, name: &str) -> bool {
         self.names.iter().any(|known| known == name)
     }
 
@@ -72,19 +72,19 @@ impl DiscoveredNodes {
         Err(ShownError::unknown(
             "the ssh connections were lost, so the state of the members is unknown",
         )
-        .hinted("check your network connection to the nodes"))
+        .with_hint("check your network connection to the nodes"))
     }
 
     pub(crate) fn set(&self, nodes: Vec<DiscoveredNode>) {
         *self.nodes.lock().unwrap_or_else(PoisonError::into_inner) = nodes;
     }
 
-    pub(crate) fn note_failure(&self, endpoint: Endpoint, error: EtcdError) {
+    pub(crate) fn record_dial_failure(&self, endpoint: Endpoint, error: EtcdError) {
         self.dial_failures().push((endpoint, error));
     }
 
     /// Clears the dial failures and the early samples before a new discovery.
-    pub(crate) fn forget_failures(&self) {
+    pub(crate) fn clear_dial_results(&self) {
         self.dial_failures().clear();
         self.early_samples().clear();
     }
@@ -123,7 +123,7 @@ impl StreamFactory for DiscoveredNodes {
             return Err(error.clone());
         }
         let mut nodes = self.all();
-        nodes.sort_by_key(|node| !node.is_called(&endpoint.host));
+        nodes.sort_by_key(|node| !node.has_name(&endpoint.host));
         let stream = match nodes.iter().find_map(DiscoveredNode::connected_machine) {
             Some(machine) => {
                 machine
@@ -141,7 +141,7 @@ impl StreamFactory for DiscoveredNodes {
 }
 
 /// Returns the member name and the hosts that an etcd with this configuration advertises.
-pub(crate) fn names_in(config: &diagnosis::model::EtcdConfig) -> Vec<String> {
+pub(crate) fn advertised_names(config: &diagnosis::model::EtcdConfig) -> Vec<String> {
     let Some(peer_urls) = config.get("initial-advertise-peer-urls") else {
         return config.get("name").map(str::to_owned).into_iter().collect();
     };

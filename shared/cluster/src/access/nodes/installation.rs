@@ -5,7 +5,7 @@
 use base::error::ShownError;
 use diagnosis::model::{Distribution, EtcdConfig};
 use etcd_api::Endpoint;
-use etcd_api::config::endpoints_of;
+use etcd_api::config::endpoints_from_config;
 use machine::Machine;
 use net::{Pem, TlsError, TlsMaterial};
 
@@ -28,7 +28,7 @@ pub struct Installation {
 impl Installation {
     /// Reads the client certificates that `given` lacks, so that users who bring their own need no
     /// access to the node's. They are kept in memory only.
-    pub(crate) async fn tls(
+    pub(crate) async fn read_client_tls(
         &self,
         machine: &dyn Machine,
         given: &TlsMaterial,
@@ -59,7 +59,7 @@ impl Installation {
 
     /// Returns the configured client endpoints, or else the machine's loopback address.
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
-        let configured = endpoints_of(&self.config);
+        let configured = endpoints_from_config(&self.config);
         if !configured.is_empty() {
             return configured;
         }

@@ -10,6 +10,6 @@ pub mod mounts;
 pub mod silent_hosts;
 
 pub use arrival::SourceResult;
-pub(super) use discovered::names_in;
+pub(super) use discovered::advertised_names;
 pub use discovered::{DiscoveredNode, DiscoveredNodes};
 pub use installation::Installation;

@@ -16,7 +16,7 @@ pub struct SilentHosts(watch::Sender<BTreeSet<String>>);
 
 impl SilentHosts {
     /// Marks hosts as silent. IPv6 addresses have no brackets.
-    pub fn notify(&self, hosts: BTreeSet<String>) {
+    pub fn mark_silent(&self, hosts: BTreeSet<String>) {
         self.0.send_if_modified(|known| {
             let before = known.len();
             known.extend(hosts);
@@ -52,7 +52,7 @@ mod tests {
         let is_notified =
             |address: &str| silent.wait_until_silent(address).now_or_never().is_some();
         assert!(!is_notified("ssh://root@10.0.0.2"));
-        silent.notify(BTreeSet::from([
+        silent.mark_silent(BTreeSet::from([
             "10.0.0.2".to_owned(),
             "fd00::2".to_owned(),
         ]));

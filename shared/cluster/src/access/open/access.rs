@@ -42,7 +42,7 @@ pub struct Access {
     /// The keys under which the topology is cached.
     pub cache_keys: CacheKeys,
     /// Receives the unresponsive hosts, so that their Docker engines are not awaited.
-    pub silent: SilentHosts,
+    pub silent_hosts: SilentHosts,
     pub settings: Arc<Settings>,
 }
 
@@ -62,7 +62,7 @@ impl Access {
         let tls = Arc::new(client_config(&self.tls)?);
         let dialer = Dialer::new(tls, self.settings.dial_timeout);
         Ok(match &self.streams {
-            Some(streams) => dialer.over(Arc::clone(streams)),
+            Some(streams) => dialer.with_tunnel(Arc::clone(streams)),
             None => dialer,
         })
     }

@@ -16,11 +16,11 @@ pub struct MethodInputs {
     pub docker: Origin,
     pub ssh: Origin,
     /// Whether a kubectl flag was given.
-    pub kube_flags: bool,
+    pub has_kube_flags: bool,
     /// Whether there is a kubeconfig with a current context, or a service account.
-    pub kubeconfig: bool,
+    pub has_kubeconfig: bool,
     /// Whether this machine has an etcd installation.
-    pub local_files: bool,
+    pub has_local_etcd: bool,
 }
 
 /// Chooses the first access method that applies: ssh, endpoints, Docker, this machine, the Kubernetes
@@ -37,9 +37,9 @@ pub fn choose(inputs: &MethodInputs) -> Result<Via, ShownError> {
         (inputs.ssh == Origin::ContextFile, Via::Ssh),
         (inputs.endpoints == Origin::ContextFile, Via::Endpoints),
         (inputs.docker == Origin::ContextFile, Via::Docker),
-        (inputs.kube_flags, Via::Api),
-        (inputs.local_files, Via::Local),
-        (inputs.kubeconfig, Via::Api),
+        (inputs.has_kube_flags, Via::Api),
+        (inputs.has_local_etcd, Via::Local),
+        (inputs.has_kubeconfig, Via::Api),
     ];
     precedence
         .iter()
@@ -49,7 +49,7 @@ pub fn choose(inputs: &MethodInputs) -> Result<Via, ShownError> {
             ShownError::usage("cannot find an etcd cluster")
             .caused_by("there are no access flags, no ETCDCTL_ENDPOINTS, no kubeconfig with a \
                         current context, and no etcd files on this machine")
-            .hinted(
+            .with_hint(
                 "use `--kubeconfig FILE`, `--ssh USER@HOST`, `--endpoints URL,…` with `--cacert --cert --key`, \
                      `--docker-host URL`, or `--via local` on a node",
             )
@@ -78,9 +78,9 @@ mod tests {
                 ssh: Unset,
                 endpoints,
                 docker,
-                kube_flags,
-                kubeconfig: kube_flags,
-                local_files,
+                has_kube_flags: kube_flags,
+                has_kubeconfig: kube_flags,
+                has_local_etcd: local_files,
             };
             assert_eq!(choose(&inputs).ok(), want, "{inputs:?}");
         }

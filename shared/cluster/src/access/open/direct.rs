@@ -10,16 +10,16 @@ use super::Access;
 use super::kube_api::KnownNodes;
 use super::opener::Opener;
 use crate::access::nodes::SourceResult;
-use crate::access::settings::{Origin, endpoints, overridden};
+use crate::access::settings::{Origin, endpoints, override_tls};
 use crate::access::source::docker;
 
 impl Opener {
     /// Uses the endpoints that the user gave.
-    pub(super) fn endpoints(mut self) -> Result<Access, ShownError> {
+    pub(super) fn open_endpoints(mut self) -> Result<Access, ShownError> {
         let seeds = endpoints::seeds(&self.settings)?;
         if seeds.is_empty() {
             return Err(
-                ShownError::usage("`--via endpoints` needs endpoints").hinted(
+                ShownError::usage("`--via endpoints` needs endpoints").with_hint(
                     "add `--endpoints https://HOST:2379,…`. ETCDCTL_ENDPOINTS is ignored if you pass \
                      Kubernetes, ssh or Docker flags",
                 ),
@@ -33,13 +33,13 @@ impl Opener {
             }
             _ => "the --endpoints flag".to_owned(),
         };
-        let tls = self.tls.clone();
+        let tls = self.given_tls.clone();
         self.named.endpoints.clone_from(&seeds);
         let (config_sender, _) = mpsc::unbounded_channel();
         // Any engines that the user also named supply the state of the containers.
         let processes = self.query_engines(&config_sender, &[], &seeds)?;
         let kubernetes = self.kubernetes_in_background();
-        self.finish(
+        self.build_access(
             Via::Endpoints,
             source,
             seeds,
@@ -51,10 +51,10 @@ impl Opener {
     }
 
     /// Finds the endpoints and certificates in the etcd containers of Docker engines.
-    pub(super) async fn docker(mut self) -> Result<Access, ShownError> {
+    pub(super) async fn open_docker(mut self) -> Result<Access, ShownError> {
         if self.settings.docker_hosts.is_empty() && self.settings.docker_context.is_none() {
             return Err(ShownError::usage("`--via docker` needs an engine")
-                .hinted("specify one with `--docker-host URL` or `--docker-context NAME`"));
+                .with_hint("specify one with `--docker-host URL` or `--docker-context NAME`"));
         }
         let has_pattern = self.settings.has_docker_pattern();
         let KnownNodes {
@@ -92,12 +92,12 @@ impl Opener {
                 (None, Some(host)) => format!("-H {}", host.url),
                 (None, None) => "-H URL".to_owned(),
             };
-            return Err(error.hinted(format!(
+            return Err(error.with_hint(format!(
                 "check the engine with `docker {engine} ps -a`, or connect to etcd with \
                  `--endpoints`"
             )));
         }
-        let tls = overridden(tls.unwrap_or_default(), &self.tls);
+        let tls = override_tls(tls.unwrap_or_default(), &self.given_tls);
         let hosts: Vec<String> = self
             .settings
             .docker_hosts
@@ -108,7 +108,7 @@ impl Opener {
             (Some(context), _) => format!("the Docker context {context}"),
             (None, _) => format!("the Docker engines {}", hosts.join(", ")),
         };
-        self.finish(
+        self.build_access(
             Via::Docker,
             source,
             seeds,

@@ -14,8 +14,8 @@ use super::choose::{MethodInputs, choose};
 use super::kube_task::KubeTask;
 use super::machines::LocalEtcd;
 use super::opener::Opener;
-use crate::access::settings::named::unused_note;
-use crate::access::source::machine::Search;
+use crate::access::settings::named::unused_targets_note;
+use crate::access::source::machine::InstallationSearch;
 use crate::access::{NamedTargets, Origin, Settings, SilentHosts, kube_options};
 
 /// Opens the access method given with `--via`, or else the first that applies.
@@ -30,25 +30,25 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         // The kubeconfig describes another cluster.
         _ if settings.disposable.is_some() => (None, None),
         Ok(context) => (context, None),
-        Err(error) if settings.kube_given => return Err(error.into()),
+        Err(error) if settings.has_kube_flags => return Err(error.into()),
         Err(error) => (None, Some(error)),
     };
     let in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
     let kubeconfig = context.is_some() || in_pod;
     let search = match settings.via {
-        Some(Via::Local) => Search::Processes,
-        _ if kubeconfig => Search::Distributions,
-        _ => Search::Services,
+        Some(Via::Local) => InstallationSearch::Processes,
+        _ if kubeconfig => InstallationSearch::Distributions,
+        _ => InstallationSearch::Services,
     };
-    let tls = settings.tls()?;
+    let tls = settings.load_tls()?;
     let inputs = MethodInputs {
         forced: settings.via,
         endpoints: settings.endpoints_origin,
         docker: settings.docker_origin,
         ssh: settings.ssh_origin,
-        kube_flags: settings.kube_given,
-        kubeconfig,
-        local_files: false,
+        has_kube_flags: settings.has_kube_flags,
+        has_kubeconfig: kubeconfig,
+        has_local_etcd: false,
     };
     let local = match choose(&inputs) {
         // These take precedence over a local etcd and do not use its certificates.
@@ -59,7 +59,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let local_tls_error = local.as_ref().filter(|_| kubeconfig);
     let local_tls_error = local_tls_error.and_then(|local| local.tls.clone().err());
     let via = choose(&MethodInputs {
-        local_files: local.is_some() && local_tls_error.is_none(),
+        has_local_etcd: local.is_some() && local_tls_error.is_none(),
         ..inputs
     });
     let via = match (via, kubeconfig_error) {
@@ -67,12 +67,12 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
             let error = ShownError::from(error);
             let combined = no_method.caused_by(error.message());
             let hints = error.hints().iter();
-            return Err(hints.fold(combined, |combined, hint| combined.hinted(hint)));
+            return Err(hints.fold(combined, |combined, hint| combined.with_hint(hint)));
         }
         (Ok(via), Some(error)) if needs_kubernetes(&settings, via) => return Err(error.into()),
         (via, _) => via?,
     };
-    let is_automatic = settings.via.is_none() && !settings.kube_given;
+    let is_automatic = settings.via.is_none() && !settings.has_kube_flags;
     let local_error = local_tls_error.filter(|_| via == Via::Api && is_automatic);
     let notes = local_error.map(|error| {
         format!(
@@ -84,23 +84,23 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         true => start_kubernetes(&settings, via)?,
         false => None,
     };
-    let notes = notes.into_iter().chain(unused_note(&settings, via));
+    let notes = notes.into_iter().chain(unused_targets_note(&settings, via));
     let opener = Opener {
         notes: notes.collect(),
         named: NamedTargets::default(),
         settings,
-        tls,
+        given_tls: tls,
         via,
         context,
-        kube,
-        silent: SilentHosts::default(),
+        kube_task: kube,
+        silent_hosts: SilentHosts::default(),
     };
     match via {
-        Via::Endpoints => opener.endpoints(),
-        Via::Docker => opener.docker().await,
-        Via::Local => opener.local(local).await,
-        Via::Ssh => opener.ssh().await,
-        _ => opener.api(local).await,
+        Via::Endpoints => opener.open_endpoints(),
+        Via::Docker => opener.open_docker().await,
+        Via::Local => opener.open_local(local).await,
+        Via::Ssh => opener.open_ssh().await,
+        _ => opener.open_api(local).await,
     }
 }
 
@@ -118,10 +118,10 @@ fn needs_kubernetes(settings: &Settings, via: Via) -> bool {
 fn start_kubernetes(settings: &Settings, via: Via) -> Result<Option<KubeTask>, ShownError> {
     let is_named_directly =
         via == Via::Endpoints || settings.ssh_origin == Origin::Flag && !settings.has_ssh_pattern();
-    if is_named_directly && !settings.kube_given {
+    if is_named_directly && !settings.has_kube_flags {
         return Ok(None);
     }
-    let is_required = settings.kube_given || needs_kubernetes(settings, via);
+    let is_required = settings.has_kube_flags || needs_kubernetes(settings, via);
     let namespace = settings.kube.namespace.clone();
     match KubeLogin::load(&kube_options(settings)) {
         Ok(login) => Ok(Some(KubeTask::spawn(login, namespace, is_required))),

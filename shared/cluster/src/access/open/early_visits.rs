@@ -26,7 +26,7 @@ pub(super) struct EarlyVisits {
 
 impl EarlyVisits {
     /// Returns the visits if they were to exactly these nodes.
-    pub fn of(self, nodes: &[(String, String)]) -> Option<Vec<NodeVisit>> {
+    pub fn into_visits_for(self, nodes: &[(String, String)]) -> Option<Vec<NodeVisit>> {
         (BTreeSet::from_iter(&self.nodes) == BTreeSet::from_iter(nodes)).then_some(self.visits)
     }
 }
@@ -45,8 +45,8 @@ impl Opener {
         {
             return None;
         }
-        let cached = self.cached(&self.keys(&[], &TlsMaterial::default()))?;
-        let task = self.kube.as_mut()?;
+        let cached = self.cached_topology(&self.cache_keys(&[], &TlsMaterial::default()))?;
+        let task = self.kube_task.as_mut()?;
         if !task.takes_longer_than(API_SERVER_WAIT).await {
             return None;
         }

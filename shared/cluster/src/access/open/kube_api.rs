@@ -9,7 +9,7 @@ use base::human::human_time;
 use kubernetes::{ApiDiscovery, KubeError};
 use net::TlsMaterial;
 
-use super::kube_task::{ApiResponse, KubeReceiver, missing, ready};
+use super::kube_task::{ApiResponse, KubeReceiver, receiver_with, result_from_error};
 use super::machines::LocalEtcd;
 use super::opener::Opener;
 use super::{Access, Topology};
@@ -34,14 +34,14 @@ pub(super) struct KnownNodes {
 
 impl Opener {
     /// Finds the members through the Kubernetes API, or else in the cache.
-    pub(super) async fn api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
+    pub(super) async fn open_api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
         // Cached endpoints are useless without a certificate. The pods have one, so it is worth waiting
         // for a slow API server, such as one whose etcd has just recovered.
         let has_certificate = local.is_some() || self.settings.cert.is_some();
         let timeout = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
         let nodes = self.list_nodes(timeout).await?;
         let tls = local.and_then(|local| local.tls.ok());
-        let tls = tls.unwrap_or_else(|| self.tls.clone());
+        let tls = tls.unwrap_or_else(|| self.given_tls.clone());
         let (topology, kube_receiver) = match nodes {
             NodeSource::Api(result) => return self.open_discovered(*result, tls).await,
             NodeSource::Cached(topology, kube_receiver) => (topology, kube_receiver),
@@ -50,7 +50,7 @@ impl Opener {
         self.notes.extend(api_access.notes);
         let source = "the member list cached by an earlier run".to_owned();
         let seeds = topology.endpoints();
-        self.finish(
+        self.build_access(
             api_access.via,
             source,
             seeds,
@@ -74,7 +74,7 @@ impl Opener {
                 discovery.observation.server
             ))
             .caused_by(why)
-            .hinted("specify the members with `--endpoints` if you can reach them"));
+            .with_hint("specify the members with `--endpoints` if you can reach them"));
         }
         let processes =
             api::pods::spawn(&target, &discovery.etcd.pods, self.settings.command_timeout);
@@ -82,10 +82,10 @@ impl Opener {
         self.notes.extend(api_access.notes);
         let source = format!(
             "{}, found through the Kubernetes API at {}",
-            discovery.etcd.what, discovery.observation.server
+            discovery.etcd.description, discovery.observation.server
         );
-        let kubernetes = Some(ready(SourceResult::Found(discovery.observation)));
-        let mut access = self.finish(
+        let kubernetes = Some(receiver_with(SourceResult::Found(discovery.observation)));
+        let mut access = self.build_access(
             api_access.via,
             source,
             seeds,
@@ -114,7 +114,7 @@ impl Opener {
         Ok(match self.list_nodes(self.settings.dial_timeout).await? {
             NodeSource::Api(result) => KnownNodes {
                 nodes: node_addresses(&result.1),
-                kubernetes: Some(ready(SourceResult::Found(result.1.observation))),
+                kubernetes: Some(receiver_with(SourceResult::Found(result.1.observation))),
                 cached: None,
             },
             NodeSource::Cached(topology, kubernetes) => KnownNodes {
@@ -129,14 +129,14 @@ impl Opener {
     /// fails or exceeds `timeout`.
     async fn list_nodes(&mut self, timeout: Duration) -> Result<NodeSource, ShownError> {
         let no_certificate_yet = TlsMaterial::default();
-        let cached = self.cached(&self.keys(&[], &no_certificate_yet));
-        let Some(mut task) = self.kube.take() else {
+        let cached = self.cached_topology(&self.cache_keys(&[], &no_certificate_yet));
+        let Some(mut task) = self.kube_task.take() else {
             return match cached {
                 Some(topology) => Ok(NodeSource::Cached(topology, None)),
                 None => Err(ShownError::usage(
                     "{address} and {node} need a kubeconfig to list the nodes",
                 )
-                .hinted("add `--kubeconfig FILE`, or use the address of a node")),
+                .with_hint("add `--kubeconfig FILE`, or use the address of a node")),
             };
         };
         let Some(topology) = cached else {
@@ -152,14 +152,17 @@ impl Opener {
         let (why, kube_receiver) = match result {
             Some(Ok(result)) => return Ok(NodeSource::Api(Box::new(result))),
             Some(Err(error @ KubeError::Managed { .. })) => return Err(error.into()),
-            Some(Err(error)) => (error.to_string(), ready(missing(task.server, error))),
+            Some(Err(error)) => (
+                error.to_string(),
+                receiver_with(result_from_error(task.server, error)),
+            ),
             None => (
                 format!(
                     "the API server at {} did not list the nodes within {} s",
                     task.server,
                     timeout.as_secs_f64()
                 ),
-                task.forward(self.settings.command_timeout),
+                task.into_receiver(self.settings.command_timeout),
             ),
         };
         self.notes.push(format!(
@@ -171,8 +174,8 @@ impl Opener {
 
     /// Lets the Kubernetes query add to the report, which waits no longer for it than for a member.
     pub(super) fn kubernetes_in_background(&mut self) -> Option<KubeReceiver> {
-        let task = self.kube.take()?;
-        Some(task.forward(self.settings.command_timeout))
+        let task = self.kube_task.take()?;
+        Some(task.into_receiver(self.settings.command_timeout))
     }
 }
 
@@ -197,7 +200,7 @@ fn explain_api_failure(error: KubeError) -> ShownError {
     } else {
         ""
     };
-    ShownError::from(error).hinted(format!(
+    ShownError::from(error).with_hint(format!(
         "{why}To reach etcd without it:\n\
          - add `--ssh USER@ADDRESS` for any one etcd node\n\
          - point the kubeconfig at another API server\n\

@@ -104,7 +104,7 @@ impl KubeTask {
     }
 
     /// Sends the result through a channel. After `limit`, it cancels the query and sends a timeout.
-    pub fn forward(mut self, limit: Duration) -> KubeReceiver {
+    pub fn into_receiver(mut self, limit: Duration) -> KubeReceiver {
         let limit = limit.min(self.max_wait);
         let (sender, receiver) = mpsc::unbounded_channel();
         tokio::spawn(async move {
@@ -120,7 +120,7 @@ impl KubeTask {
                 Ok((_, found)) => SourceResult::Found(found.observation),
                 Err(error) => {
                     let why = error.to_string();
-                    match missing(self.server, error) {
+                    match result_from_error(self.server, error) {
                         SourceResult::Found(mut found) => {
                             found.notes.push(why);
                             SourceResult::Found(found)
@@ -135,7 +135,10 @@ impl KubeTask {
 }
 
 /// Converts a failed query to a result.
-pub(super) fn missing(server: String, error: KubeError) -> SourceResult<KubernetesObservation> {
+pub(super) fn result_from_error(
+    server: String,
+    error: KubeError,
+) -> SourceResult<KubernetesObservation> {
     if error.is_rejection() {
         // The server is reachable, but rejects this account.
         return SourceResult::Found(KubernetesObservation {
@@ -151,7 +154,7 @@ pub(super) fn missing(server: String, error: KubeError) -> SourceResult<Kubernet
 }
 
 /// Returns a channel that already holds the result.
-pub(super) fn ready(result: SourceResult<KubernetesObservation>) -> KubeReceiver {
+pub(super) fn receiver_with(result: SourceResult<KubernetesObservation>) -> KubeReceiver {
     let (sender, receiver) = mpsc::unbounded_channel();
     let _ = sender.send(result);
     receiver

@@ -12,11 +12,11 @@ use tokio::sync::mpsc;
 
 use super::access::Access;
 use super::kube_api::KnownNodes;
-use super::opener::{LOGIN_TIMEOUT_FACTOR, Opener, Processes};
-use crate::access::nodes::{DiscoveredNode, Installation, SourceResult, names_in};
+use super::opener::{LOGIN_TIMEOUT_FACTOR, Opener, ProcessReceiver};
+use crate::access::nodes::{DiscoveredNode, Installation, SourceResult, advertised_names};
 use crate::access::settings::named::{NamedNode, uses_endpoints};
 use crate::access::settings::{Origin, Settings, endpoints};
-use crate::access::source::machine::{Search, find_installation, survey};
+use crate::access::source::machine::{InstallationSearch, find_installation, survey};
 use crate::access::source::ssh::{SshDiscovery, client_tls, rule_out_wrong_ca_keys};
 
 /// The etcd on this machine.
@@ -29,13 +29,15 @@ pub(super) struct LocalEtcd {
 impl LocalEtcd {
     pub async fn find(
         settings: &Settings,
-        search: Search,
+        search: InstallationSearch,
         given_tls: &TlsMaterial,
     ) -> Option<Self> {
         let machine = machine::local(&settings.helper)?;
         let installation = find_installation(machine.as_ref(), search).await?;
         Some(Self {
-            tls: installation.tls(machine.as_ref(), given_tls).await,
+            tls: installation
+                .read_client_tls(machine.as_ref(), given_tls)
+                .await,
             machine,
             installation,
         })
@@ -44,7 +46,10 @@ impl LocalEtcd {
 
 impl Opener {
     /// Uses the etcd on this machine.
-    pub(super) async fn local(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
+    pub(super) async fn open_local(
+        mut self,
+        local: Option<LocalEtcd>,
+    ) -> Result<Access, ShownError> {
         let Some(LocalEtcd {
             machine,
             installation,
@@ -57,7 +62,7 @@ impl Opener {
                 }
                 false => ShownError::usage("`--via local` only works on a Linux node"),
             };
-            return Err(error.hinted(
+            return Err(error.with_hint(
                 "run the command on an etcd node, or use `--ssh USER@HOST` or `--endpoints`",
             ));
         };
@@ -84,11 +89,11 @@ impl Opener {
         let source = format!("{what} on this machine ({})", installation.file);
         self.settings.nodes.set(vec![DiscoveredNode {
             machine: Ok(machine),
-            names: names_in(&installation.config),
+            names: advertised_names(&installation.config),
             installation: Some(installation),
             is_from_member_list: false,
         }]);
-        let mut access = self.finish(
+        let mut access = self.build_access(
             Via::Local,
             source,
             node_survey.endpoints,
@@ -103,9 +108,9 @@ impl Opener {
     }
 
     /// Logs in to the nodes, and tunnels the connections to etcd through them.
-    pub(super) async fn ssh(mut self) -> Result<Access, ShownError> {
+    pub(super) async fn open_ssh(mut self) -> Result<Access, ShownError> {
         let settings = Arc::clone(&self.settings);
-        let given_tls = self.tls.clone();
+        let given_tls = self.given_tls.clone();
         let discovery = SshDiscovery {
             settings: &settings,
             tls: &given_tls,
@@ -120,12 +125,14 @@ impl Opener {
             }
             known => known?,
         };
-        let mut visits = match early_visits.and_then(|early_visits| early_visits.of(&known.nodes)) {
+        let mut visits = match early_visits
+            .and_then(|early_visits| early_visits.into_visits_for(&known.nodes))
+        {
             Some(visits) => visits,
             None => discovery.run(&known.nodes).await?,
         };
         rule_out_wrong_ca_keys(&mut visits).await;
-        let tls = client_tls(&visits, &self.tls)?;
+        let tls = client_tls(&visits, &self.given_tls)?;
         let (mut seeds, mut manifest_folders, mut process_results) =
             (Vec::new(), Vec::new(), Vec::new());
         let (mut hosts, mut distribution) = (Vec::new(), None);
@@ -133,14 +140,17 @@ impl Opener {
             let place = visit.destination.to_string();
             if visit.is_named {
                 let (place, names) = (place.clone(), visit.node.names.clone());
-                self.named.nodes.push(NamedNode { place, names });
+                self.named.nodes.push(NamedNode {
+                    address: place,
+                    names,
+                });
             }
             if let Err(error) = visit.node.machine {
                 process_results.push(SourceResult::Missing { place, error });
             } else if let Some(node_survey) = visit.survey {
                 if node_survey.endpoints.is_empty() && node_survey.engine_failure.is_none() {
                     let error = ShownError::unknown(format!("no etcd was found on {place}"))
-                        .hinted("name a node that runs etcd, usually a control-plane node");
+                        .with_hint("name a node that runs etcd, usually a control-plane node");
                     process_results.push(SourceResult::Missing { place, error });
                 }
                 hosts.push(visit.destination.host);
@@ -169,7 +179,7 @@ impl Opener {
         let what = distribution.map_or("etcd", Distribution::name);
         let source = format!("{what} on {}", hosts.join(", "));
         let processes = Some(receiver_with_all(process_results));
-        let mut access = self.finish(
+        let mut access = self.build_access(
             Via::Ssh,
             source,
             seeds,
@@ -194,16 +204,16 @@ fn no_node_error(process_results: Vec<SourceResult<ProcessObservation>>) -> Show
             SourceResult::Found(_) => None,
         });
     errors
-        .reduce(|first, other| first.hinted(format!("also, {}", other.message())))
+        .reduce(|first, other| first.with_hint(format!("also, {}", other.message())))
         .unwrap_or_else(|| {
             ShownError::usage("cannot find an etcd node to log in to")
-                .hinted("specify one with `--ssh USER@HOST`")
+                .with_hint("specify one with `--ssh USER@HOST`")
         })
 }
 
 fn receiver_with_all(
     process_results: impl IntoIterator<Item = SourceResult<ProcessObservation>>,
-) -> Processes {
+) -> ProcessReceiver {
     let (sender, receiver) = mpsc::unbounded_channel();
     for result in process_results {
         let _ = sender.send(result);

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use super::kube_task::{KubeReceiver, KubeTask};
 use super::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache};
 use crate::access::nodes::client_certificate::drop_unusable;
-use crate::access::settings::disposable::Loopback;
+use crate::access::settings::disposable::PublishedPortStreams;
 use crate::access::source::docker::{self, ContainerConfig};
 use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
 
@@ -26,32 +26,32 @@ pub(super) const LOGIN_TIMEOUT_FACTOR: u32 = 3;
 pub(super) struct Opener {
     pub settings: Arc<Settings>,
     /// The certificates that the user gave.
-    pub tls: TlsMaterial,
+    pub given_tls: TlsMaterial,
     pub via: Via,
     pub context: Option<CurrentContext>,
     /// The running Kubernetes query, until an access method takes it.
-    pub kube: Option<KubeTask>,
+    pub kube_task: Option<KubeTask>,
     /// Remarks for the report.
     pub notes: Vec<String>,
     pub named: NamedTargets,
     /// The hosts whose Docker engines should no longer be awaited.
-    pub silent: SilentHosts,
+    pub silent_hosts: SilentHosts,
 }
 
-pub(super) type Processes = mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>;
+pub(super) type ProcessReceiver = mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>;
 
 impl Opener {
-    pub(super) fn cached(&self, keys: &CacheKeys) -> Option<Topology> {
+    pub(super) fn cached_topology(&self, keys: &CacheKeys) -> Option<Topology> {
         if self.settings.disposable.is_some() {
             return None;
         }
         TopologyCache::in_home()?.find(keys)
     }
 
-    pub(super) fn keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
+    pub(super) fn cache_keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
         let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
-        CacheKeys::of(context, seeds, tls)
+        CacheKeys::new(context, seeds, tls)
     }
 
     /// Starts querying the engines that the user named, if any, for the cluster at these endpoints.
@@ -60,7 +60,7 @@ impl Opener {
         config_sender: &mpsc::UnboundedSender<ContainerConfig>,
         nodes: &[(String, String)],
         seeds: &[Endpoint],
-    ) -> Result<Option<Processes>, ShownError> {
+    ) -> Result<Option<ProcessReceiver>, ShownError> {
         let settings = &self.settings;
         let context = settings.docker_context.as_deref();
         let (connect_timeout, call_timeout) = (
@@ -77,7 +77,7 @@ impl Opener {
         if targets.is_empty() {
             return Ok(None);
         }
-        let named = targets.iter().filter_map(docker::EngineTarget::named);
+        let named = targets.iter().filter_map(docker::EngineTarget::named_node);
         self.named.nodes.extend(named);
         let (sender, receiver) = mpsc::unbounded_channel();
         docker::spawn(
@@ -99,8 +99,8 @@ impl Opener {
                 .as_ref()
                 .map(|cluster| cluster.label.clone()),
             ports: seeds.iter().map(|endpoint| endpoint.port).collect(),
-            with_neighbours: settings.with_neighbours,
-            silent: self.silent.clone(),
+            include_other_clusters: settings.include_other_clusters,
+            silent_hosts: self.silent_hosts.clone(),
         }
     }
 
@@ -109,19 +109,19 @@ impl Opener {
         clippy::too_many_arguments,
         reason = "the parts of one result, put together once"
     )]
-    pub(super) fn finish(
+    pub(super) fn build_access(
         mut self,
         via: Via,
         source: String,
         seeds: Vec<Endpoint>,
         mut tls: TlsMaterial,
-        processes: Option<Processes>,
+        processes: Option<ProcessReceiver>,
         kubernetes: Option<KubeReceiver>,
         cached: Option<Topology>,
     ) -> Result<Access, ShownError> {
-        self.notes.extend(drop_unusable(&mut tls, &self.tls));
-        let cache_keys = self.keys(&seeds, &tls);
-        let cached = cached.or_else(|| self.cached(&cache_keys));
+        self.notes.extend(drop_unusable(&mut tls, &self.given_tls));
+        let cache_keys = self.cache_keys(&seeds, &tls);
+        let cached = cached.or_else(|| self.cached_topology(&cache_keys));
         let cache_saved_at = cached
             .as_ref()
             .filter(|_| seeds.is_empty())
@@ -156,7 +156,7 @@ impl Opener {
             processes,
             kubernetes,
             expected,
-            silent: self.silent,
+            silent_hosts: self.silent_hosts,
             settings: self.settings,
         })
     }
@@ -165,5 +165,5 @@ impl Opener {
 /// Returns the port mapping of a disposable cluster.
 fn disposable_cluster_streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
     let cluster = settings.disposable.clone()?;
-    Some(Arc::new(Loopback(cluster)))
+    Some(Arc::new(PublishedPortStreams(cluster)))
 }

@@ -39,7 +39,7 @@ pub struct Topology {
 
 impl Topology {
     /// Whether this topology was saved for the context.
-    pub fn is_of(&self, context: &CurrentContext) -> bool {
+    pub fn matches_context(&self, context: &CurrentContext) -> bool {
         self.keys.contains(&context_key(context))
     }
 
@@ -81,7 +81,7 @@ pub struct CacheKeys {
 impl CacheKeys {
     /// Creates the keys of one run. Pass no `context` if the user named endpoints or engines, because
     /// those may belong to another cluster.
-    pub fn of(context: Option<&CurrentContext>, seeds: &[Endpoint], tls: &TlsMaterial) -> Self {
+    pub fn new(context: Option<&CurrentContext>, seeds: &[Endpoint], tls: &TlsMaterial) -> Self {
         Self {
             context: context.map(context_key),
             endpoints: seeds.iter().filter_map(endpoint_key).collect(),
@@ -137,10 +137,12 @@ impl TopologyCache {
     /// Uses `$XDG_CACHE_HOME/kubectl-etcd/topology`.
     pub fn in_home() -> Option<Self> {
         let base = etcetera::choose_base_strategy().ok()?;
-        Some(Self::at(&base.cache_dir().join("kubectl-etcd/topology")))
+        Some(Self::in_directory(
+            &base.cache_dir().join("kubectl-etcd/topology"),
+        ))
     }
 
-    pub fn at(directory: &Path) -> Self {
+    pub fn in_directory(directory: &Path) -> Self {
         Self {
             directory: directory.to_owned(),
         }
@@ -278,7 +280,7 @@ mod tests {
     }
 
     fn by_endpoint(url: &str, tls: &TlsMaterial) -> CacheKeys {
-        CacheKeys::of(None, &[Endpoint::parse(url, true).unwrap()], tls)
+        CacheKeys::new(None, &[Endpoint::parse(url, true).unwrap()], tls)
     }
 
     /// Returns the first host of the matching cluster, which identifies it in these tests.
@@ -290,12 +292,12 @@ mod tests {
     #[test]
     fn a_cluster_is_found_by_its_context_or_any_member_endpoint() {
         let directory = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(directory.path());
-        let own = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
+        let cache = TopologyCache::in_directory(directory.path());
+        let own = CacheKeys::new(Some(&context("a")), &[], &tls("AAAA"));
         cache.save(&observation_at(1, "10.0.0.1"), &own).unwrap();
         assert_eq!(cached_host(&cache, &own).as_deref(), Some("10.0.0.1"));
         // The context is enough before any certificate is known.
-        let early = CacheKeys::of(Some(&context("a")), &[], &TlsMaterial::default());
+        let early = CacheKeys::new(Some(&context("a")), &[], &TlsMaterial::default());
         assert_eq!(cached_host(&cache, &early).as_deref(), Some("10.0.0.1"));
         let member = by_endpoint("10.0.0.1", &tls("AAAA"));
         assert_eq!(cached_host(&cache, &member).as_deref(), Some("10.0.0.1"));
@@ -311,15 +313,15 @@ mod tests {
     #[test]
     fn two_sites_with_the_same_names_addresses_and_ids_stay_apart() {
         let directory = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(directory.path());
+        let cache = TopologyCache::in_directory(directory.path());
         // Only the second members differ: the first one's address makes the same cluster id.
         for (site, ca, address) in [("a", "AAAA", "10.0.0.2"), ("b", "BBBB", "10.0.0.3")] {
             let first = Endpoint::parse("10.0.0.1", true).unwrap();
-            let keys = CacheKeys::of(Some(&context(site)), &[first], &tls(ca));
+            let keys = CacheKeys::new(Some(&context(site)), &[first], &tls(ca));
             cache.save(&observation_at(1, address), &keys).unwrap();
         }
         let host_by_context =
-            |site: &str| cached_host(&cache, &CacheKeys::of(Some(&context(site)), &[], &tls("")));
+            |site: &str| cached_host(&cache, &CacheKeys::new(Some(&context(site)), &[], &tls("")));
         assert_eq!(host_by_context("a").as_deref(), Some("10.0.0.2"));
         assert_eq!(host_by_context("b").as_deref(), Some("10.0.0.3"));
         assert_eq!(host_by_context("c"), None);
@@ -339,7 +341,7 @@ mod tests {
     #[test]
     fn other_ports_and_loopback_endpoints_do_not_match() {
         let directory = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(directory.path());
+        let cache = TopologyCache::in_directory(directory.path());
         let forwarded = by_endpoint("https://127.0.0.1:2379", &tls("AAAA"));
         cache
             .save(&observation_at(1, "10.0.0.1"), &forwarded)
@@ -354,8 +356,8 @@ mod tests {
     #[test]
     fn a_new_cluster_replaces_the_entry_of_its_context() {
         let directory = tempfile::tempdir().unwrap();
-        let cache = TopologyCache::at(directory.path());
-        let by_context = CacheKeys::of(Some(&context("a")), &[], &tls("AAAA"));
+        let cache = TopologyCache::in_directory(directory.path());
+        let by_context = CacheKeys::new(Some(&context("a")), &[], &tls("AAAA"));
         cache
             .save(&observation_at(1, "10.0.0.1"), &by_context)
             .unwrap();

@@ -123,7 +123,7 @@ impl ContextFile {
         Self::parse(&text).map(Some).map_err(|why| {
             ShownError::usage(format!("the settings file {path:?} is not valid"))
                 .caused_by(why)
-                .hinted("the valid keys are endpoints, cacert, cert, key, ssh and docker-host; see docs/guides/access.md")
+                .with_hint("the valid keys are endpoints, cacert, cert, key, ssh and docker-host; see docs/guides/access.md")
         })
     }
 

@@ -20,10 +20,10 @@ pub struct DisposableCluster {
 }
 
 /// Connects to the members' published ports on 127.0.0.1.
-pub(crate) struct Loopback(pub(crate) DisposableCluster);
+pub(crate) struct PublishedPortStreams(pub(crate) DisposableCluster);
 
 #[async_trait]
-impl StreamFactory for Loopback {
+impl StreamFactory for PublishedPortStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let failed = |error: &std::io::Error| EtcdError::from_io(&endpoint.to_string(), error);
         let Some(port) = self.0.ports.get(&endpoint.host) else {

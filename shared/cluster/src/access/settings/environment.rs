@@ -26,7 +26,7 @@ impl Environment {
         Self { variables }
     }
 
-    pub fn of<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+    pub fn from_pairs<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let variables = pairs
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value.to_owned()))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use kubernetes::{KubeOptions, current_context};
 
-use super::{ContextFile, Environment, Settings, follows_context};
+use super::{ContextFile, Environment, Settings, targets_kube_context};
 use crate::access::args::AccessArgs;
 
 /// How long to wait for a slow API server if the nodes are not cached. kubectl's default is no limit.
@@ -35,7 +35,7 @@ pub fn kube_options(settings: &Settings) -> KubeOptions {
 pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
     let environment = Environment::from_process();
     let without_file = Settings::merge(args, &environment, None)?;
-    if !follows_context(args, &environment) {
+    if !targets_kube_context(args, &environment) {
         return Ok(without_file);
     }
     // A broken default kubeconfig must not stop a user who gave endpoints. `open` reports the error if

@@ -57,7 +57,7 @@ pub struct Settings {
     pub nodes: DiscoveredNodes,
     pub kube: KubeArgs,
     /// Whether a kubectl flag was given.
-    pub kube_given: bool,
+    pub has_kube_flags: bool,
     /// The access method given with `--via`.
     pub via: Option<Via>,
     pub helper_image: Option<String>,
@@ -67,7 +67,7 @@ pub struct Settings {
     pub disposable: Option<DisposableCluster>,
     /// Whether to observe every etcd cluster on the nodes, because the member to replace may belong to
     /// any of them.
-    pub with_neighbours: bool,
+    pub include_other_clusters: bool,
     /// Whether the cluster may be changed. Unlike a check, a repair waits for every source, such as the
     /// login to a node whose etcd ports do not respond.
     pub is_repair: bool,
@@ -136,7 +136,7 @@ impl Settings {
         if ssh_origin == Origin::Flag && args.via().is_some_and(|via| Via::from(via) != Via::Ssh) {
             return Err(
                 ShownError::usage("`--ssh` conflicts with the access method in `--via`")
-                    .hinted("remove one of the two flags"),
+                    .with_hint("remove one of the two flags"),
             );
         }
         let insecure = etcd.insecure_skip_tls_verify
@@ -165,19 +165,19 @@ impl Settings {
             helper: HelperSource::default(),
             nodes: DiscoveredNodes::default(),
             kube: args.kube.clone(),
-            kube_given: args.kube.any_given(),
+            has_kube_flags: args.kube.any_given(),
             via: args.via().map(Via::from),
             helper_image: args.helper_image.clone(),
             flags: args.to_flags(),
             disposable: None,
-            with_neighbours: false,
+            include_other_clusters: false,
             is_repair: false,
             progress: None,
         })
     }
 
     /// Reads the certificates that the flags, the environment or the context's file name.
-    pub(crate) fn tls(&self) -> Result<TlsMaterial, ShownError> {
+    pub(crate) fn load_tls(&self) -> Result<TlsMaterial, ShownError> {
         let load = |role, path: &Option<PathBuf>| {
             path.as_ref().map(|path| Pem::load(role, path)).transpose()
         };
@@ -215,7 +215,7 @@ impl Settings {
 }
 
 /// Overrides the certificates that were found with those that the user gave.
-pub(crate) fn overridden(discovered: TlsMaterial, given: &TlsMaterial) -> TlsMaterial {
+pub(crate) fn override_tls(discovered: TlsMaterial, given: &TlsMaterial) -> TlsMaterial {
     let mut tls = given.clone();
     tls.ca = tls.ca.or(discovered.ca);
     // A given certificate is never paired with a key that was found.
@@ -235,7 +235,7 @@ fn has_non_etcd_flag(args: &AccessArgs) -> bool {
 
 /// Whether the kubeconfig context is the target, so that its settings file applies. It is not if the
 /// user named endpoints, an engine or a machine, and gave no kubectl flag.
-pub fn follows_context(args: &AccessArgs, environment: &Environment) -> bool {
+pub fn targets_kube_context(args: &AccessArgs, environment: &Environment) -> bool {
     // A pattern stands for the nodes of the context.
     let names_engine = args.docker.docker_context.is_some()
         || args
@@ -322,7 +322,7 @@ fn login(args: &AccessArgs, environment: &Environment) -> Result<Option<Login>, 
         Some((name, None)) => Err(ShownError::usage(format!(
             "no password was specified for the etcd user {name:?}"
         ))
-        .hinted("set `ETCDCTL_PASSWORD`, or use `--user NAME:PASSWORD`")),
+        .with_hint("set `ETCDCTL_PASSWORD`, or use `--user NAME:PASSWORD`")),
     }
 }
 
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn a_kubectl_or_docker_flag_disables_the_etcdctl_variables() {
-        let env = Environment::of([
+        let env = Environment::from_pairs([
             ("ETCDCTL_ENDPOINTS", "https://staging:2379"),
             ("ETCDCTL_CACERT", "/s/ca"),
         ]);
@@ -421,7 +421,7 @@ mod tests {
 
     #[test]
     fn the_password_goes_with_the_user_whatever_other_flags_there_are() {
-        let env = Environment::of([
+        let env = Environment::from_pairs([
             ("ETCDCTL_USER", "staging"),
             ("ETCDCTL_PASSWORD", "exported"),
         ]);
@@ -459,7 +459,7 @@ mod tests {
     #[test]
     fn the_contexts_settings_are_left_out_where_another_cluster_is_named() {
         let empty_env = Environment::default();
-        let exported = Environment::of([("ETCDCTL_ENDPOINTS", "https://staging:2379")]);
+        let exported = Environment::from_pairs([("ETCDCTL_ENDPOINTS", "https://staging:2379")]);
         let cases: [(&[&str], &Environment, bool); 14] = [
             (&["--ssh", "staging"], &empty_env, false),
             (&["--ssh", "{address}"], &exported, true),
@@ -482,7 +482,7 @@ mod tests {
         ];
         for (words, environment, follows) in cases {
             assert_eq!(
-                follows_context(&args(words), environment),
+                targets_kube_context(&args(words), environment),
                 follows,
                 "{words:?}"
             );

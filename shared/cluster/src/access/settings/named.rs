@@ -19,7 +19,7 @@ pub struct NamedTargets {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NamedNode {
     /// The node's URL, which is also the `seen_on` of its processes.
-    pub place: String,
+    pub address: String,
     /// The node name, member name and hosts, as far as they are known.
     pub names: Vec<String>,
 }
@@ -32,7 +32,7 @@ pub(crate) fn uses_endpoints(settings: &Settings, via: Via) -> bool {
 }
 
 /// Returns a note that lists what the user named and this access method does not contact.
-pub(crate) fn unused_note(settings: &Settings, via: Via) -> Option<String> {
+pub(crate) fn unused_targets_note(settings: &Settings, via: Via) -> Option<String> {
     let mut unused = Vec::new();
     if !uses_endpoints(settings, via) {
         unused.extend(settings.endpoints.iter().cloned());

@@ -13,7 +13,7 @@ use crate::access::args::AccessArgs;
 
 /// Prompts for the etcd user's password, as etcdctl does, if no flag or variable gives it. Without a
 /// terminal the flags are returned unchanged, and [`super::settings`] reports the missing password.
-pub fn with_password(args: &AccessArgs) -> Result<AccessArgs, ShownError> {
+pub fn prompt_for_password(args: &AccessArgs) -> Result<AccessArgs, ShownError> {
     let mut args = args.clone();
     let terminal = Term::stderr();
     let can_ask = terminal.is_term() && std::io::stdin().is_terminal();
@@ -27,7 +27,7 @@ pub fn with_password(args: &AccessArgs) -> Result<AccessArgs, ShownError> {
         args.etcd.password = Some(answer.map_err(|error| {
             ShownError::usage("cannot read a password from the terminal")
                 .caused_by(error)
-                .hinted("set `ETCDCTL_PASSWORD`")
+                .with_hint("set `ETCDCTL_PASSWORD`")
         })?);
     }
     Ok(args)

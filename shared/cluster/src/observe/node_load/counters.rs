@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use diagnosis::model::{CpuLimit, DeviceLoad, DiskWriter, NodeLoad};
 
-use super::places::{Cgroup, Places};
+use super::places::{Cgroup, CounterPaths};
 
 const SECTOR_BYTES: f64 = 512.0;
 
@@ -39,13 +39,13 @@ fn written_bytes(io: &str) -> Option<f64> {
 }
 
 /// Two readings of the counters, and the time between them.
-pub(super) struct Interval {
+pub(super) struct CounterInterval {
     before: Counters,
     now: Counters,
     seconds: f64,
 }
 
-impl Interval {
+impl CounterInterval {
     /// Uses the node's own clock, so that a slow connection does not distort the rates.
     pub fn new(before: Counters, now: Counters) -> Option<Self> {
         let uptime = |counters: &Counters| column(counters.get("/proc/uptime")?, 0);
@@ -63,7 +63,7 @@ impl Interval {
         (growth >= 0.0).then_some(growth / self.seconds)
     }
 
-    pub fn load(&self, paths: &Places) -> NodeLoad {
+    pub fn node_load(&self, paths: &CounterPaths) -> NodeLoad {
         let etcd_proc_path = |file: &str| format!("/proc/{}/{file}", paths.pid);
         // `total` is the stall time in microseconds.
         let pressure = |path| Some(self.rate(path, |text| number_after(text, "total="))? / 1e6);
@@ -194,14 +194,14 @@ mod tests {
             name: name.to_owned(),
             directory: name.to_owned(),
         };
-        let paths = Places {
+        let paths = CounterPaths {
             pid: 7,
             device: Some("/d".to_owned()),
             cpu_groups: vec![group("/a/b"), group("/a")],
         };
-        Interval::new(counters_at(10), counters_at(12))
+        CounterInterval::new(counters_at(10), counters_at(12))
             .unwrap()
-            .load(&paths)
+            .node_load(&paths)
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 //! Locates the files in `/proc` and `/sys` that hold the kernel's counters for one process.
 
-pub(super) struct Places {
+pub(super) struct CounterPaths {
     pub pid: u32,
     /// The directory of the write-ahead log's device in `/sys`.
     pub device: Option<String>,
@@ -15,9 +15,9 @@ pub(super) struct Cgroup {
     pub directory: String,
 }
 
-impl Places {
+impl CounterPaths {
     /// Lists the files to read, as arguments of the node helper's `counters` command.
-    pub fn paths(&self) -> Vec<String> {
+    pub fn files(&self) -> Vec<String> {
         let mut paths = Vec::new();
         let mut add = |directory: &str, files: &[&str]| {
             paths.extend(files.iter().map(|file| format!("{directory}/{file}")));
@@ -79,7 +79,7 @@ fn strip_directory<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
 }
 
 /// Returns the `/sys` directory of the block device that holds `path`.
-pub(super) fn device_of(path: &str, mountinfo: &str) -> Option<String> {
+pub(super) fn block_device_directory(path: &str, mountinfo: &str) -> Option<String> {
     let containing_mounts =
         mounts(mountinfo).filter(|mount| strip_directory(path, &mount.mount_point).is_some());
     Some(format!(
@@ -125,7 +125,7 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
 
 /// Names the pod, container or unit of a process. The kubelet calls its log directories
 /// `NAMESPACE_POD_UID`, and puts the UID in the cgroup's name.
-pub(super) fn owner(cgroups: &str, pod_logs: &[String]) -> Option<String> {
+pub(super) fn describe_process_owner(cgroups: &str, pod_logs: &[String]) -> Option<String> {
     let with_dashes = cgroups.replace('_', "-");
     let mut pods = pod_logs.iter().filter_map(|name| name.rsplit_once('_'));
     if let Some((pod, _)) = pods.find(|(_, uid)| with_dashes.contains(&format!("pod{uid}"))) {
@@ -153,11 +153,11 @@ mod tests {
     #[test]
     fn the_device_is_that_of_the_closest_mount() {
         assert_eq!(
-            device_of("/var/lib/etcd", MOUNTS).unwrap(),
+            block_device_directory("/var/lib/etcd", MOUNTS).unwrap(),
             "/sys/dev/block/8:16"
         );
         assert_eq!(
-            device_of("/var/lib/etcd2", MOUNTS).unwrap(),
+            block_device_directory("/var/lib/etcd2", MOUNTS).unwrap(),
             "/sys/dev/block/8:1"
         );
     }
@@ -200,7 +200,7 @@ mod tests {
             ),
             ("0::/\n".to_owned(), None),
         ] {
-            assert_eq!(owner(&cgroup, &pods).as_deref(), expected);
+            assert_eq!(describe_process_owner(&cgroup, &pods).as_deref(), expected);
         }
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use diagnosis::model::{MemberObservation, NodeLoad};
 use machine::Machine;
 
-use super::counters::{Counters, Interval};
-use super::places::{Places, cpu_groups, device_of, owner};
+use super::counters::{CounterInterval, Counters};
+use super::places::{CounterPaths, block_device_directory, cpu_groups, describe_process_owner};
 use crate::access::running_servers;
 
 /// Reads the counters at both ends of a window.
@@ -19,7 +19,7 @@ pub async fn measure(
 ) -> Option<NodeLoad> {
     let window_end = tokio::time::sleep(window);
     let counter_paths = find_counter_paths(machine, member).await?;
-    let paths = counter_paths.paths();
+    let paths = counter_paths.files();
     let arguments = Vec::from_iter(
         ["counters"]
             .into_iter()
@@ -32,17 +32,21 @@ pub async fn measure(
     let before = read().await?;
     // Keep the readings at least half a window apart, even if the first one was slow.
     tokio::join!(window_end, tokio::time::sleep(window / 2));
-    let mut load = Interval::new(before, read().await?)?.load(&counter_paths);
+    let mut load = CounterInterval::new(before, read().await?)?.node_load(&counter_paths);
     if let Some(writer) = &mut load.top_writer {
         let path = format!("/proc/{}/cgroup", writer.pid);
         let (cgroups, pods) = tokio::join!(machine.read_text(&path), machine.list("/var/log/pods"));
-        writer.owner = owner(&cgroups.unwrap_or_default(), &pods.unwrap_or_default());
+        writer.owner =
+            describe_process_owner(&cgroups.unwrap_or_default(), &pods.unwrap_or_default());
     }
     Some(load)
 }
 
 /// Finds the member's process, its cgroups and the device of its WAL.
-async fn find_counter_paths(machine: &dyn Machine, member: &MemberObservation) -> Option<Places> {
+async fn find_counter_paths(
+    machine: &dyn Machine,
+    member: &MemberObservation,
+) -> Option<CounterPaths> {
     let listed = member.listed.as_ref()?;
     let servers = running_servers(machine).await.ok()?;
     let by_url = servers.iter().find(|server| {
@@ -82,9 +86,12 @@ async fn find_counter_paths(machine: &dyn Machine, member: &MemberObservation) -
         text(format!("/proc/{pid}/cgroup")),
         text("/proc/self/mountinfo".to_owned()),
     );
-    Some(Places {
+    Some(CounterPaths {
         pid,
-        device: device_of(real_directory.as_deref().unwrap_or(directory), &etcd_mounts),
+        device: block_device_directory(
+            real_directory.as_deref().unwrap_or(directory),
+            &etcd_mounts,
+        ),
         cpu_groups: cpu_groups(&cgroups, &mounts),
     })
 }

@@ -4,10 +4,10 @@
 
 use serde_json::{Value, json};
 
-use super::changed::Changed;
+use super::changed::AppliedChange;
 use super::environment;
-use crate::inspect::json::{at, text, texts};
-use crate::inspect::{InspectError, Source};
+use crate::inspect::json::{lookup, text, texts};
+use crate::inspect::{InspectError, InspectSource};
 
 /// The entrypoint followed by the command.
 struct CommandLine {
@@ -18,22 +18,22 @@ struct CommandLine {
     had_cmd: bool,
 }
 
-fn command_line(source: &Source) -> CommandLine {
-    let config = at(&source.container, "Config");
-    let mut words: Vec<String> = texts(at(config, "Entrypoint"))
+fn command_line(source: &InspectSource) -> CommandLine {
+    let config = lookup(&source.container, "Config");
+    let mut words: Vec<String> = texts(lookup(config, "Entrypoint"))
         .into_iter()
         .map(str::to_owned)
         .collect();
     let entrypoint = words.len();
-    words.extend(texts(at(config, "Cmd")).into_iter().map(str::to_owned));
+    words.extend(texts(lookup(config, "Cmd")).into_iter().map(str::to_owned));
     CommandLine {
         words,
         entrypoint,
-        had_cmd: !at(config, "Cmd").is_null(),
+        had_cmd: !lookup(config, "Cmd").is_null(),
     }
 }
 
-fn store_command_line(source: &mut Source, command: &CommandLine) {
+fn store_command_line(source: &mut InspectSource, command: &CommandLine) {
     let (entrypoint, cmd) = command
         .words
         .split_at_checked(command.entrypoint)
@@ -166,10 +166,10 @@ fn is_inside_shell_command(words: &[String], name: &str) -> bool {
 
 /// Returns the container's variables that set the argument. Their prefix is the program's name, or
 /// `ETCD_` if a script runs etcd. Other programs use `ETCD_` variables to locate etcd.
-fn equivalent_variables(source: &Source, name: &str) -> Vec<String> {
+fn equivalent_variables(source: &InspectSource, name: &str) -> Vec<String> {
     let upper = |text: &str| text.to_uppercase().replace(['-', '.'], "_");
     let words = command_line(source).words;
-    let image = text(at(at(&source.container, "Config"), "Image"));
+    let image = text(lookup(lookup(&source.container, "Config"), "Image"));
     let is_etcd = image.contains("etcd") || words.iter().any(|word| word.contains("etcd"));
     let program = words.get(program_index(&words));
     let program = program.map_or("", |word| file_name(word));
@@ -209,10 +209,10 @@ fn format_argument(occurrence: &Occurrence) -> String {
 /// Sets the value in every occurrence of an argument and in its equivalent variables. Fails if
 /// there are none.
 pub(super) fn set(
-    source: &mut Source,
+    source: &mut InspectSource,
     name: &str,
     value: &str,
-) -> Result<Vec<Changed>, InspectError> {
+) -> Result<Vec<AppliedChange>, InspectError> {
     let name = strip_dashes(name);
     let mut command = command_line(source);
     let mut changed = Vec::new();
@@ -232,7 +232,7 @@ pub(super) fn set(
         if let Some(old) = command.words.get_mut(slot) {
             *old = word;
         }
-        changed.push(Changed {
+        changed.push(AppliedChange {
             field: field_at(&command, occurrence.index),
             from: Some(from),
             to: Some(to),
@@ -250,7 +250,10 @@ pub(super) fn set(
 }
 
 /// Removes every occurrence of an argument and its equivalent variables. Fails if there are none.
-pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, InspectError> {
+pub(super) fn unset(
+    source: &mut InspectSource,
+    name: &str,
+) -> Result<Vec<AppliedChange>, InspectError> {
     let name = strip_dashes(name);
     let mut command = command_line(source);
     let mut changed = Vec::new();
@@ -265,7 +268,7 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
         }
         changed.insert(
             0,
-            Changed {
+            AppliedChange {
                 field,
                 from: Some(format_argument(occurrence)),
                 to: None,
@@ -286,7 +289,7 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Vec<Changed>, Ins
 /// Like [`find_occurrences`], but fails if the argument is inside a shell command, where it would
 /// override a changed variable.
 fn find_editable(
-    source: &Source,
+    source: &InspectSource,
     words: &[String],
     name: &str,
 ) -> Result<Vec<Occurrence>, InspectError> {
@@ -297,7 +300,7 @@ fn find_editable(
     Ok(occurrences)
 }
 
-fn no_match(source: &Source, name: &str) -> InspectError {
+fn no_match(source: &InspectSource, name: &str) -> InspectError {
     let hint = if is_inside_shell_command(&command_line(source).words, name) {
         "the argument is inside a shell command; print the command and edit it manually"
     } else {
@@ -315,20 +318,20 @@ fn no_match(source: &Source, name: &str) -> InspectError {
 mod tests {
     use super::*;
 
-    fn source(entrypoint: &[&str], cmd: &[&str], env: &[&str]) -> Source {
+    fn source(entrypoint: &[&str], cmd: &[&str], env: &[&str]) -> InspectSource {
         let config = json!({ "Entrypoint": entrypoint, "Cmd": cmd, "Env": env });
-        Source {
+        InspectSource {
             container: json!({ "Config": config }),
-            ..Source::default()
+            ..InspectSource::default()
         }
     }
 
-    fn entrypoint_cmd_env(source: &Source) -> (Vec<&str>, Vec<&str>, Vec<&str>) {
-        let config = at(&source.container, "Config");
+    fn entrypoint_cmd_env(source: &InspectSource) -> (Vec<&str>, Vec<&str>, Vec<&str>) {
+        let config = lookup(&source.container, "Config");
         (
-            texts(at(config, "Entrypoint")),
-            texts(at(config, "Cmd")),
-            texts(at(config, "Env")),
+            texts(lookup(config, "Entrypoint")),
+            texts(lookup(config, "Cmd")),
+            texts(lookup(config, "Env")),
         )
     }
 

@@ -3,7 +3,7 @@
 
 /// One applied change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Changed {
+pub struct AppliedChange {
     /// The field, such as `Config.Cmd`.
     pub field: String,
     /// The old value, or `None` if it was absent.

@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::changed::Changed;
+use super::changed::AppliedChange;
 use super::{arguments, environment};
-use crate::inspect::json::at;
-use crate::inspect::{InspectError, Request, Source};
+use crate::inspect::json::lookup;
+use crate::inspect::{CreateRequest, InspectError, InspectSource};
 
 /// The changes from `--set-arg` and the related flags. Each pair is a name and a value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -54,7 +54,10 @@ pub fn parse_name(text: &str) -> Result<String, InspectError> {
 
 /// Changes the arguments, environment and labels in the inspect data, and returns the changes.
 /// Fails if an argument or variable does not exist.
-pub fn change_source(source: &mut Source, changes: &Changes) -> Result<Vec<Changed>, InspectError> {
+pub fn change_source(
+    source: &mut InspectSource,
+    changes: &Changes,
+) -> Result<Vec<AppliedChange>, InspectError> {
     let mut changed = Vec::new();
     for (name, value) in &changes.set_args {
         changed.extend(arguments::set(source, name, value)?);
@@ -69,7 +72,7 @@ pub fn change_source(source: &mut Source, changes: &Changes) -> Result<Vec<Chang
         changed.push(environment::unset(source, name)?);
     }
     for (name, value) in &changes.set_labels {
-        let labels = at(at(&source.container, "Config"), "Labels");
+        let labels = lookup(lookup(&source.container, "Config"), "Labels");
         let from = labels
             .get(name)
             .and_then(Value::as_str)
@@ -88,7 +91,7 @@ pub fn change_source(source: &mut Source, changes: &Changes) -> Result<Vec<Chang
             }
         }
         let to = Some(format!("{name}={value}"));
-        changed.push(Changed {
+        changed.push(AppliedChange {
             field: "Config.Labels".to_owned(),
             from,
             to,
@@ -98,7 +101,7 @@ pub fn change_source(source: &mut Source, changes: &Changes) -> Result<Vec<Chang
 }
 
 /// Changes the request's image and name. Inherited settings then come from the new image.
-pub fn change_request(request: &mut Request, changes: &Changes) -> Vec<Changed> {
+pub fn change_request(request: &mut CreateRequest, changes: &Changes) -> Vec<AppliedChange> {
     let mut changed = Vec::new();
     for (field, slot, wanted) in [
         ("Config.Image", &mut request.image, &changes.image),
@@ -108,7 +111,7 @@ pub fn change_request(request: &mut Request, changes: &Changes) -> Vec<Changed> 
             && wanted != slot
         {
             let from = std::mem::replace(slot, wanted.clone());
-            changed.push(Changed {
+            changed.push(AppliedChange {
                 field: field.to_owned(),
                 from: Some(from),
                 to: Some(wanted.clone()),

@@ -4,38 +4,41 @@
 
 use serde_json::{Value, json};
 
-use super::changed::Changed;
-use crate::inspect::json::at;
+use super::changed::AppliedChange;
+use crate::inspect::json::lookup;
 use crate::inspect::merge::{requested_env, strings};
-use crate::inspect::{InspectError, Source};
+use crate::inspect::{InspectError, InspectSource};
 
-pub(super) fn key(entry: &str) -> &str {
+pub(super) fn env_name(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(key, _)| key)
 }
 
-pub(super) fn container_env(source: &Source) -> Vec<String> {
-    strings(at(at(&source.container, "Config"), "Env")).unwrap_or_default()
+pub(super) fn container_env(source: &InspectSource) -> Vec<String> {
+    strings(lookup(lookup(&source.container, "Config"), "Env")).unwrap_or_default()
 }
 
-pub(super) fn image_env(source: &Source) -> Vec<String> {
+pub(super) fn image_env(source: &InspectSource) -> Vec<String> {
     let image = source.image.as_ref();
     image
-        .and_then(|image| strings(at(at(image, "Config"), "Env")))
+        .and_then(|image| strings(lookup(lookup(image, "Config"), "Env")))
         .unwrap_or_default()
 }
 
 /// The container's entry for a variable.
-pub(super) fn get(source: &Source, name: &str) -> Option<String> {
+pub(super) fn get(source: &InspectSource, name: &str) -> Option<String> {
     container_env(source)
         .into_iter()
-        .find(|entry| key(entry) == name)
+        .find(|entry| env_name(entry) == name)
 }
 
 /// Stores the user's variables followed by the inherited ones, as the engine does.
-fn store(source: &mut Source, user_env: Vec<String>) {
+fn store(source: &mut InspectSource, user_env: Vec<String>) {
     let mut env = user_env;
     for entry in image_env(source) {
-        if !env.iter().any(|existing| key(existing) == key(&entry)) {
+        if !env
+            .iter()
+            .any(|existing| env_name(existing) == env_name(&entry))
+        {
             env.push(entry);
         }
     }
@@ -48,23 +51,23 @@ fn store(source: &mut Source, user_env: Vec<String>) {
     }
 }
 
-pub(super) fn set(source: &mut Source, name: &str, value: &str) -> Changed {
+pub(super) fn set(source: &mut InspectSource, name: &str, value: &str) -> AppliedChange {
     let from = get(source, name);
     let to = format!("{name}={value}");
     let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
     // Remove duplicates, because programs differ in which one they use.
-    let index = user_env.iter().position(|entry| key(entry) == name);
-    user_env.retain(|entry| key(entry) != name);
+    let index = user_env.iter().position(|entry| env_name(entry) == name);
+    user_env.retain(|entry| env_name(entry) != name);
     user_env.insert(index.unwrap_or(user_env.len()), to.clone());
     store(source, user_env);
-    Changed {
+    AppliedChange {
         field: "Config.Env".to_owned(),
         from,
         to: Some(to),
     }
 }
 
-pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectError> {
+pub(super) fn unset(source: &mut InspectSource, name: &str) -> Result<AppliedChange, InspectError> {
     let Some(from) = get(source, name) else {
         return Err(InspectError::NoMatch {
             why: format!("the container has no variable {name}"),
@@ -75,15 +78,17 @@ pub(super) fn unset(source: &mut Source, name: &str) -> Result<Changed, InspectE
         });
     };
     let (mut user_env, _) = requested_env(&container_env(source), &image_env(source));
-    user_env.retain(|entry| key(entry) != name);
+    user_env.retain(|entry| env_name(entry) != name);
     // In Docker, a name without a value unsets a variable of the image.
-    let inherited = image_env(source).iter().any(|entry| key(entry) == name);
+    let inherited = image_env(source)
+        .iter()
+        .any(|entry| env_name(entry) == name);
     if inherited {
         user_env.push(name.to_owned());
     }
     store(source, user_env);
     let to = inherited.then(|| name.to_owned());
-    Ok(Changed {
+    Ok(AppliedChange {
         field: "Config.Env".to_owned(),
         from: Some(from),
         to,
@@ -96,10 +101,10 @@ mod tests {
 
     #[test]
     fn image_variables_stay_inherited() -> Result<(), InspectError> {
-        let mut source = Source {
+        let mut source = InspectSource {
             container: json!({"Config": {"Env": ["A=1", "PATH=/bin", "B=2"]}}),
             image: Some(json!({"Config": {"Env": ["PATH=/bin", "B=2"]}})),
-            ..Source::default()
+            ..InspectSource::default()
         };
         set(&mut source, "B", "3");
         assert_eq!(container_env(&source), ["A=1", "B=3", "PATH=/bin"]);

@@ -3,23 +3,27 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::inspect::json::{at, is_empty, of};
+use crate::inspect::json::{is_empty, lookup, map_get};
 use crate::inspect::merge::{CommandLine, merge_command, merge_env, strings};
-use crate::inspect::{Request, Source};
+use crate::inspect::{CreateRequest, InspectSource};
 
 /// Predicts a container's inspect data on another image, by merging the request with that image as
 /// the engine does (moby `daemon/commit.go`, `merge`).
-pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
-    let defaults = at(image, "Config");
+pub fn predict_with_image(
+    source: &InspectSource,
+    request: &CreateRequest,
+    image: &Value,
+) -> InspectSource {
+    let defaults = lookup(image, "Config");
     let mut predicted = source.clone();
     if let Some(container) = predicted.container.as_object_mut() {
-        container.insert("Image".to_owned(), at(image, "Id").clone());
+        container.insert("Image".to_owned(), lookup(image, "Id").clone());
     }
     let config = predicted.container.get_mut("Config");
     if let Some(config) = config.and_then(Value::as_object_mut) {
         config.insert("Image".to_owned(), json!(request.image));
         for (key, value) in merge_config(&request.config, defaults) {
-            let before = of(config, key);
+            let before = map_get(config, key);
             // Treat null, empty and absent values as equal.
             if !(is_empty(before) && is_empty(&value)) {
                 config.insert(key.to_owned(), value);
@@ -34,9 +38,9 @@ pub fn with_image(source: &Source, request: &Request, image: &Value) -> Source {
 fn merge_config(requested: &Map<String, Value>, defaults: &Value) -> Vec<(&'static str, Value)> {
     let mut fields = Vec::new();
     for key in ["User", "WorkingDir", "StopSignal", "Shell"] {
-        let user_value = of(requested, key);
+        let user_value = map_get(requested, key);
         let value = if is_empty(user_value) {
-            at(defaults, key)
+            lookup(defaults, key)
         } else {
             user_value
         };
@@ -44,21 +48,24 @@ fn merge_config(requested: &Map<String, Value>, defaults: &Value) -> Vec<(&'stat
     }
     for key in ["Labels", "Volumes", "ExposedPorts", "Healthcheck"] {
         let map = |value: &Value| value.as_object().cloned().unwrap_or_default();
-        let mut merged = map(at(defaults, key));
-        merged.extend(map(of(requested, key)));
+        let mut merged = map(lookup(defaults, key));
+        merged.extend(map(map_get(requested, key)));
         fields.push((key, Value::Object(merged)));
     }
     let list = |value: &Value| strings(value).unwrap_or_default();
-    let environment = merge_env(&list(of(requested, "Env")), &list(at(defaults, "Env")));
+    let environment = merge_env(
+        &list(map_get(requested, "Env")),
+        &list(lookup(defaults, "Env")),
+    );
     fields.push(("Env", json!(environment)));
     let command_line = |entrypoint, cmd| CommandLine {
         entrypoint: strings(entrypoint),
         cmd: strings(cmd),
     };
-    let user_value = command_line(of(requested, "Entrypoint"), of(requested, "Cmd"));
+    let user_value = command_line(map_get(requested, "Entrypoint"), map_get(requested, "Cmd"));
     let merged = merge_command(
         &user_value,
-        &command_line(at(defaults, "Entrypoint"), at(defaults, "Cmd")),
+        &command_line(lookup(defaults, "Entrypoint"), lookup(defaults, "Cmd")),
     );
     fields.push(("Entrypoint", json!(merged.entrypoint)));
     fields.push(("Cmd", json!(merged.cmd)));
@@ -76,17 +83,20 @@ mod tests {
             "Env": ["PATH=/bin", "V=1"], "Cmd": ["old"], "User": "1", "Labels": {"of": "old"}}});
         let new = json!({"Id": "sha256:2", "Config": {
             "Env": ["PATH=/bin", "V=2"], "Cmd": ["new"], "Entrypoint": ["/e"], "WorkingDir": "/w"}});
-        let source = Source {
+        let source = InspectSource {
             container: json!({"Id": "0123456789abcdef", "Image": "sha256:1", "HostConfig": {}, "Config": {
                 "Hostname": "0123456789ab", "Image": "i:1", "User": "1", "Cmd": ["old"],
                 "Env": ["A=1", "PATH=/bin", "V=1"], "Labels": {"of": "old", "my": "own"}}}),
             image: Some(old.clone()),
-            ..Source::default()
+            ..InspectSource::default()
         };
-        let mut request = Request::from_source(&source);
-        assert_eq!(diff(&source, &with_image(&source, &request, &old)), []);
+        let mut request = CreateRequest::from_source(&source);
+        assert_eq!(
+            diff(&source, &predict_with_image(&source, &request, &old)),
+            []
+        );
         request.image = "i:2".to_owned();
-        let differences = diff(&source, &with_image(&source, &request, &new));
+        let differences = diff(&source, &predict_with_image(&source, &request, &new));
         let fields: Vec<&str> = differences
             .iter()
             .map(|difference| difference.field.as_str())

@@ -9,7 +9,7 @@ mod environment;
 mod image;
 mod process;
 
-pub use changed::Changed;
+pub use changed::AppliedChange;
 pub use changes::{Changes, change_request, change_source, parse_name, parse_pair};
-pub use image::with_image;
+pub use image::predict_with_image;
 pub use process::{ProcessConfig, process_config, set_process_config};

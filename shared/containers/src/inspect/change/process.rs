@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::environment::{container_env, image_env, key};
-use crate::inspect::Source;
-use crate::inspect::json::at;
+use super::environment::{container_env, env_name, image_env};
+use crate::inspect::InspectSource;
+use crate::inspect::json::lookup;
 use crate::inspect::merge::{requested_env, strings};
 
 /// The settings that start a container's process, including those inherited from its image.
@@ -22,9 +22,9 @@ pub struct ProcessConfig {
     pub environment: Vec<String>,
 }
 
-pub fn process_config(source: &Source) -> ProcessConfig {
-    let config = at(&source.container, "Config");
-    let list = |key| strings(at(config, key)).unwrap_or_default();
+pub fn process_config(source: &InspectSource) -> ProcessConfig {
+    let config = lookup(&source.container, "Config");
+    let list = |key| strings(lookup(config, key)).unwrap_or_default();
     ProcessConfig {
         entrypoint: list("Entrypoint"),
         command: list("Cmd"),
@@ -34,7 +34,7 @@ pub fn process_config(source: &Source) -> ProcessConfig {
 
 /// Replaces the entrypoint, command and environment. Inherited values stay inherited, and the
 /// image's variables that `process` omits are unset.
-pub fn set_process_config(source: &mut Source, process: &ProcessConfig) {
+pub fn set_process_config(source: &mut InspectSource, process: &ProcessConfig) {
     let environment = ordered_environment(source, &process.environment);
     let Some(config) = source
         .container
@@ -57,21 +57,21 @@ fn set_list(config: &mut Map<String, Value>, key: &str, words: &[String]) {
 }
 
 /// Orders `wanted` as the engine does, with the user's variables before the inherited ones.
-fn ordered_environment(source: &Source, wanted: &[String]) -> Vec<String> {
+fn ordered_environment(source: &InspectSource, wanted: &[String]) -> Vec<String> {
     let (before, image) = (container_env(source), image_env(source));
     let (requested, _) = requested_env(&before, &image);
-    let old_names: BTreeSet<&str> = before.iter().map(|entry| key(entry)).collect();
-    let new_names: BTreeSet<&str> = wanted.iter().map(|entry| key(entry)).collect();
+    let old_names: BTreeSet<&str> = before.iter().map(|entry| env_name(entry)).collect();
+    let new_names: BTreeSet<&str> = wanted.iter().map(|entry| env_name(entry)).collect();
     let (kept, added): (Vec<&String>, Vec<&String>) = wanted
         .iter()
-        .partition(|entry| old_names.contains(key(entry)));
-    let is_wanted = |entry: &&String| new_names.contains(key(entry));
+        .partition(|entry| old_names.contains(env_name(entry)));
+    let is_wanted = |entry: &&String| new_names.contains(env_name(entry));
     let user_count = requested.iter().filter(is_wanted).count().min(kept.len());
     let (user_entries, inherited) = kept.split_at(user_count);
     // The engine adds each missing variable of the image unless its bare name is listed.
     let unset_names = image
         .iter()
-        .map(|entry| key(entry))
+        .map(|entry| env_name(entry))
         .filter(|name| old_names.contains(name) && !new_names.contains(name));
     let mut ordered: Vec<String> = user_entries.iter().copied().cloned().collect();
     ordered.extend(added.into_iter().cloned());
@@ -83,10 +83,10 @@ fn ordered_environment(source: &Source, wanted: &[String]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inspect::Request;
+    use crate::inspect::CreateRequest;
 
-    fn source() -> Source {
-        Source {
+    fn source() -> InspectSource {
+        InspectSource {
             container: json!({
                 "Id": "0123456789abcdef", "HostConfig": {},
                 "Config": {
@@ -98,7 +98,7 @@ mod tests {
                 "Id": "sha256:1",
                 "Config": { "Entrypoint": ["/e"], "Cmd": ["c"], "Env": ["PATH=/bin", "FORCE=true"] }
             })),
-            ..Source::default()
+            ..InspectSource::default()
         }
     }
 
@@ -121,7 +121,7 @@ mod tests {
         words.environment.retain(|entry| entry != "A=1");
         words.environment.push("C=3".to_owned());
         set_process_config(&mut changed, &words);
-        let request = Request::from_source(&changed);
+        let request = CreateRequest::from_source(&changed);
         assert_eq!(request.config["Env"], json!(["B=2", "C=3", "FORCE"]));
         assert_eq!(request.config["Cmd"], json!(["a", "b", "d"]));
         assert_eq!(request.config["Entrypoint"], Value::Null, "the image's own");

@@ -5,11 +5,11 @@ use serde_json::Value;
 
 use super::client;
 use super::gpus;
-use super::view::{Family, View};
-use crate::inspect::json::{at, list, text, texts};
+use super::view::{OptionFamily, RequestView};
+use crate::inspect::json::{list, lookup, text, texts};
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "HostConfig.Devices",
         "HostConfig.DeviceCgroupRules",
@@ -19,36 +19,36 @@ pub(super) const FAMILY: Family = Family {
     emit,
 };
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
-    for device in list(view.host("Devices")) {
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
+    for device in list(view.host_config("Devices")) {
         match device_value(device) {
-            Ok(word) => spec.option("--device", word, "HostConfig.Devices"),
-            Err(why) => spec.loss("HostConfig.Devices", why),
+            Ok(word) => spec.add_option("--device", word, "HostConfig.Devices"),
+            Err(why) => spec.add_loss("HostConfig.Devices", why),
         }
     }
-    for rule in texts(view.host("DeviceCgroupRules")) {
+    for rule in texts(view.host_config("DeviceCgroupRules")) {
         let field = "HostConfig.DeviceCgroupRules";
         if client::accepts_device_rule(rule) {
-            spec.option("--device-cgroup-rule", rule, field);
+            spec.add_option("--device-cgroup-rule", rule, field);
         } else {
-            spec.loss(field, format!("docker rejects the rule {rule:?}"));
+            spec.add_loss(field, format!("docker rejects the rule {rule:?}"));
         }
     }
-    for request in list(view.host("DeviceRequests")) {
+    for request in list(view.host_config("DeviceRequests")) {
         gpus::emit(request, spec);
     }
-    let runtime = text(view.host("Runtime"));
+    let runtime = text(view.host_config("Runtime"));
     let default = view.facts.default_runtime.as_deref().unwrap_or("runc");
     if !runtime.is_empty() && runtime != default {
-        spec.option("--runtime", runtime, "HostConfig.Runtime");
+        spec.add_option("--runtime", runtime, "HostConfig.Runtime");
     }
 }
 
 /// Formats a device for `--device` and Compose, or explains why that is impossible.
 pub(in crate::inspect) fn device_value(device: &Value) -> Result<String, String> {
-    let host = text(at(device, "PathOnHost"));
-    let container_path = text(at(device, "PathInContainer"));
-    let mode = text(at(device, "CgroupPermissions"));
+    let host = text(lookup(device, "PathOnHost"));
+    let container_path = text(lookup(device, "PathInContainer"));
+    let mode = text(lookup(device, "CgroupPermissions"));
     let is_valid = container_path.starts_with('/')
         && !host.is_empty()
         && !mode.is_empty()

@@ -4,16 +4,16 @@
 
 use serde_json::Value;
 
-use super::view::{Family, View};
+use super::view::{OptionFamily, RequestView};
 use super::{
     devices, health, identity, logging, mounts, network, process, resources, security, stdio,
 };
 use crate::inspect::json::is_empty;
 use crate::inspect::spec::RunSpec;
-use crate::inspect::{EngineFacts, Request, mask_field};
+use crate::inspect::{CreateRequest, EngineFacts, mask_field};
 
 /// All families in the order in which their options are printed.
-const FAMILIES: &[Family] = &[
+const FAMILIES: &[OptionFamily] = &[
     identity::FAMILY,
     stdio::FAMILY,
     process::FAMILY,
@@ -37,18 +37,18 @@ fn option_fields() -> impl Iterator<Item = &'static str> {
 }
 
 /// Adds the options of all families, and a loss for each non-empty field that none of them handles.
-pub(in crate::inspect) fn emit(request: &Request, facts: &EngineFacts, spec: &mut RunSpec) {
-    let view = View { request, facts };
+pub(in crate::inspect) fn emit(request: &CreateRequest, facts: &EngineFacts, spec: &mut RunSpec) {
+    let view = RequestView { request, facts };
     for family in FAMILIES {
         (family.emit)(&view, spec);
     }
     for (name, value) in unknown_fields(request) {
-        spec.loss(&name, format!("no option sets it to {value}"));
+        spec.add_loss(&name, format!("no option sets it to {value}"));
     }
 }
 
 /// Returns the non-empty fields that no family handles, with their values formatted for a message.
-pub(in crate::inspect) fn unknown_fields(request: &Request) -> Vec<(String, String)> {
+pub(in crate::inspect) fn unknown_fields(request: &CreateRequest) -> Vec<(String, String)> {
     let mut unknown = Vec::new();
     for (section, map) in [
         ("Config", &request.config),

@@ -5,39 +5,39 @@
 use serde_json::Value;
 
 use crate::inspect::csv;
-use crate::inspect::json::{at, int, is_empty, list, pairs, text, texts};
+use crate::inspect::json::{int, is_empty, list, lookup, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.DeviceRequests";
 
 pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
-    let devices = texts(at(request, "DeviceIDs"));
-    let is_cdi = text(at(request, "Driver")) == "cdi"
-        && int(at(request, "Count")) == 0
-        && is_empty(at(request, "Capabilities"))
-        && is_empty(at(request, "Options"));
+    let devices = texts(lookup(request, "DeviceIDs"));
+    let is_cdi = text(lookup(request, "Driver")) == "cdi"
+        && int(lookup(request, "Count")) == 0
+        && is_empty(lookup(request, "Capabilities"))
+        && is_empty(lookup(request, "Options"));
     if is_cdi
         && devices
             .iter()
             .all(|device| device.contains('/') && device.contains('='))
     {
         for device in devices {
-            spec.option("--device", device, FIELD);
+            spec.add_option("--device", device, FIELD);
         }
         return;
     }
     match gpus_value(request) {
-        Ok(value) => spec.option("--gpus", value, FIELD),
-        Err(why) => spec.loss(FIELD, why),
+        Ok(value) => spec.add_option("--gpus", value, FIELD),
+        Err(why) => spec.add_loss(FIELD, why),
     }
 }
 
 /// Returns the value of `--gpus` that produces this request (docker/cli `opts/gpus.go`).
 fn gpus_value(request: &Value) -> Result<String, String> {
-    let count = int(at(request, "Count"));
-    let devices = texts(at(request, "DeviceIDs"));
+    let count = int(lookup(request, "Count"));
+    let devices = texts(lookup(request, "DeviceIDs"));
     let mut fields = Vec::new();
-    match text(at(request, "Driver")) {
+    match text(lookup(request, "Driver")) {
         "" => {}
         driver => fields.push(format!("driver={driver}")),
     }
@@ -57,7 +57,7 @@ fn gpus_value(request: &Value) -> Result<String, String> {
         }
         fields.push(format!("device={}", devices.join(",")));
     }
-    let [capabilities] = list(at(request, "Capabilities")) else {
+    let [capabilities] = list(lookup(request, "Capabilities")) else {
         return Err("--gpus accepts only one list of capabilities".to_owned());
     };
     match texts(capabilities).as_slice() {
@@ -67,7 +67,7 @@ fn gpus_value(request: &Value) -> Result<String, String> {
         }
         _ => return Err("--gpus always puts \"gpu\" at the end of the capabilities".to_owned()),
     }
-    let options: Vec<String> = pairs(at(request, "Options"))
+    let options: Vec<String> = pairs(lookup(request, "Options"))
         .into_iter()
         .map(|(key, value)| format!("{key}={}", text(value)))
         .collect();

@@ -4,18 +4,18 @@
 
 use base::shell::join;
 
-use super::view::{Family, View};
-use crate::inspect::json::{at, int, texts};
+use super::view::{OptionFamily, RequestView};
+use crate::inspect::json::{int, lookup, texts};
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &["Config.Healthcheck"],
     emit,
 };
 
 const FIELD: &str = "Config.Healthcheck";
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let health = view.config("Healthcheck");
     let durations = [
         ("--health-interval", "Interval"),
@@ -23,13 +23,13 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--health-start-period", "StartPeriod"),
         ("--health-start-interval", "StartInterval"),
     ];
-    match texts(at(health, "Test")).as_slice() {
+    match texts(lookup(health, "Test")).as_slice() {
         [] => {}
         ["NONE", ..] => {
-            spec.switch("--no-healthcheck", FIELD);
+            spec.add_switch("--no-healthcheck", FIELD);
             let others = durations.iter().map(|(_, key)| *key).chain(["Retries"]);
-            for key in others.filter(|key| int(at(health, key)) != 0) {
-                spec.loss(
+            for key in others.filter(|key| int(lookup(health, key)) != 0) {
+                spec.add_loss(
                     FIELD,
                     format!("docker rejects {key} together with --no-healthcheck"),
                 );
@@ -37,26 +37,26 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             return;
         }
         ["CMD-SHELL", command] if !command.is_empty() => {
-            spec.option("--health-cmd", *command, FIELD);
+            spec.add_option("--health-cmd", *command, FIELD);
         }
         ["CMD", words @ ..] if !words.is_empty() => {
-            spec.option("--health-cmd", join(words.iter().copied()), FIELD);
-            spec.loss(
+            spec.add_option("--health-cmd", join(words.iter().copied()), FIELD);
+            spec.add_loss(
                 FIELD,
                 "the health check will run in the image's shell, because no option sets it as a list",
             );
         }
-        other => spec.loss(FIELD, format!("no option sets the test {other:?}")),
+        other => spec.add_loss(FIELD, format!("no option sets the test {other:?}")),
     }
     for (option, key) in durations {
-        let nanoseconds = int(at(health, key));
+        let nanoseconds = int(lookup(health, key));
         if nanoseconds != 0 {
-            spec.option(option, go_duration(nanoseconds), FIELD);
+            spec.add_option(option, go_duration(nanoseconds), FIELD);
         }
     }
-    let retries = int(at(health, "Retries"));
+    let retries = int(lookup(health, "Retries"));
     if retries != 0 {
-        spec.option("--health-retries", retries.to_string(), FIELD);
+        spec.add_option("--health-retries", retries.to_string(), FIELD);
     }
 }
 

@@ -2,11 +2,11 @@
 
 //! The options for the name, platform, host name, labels and restart policy.
 
-use super::view::{Family, View};
-use crate::inspect::json::{flag, int, pairs, text};
+use super::view::{OptionFamily, RequestView};
+use crate::inspect::json::{int, is_true, pairs, text};
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "Config.Hostname",
         "Config.Domainname",
@@ -19,30 +19,30 @@ pub(super) const FAMILY: Family = Family {
     emit,
 };
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     if !view.request.name.is_empty() {
-        spec.option("--name", &view.request.name, "Name");
+        spec.add_option("--name", &view.request.name, "Name");
     }
     if let Some(platform) = &view.request.platform {
-        spec.option("--platform", platform, "ImageManifestDescriptor.platform");
+        spec.add_option("--platform", platform, "ImageManifestDescriptor.platform");
     }
     for (option, field) in [
         ("--hostname", "Config.Hostname"),
         ("--domainname", "Config.Domainname"),
     ] {
         if view.is_set(field) {
-            spec.option(option, text(view.field(field)), field);
+            spec.add_option(option, text(view.field(field)), field);
         }
     }
-    if flag(view.host("AutoRemove")) {
-        spec.switch("--rm", "HostConfig.AutoRemove");
+    if is_true(view.host_config("AutoRemove")) {
+        spec.add_switch("--rm", "HostConfig.AutoRemove");
     }
     add_restart_policy(view, spec);
     for (key, value) in pairs(view.config("Labels")) {
-        key_value("--label", "Config.Labels", key, text(value), spec);
+        add_key_value_option("--label", "Config.Labels", key, text(value), spec);
     }
-    for (key, value) in pairs(view.host("Annotations")) {
-        key_value(
+    for (key, value) in pairs(view.host_config("Annotations")) {
+        add_key_value_option(
             "--annotation",
             "HostConfig.Annotations",
             key,
@@ -52,26 +52,26 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     if view.is_set("HostConfig.ContainerIDFile") {
         let why = "--cidfile is omitted, because docker fails if the file exists";
-        spec.note("HostConfig.ContainerIDFile", why);
+        spec.add_harmless_loss("HostConfig.ContainerIDFile", why);
     }
 }
 
-fn add_restart_policy(view: &View<'_>, spec: &mut RunSpec) {
+fn add_restart_policy(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.RestartPolicy";
-    let policy = view.host("RestartPolicy");
-    let name = text(crate::inspect::json::at(policy, "Name"));
-    let count = int(crate::inspect::json::at(policy, "MaximumRetryCount"));
+    let policy = view.host_config("RestartPolicy");
+    let name = text(crate::inspect::json::lookup(policy, "Name"));
+    let count = int(crate::inspect::json::lookup(policy, "MaximumRetryCount"));
     match (name, count) {
         ("" | "no", _) => {}
         ("on-failure", count) if count != 0 => {
-            spec.option("--restart", format!("on-failure:{count}"), field);
+            spec.add_option("--restart", format!("on-failure:{count}"), field);
         }
-        (name, _) => spec.option("--restart", name, field),
+        (name, _) => spec.add_option("--restart", name, field),
     }
 }
 
 /// Adds an option that the docker CLI splits at the first `=`.
-pub(super) fn key_value(
+pub(super) fn add_key_value_option(
     option: &'static str,
     field: &str,
     key: &str,
@@ -81,8 +81,8 @@ pub(super) fn key_value(
     // The docker CLI rejects such keys, but another API client may have set them.
     let blank = |c: char| c.is_whitespace();
     if key.is_empty() || key.contains('=') || (option == "--label" && key.contains(blank)) {
-        spec.loss(field, format!("no option can set the name {key:?}"));
+        spec.add_loss(field, format!("no option can set the name {key:?}"));
         return;
     }
-    spec.option(option, format!("{key}={value}"), field);
+    spec.add_option(option, format!("{key}={value}"), field);
 }

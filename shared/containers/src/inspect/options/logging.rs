@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The `docker run` options for the log driver.
 
-use super::view::{Family, View};
-use crate::inspect::json::{at, pairs, text};
+use super::view::{OptionFamily, RequestView};
+use crate::inspect::json::{lookup, pairs, text};
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &["HostConfig.LogConfig"],
     emit,
 };
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.LogConfig";
-    let log = view.host("LogConfig");
-    let driver = text(at(log, "Type"));
-    let options = pairs(at(log, "Config"));
+    let log = view.host_config("LogConfig");
+    let driver = text(lookup(log, "Type"));
+    let options = pairs(lookup(log, "Config"));
     let default = view.facts.logging_driver.as_deref().unwrap_or("json-file");
     // Log options are specific to a driver, so name even the default driver with them.
     if !driver.is_empty() && (driver != default || !options.is_empty()) {
-        spec.option("--log-driver", driver, field);
+        spec.add_option("--log-driver", driver, field);
     }
     if driver == "none" && !options.is_empty() {
-        spec.loss(
+        spec.add_loss(
             field,
             "docker rejects log options with the log driver \"none\"",
         );
@@ -30,9 +30,9 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     for (key, value) in options {
         let value = text(value);
         if key.contains('=') {
-            spec.loss(field, format!("no option can set the name {key:?}"));
+            spec.add_loss(field, format!("no option can set the name {key:?}"));
         } else {
-            spec.option("--log-opt", format!("{key}={value}"), field);
+            spec.add_option("--log-opt", format!("{key}={value}"), field);
         }
     }
 }

@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use crate::inspect::csv;
-use crate::inspect::json::{at, flag, int, is_empty, pairs, text};
+use crate::inspect::json::{int, is_empty, is_true, lookup, pairs, text};
 use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.Mounts";
@@ -33,24 +33,24 @@ const KNOWN_KEYS: &[(&str, &[&str])] = &[
 
 /// Adds the option for one mount. `has_bind_recursive` allows `bind-recursive`, which needs Docker 25.
 pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) {
-    let target = text(at(mount, "Target"));
+    let target = text(lookup(mount, "Target"));
     for key in unknown_keys(mount) {
-        spec.loss(FIELD, format!("--mount has no key for {key} (of {target})"));
+        spec.add_loss(FIELD, format!("--mount has no key for {key} (of {target})"));
     }
-    if flag(at(at(mount, "BindOptions"), "CreateMountpoint")) {
+    if is_true(lookup(lookup(mount, "BindOptions"), "CreateMountpoint")) {
         // Compose sets this for every short bind with a propagation. Only clients from 29.3 on have
         // a key for it, but `--volume` creates a missing source on all of them.
         if let Some(bind) = as_volume(mount) {
-            spec.note(
+            spec.add_harmless_loss(
                 FIELD,
                 format!(
                     "{target} is printed as --volume, which also creates a missing source directory"
                 ),
             );
-            spec.option("--volume", bind, FIELD);
+            spec.add_option("--volume", bind, FIELD);
             return;
         }
-        spec.note(
+        spec.add_harmless_loss(
             FIELD,
             format!("bind-create-src (of {target}) needs Docker client 29.3 or later"),
         );
@@ -64,20 +64,20 @@ pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) 
         if value.trim() != value || (value.is_empty() && field.ends_with('=')) {
             let why =
                 format!("--mount does not accept empty values or surrounding spaces (in {target})");
-            spec.loss(FIELD, why);
+            spec.add_loss(FIELD, why);
             return;
         }
     }
     match csv::record(fields.iter().map(String::as_str)) {
-        Ok(record) => spec.option("--mount", record, FIELD),
-        Err(why) => spec.loss(FIELD, why),
+        Ok(record) => spec.add_option("--mount", record, FIELD),
+        Err(why) => spec.add_loss(FIELD, why),
     }
 }
 
 /// A bind mount as `SOURCE:TARGET:OPTIONS`, if that form can express all of it.
 fn as_volume(mount: &Value) -> Option<String> {
-    let bind = at(mount, "BindOptions");
-    let (source, target) = (text(at(mount, "Source")), text(at(mount, "Target")));
+    let bind = lookup(mount, "BindOptions");
+    let (source, target) = (text(lookup(mount, "Source")), text(lookup(mount, "Target")));
     let has_other_options = pairs(bind)
         .into_iter()
         .any(|(key, value)| !matches!(key, "Propagation" | "CreateMountpoint") && !is_empty(value));
@@ -85,15 +85,15 @@ fn as_volume(mount: &Value) -> Option<String> {
     {
         return None;
     }
-    let access = if flag(at(mount, "ReadOnly")) {
+    let access = if is_true(lookup(mount, "ReadOnly")) {
         "ro"
     } else {
         "rw"
     };
     let mut options = vec![
         access,
-        text(at(bind, "Propagation")),
-        text(at(mount, "Consistency")),
+        text(lookup(bind, "Propagation")),
+        text(lookup(mount, "Consistency")),
     ];
     options.retain(|option| !matches!(*option, "" | "default"));
     Some(format!("{source}:{target}:{}", options.join(",")))
@@ -129,59 +129,59 @@ pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
 
 /// Returns the `key=value` fields of the mount's `--mount` value.
 fn fields(mount: &Value, has_bind_recursive: bool) -> Vec<String> {
-    let mut fields = vec![format!("type={}", text(at(mount, "Type")))];
+    let mut fields = vec![format!("type={}", text(lookup(mount, "Type")))];
     let mut add = |key: &str, value: &str| {
         if !value.is_empty() {
             fields.push(format!("{key}={value}"));
         }
     };
-    add("source", text(at(mount, "Source")));
-    add("target", text(at(mount, "Target")));
-    if flag(at(mount, "ReadOnly")) {
+    add("source", text(lookup(mount, "Source")));
+    add("target", text(lookup(mount, "Target")));
+    if is_true(lookup(mount, "ReadOnly")) {
         add("readonly", "true");
     }
-    add("consistency", text(at(mount, "Consistency")));
-    let bind = at(mount, "BindOptions");
-    add("bind-propagation", text(at(bind, "Propagation")));
-    if flag(at(bind, "CreateMountpoint")) {
+    add("consistency", text(lookup(mount, "Consistency")));
+    let bind = lookup(mount, "BindOptions");
+    add("bind-propagation", text(lookup(bind, "Propagation")));
+    if is_true(lookup(bind, "CreateMountpoint")) {
         add("bind-create-src", "true");
     }
-    if flag(at(bind, "NonRecursive")) {
+    if is_true(lookup(bind, "NonRecursive")) {
         // Client 29 removed `bind-nonrecursive`.
         match has_bind_recursive {
             true => add("bind-recursive", "disabled"),
             false => add("bind-nonrecursive", "true"),
         }
     }
-    if flag(at(bind, "ReadOnlyNonRecursive")) {
+    if is_true(lookup(bind, "ReadOnlyNonRecursive")) {
         add("bind-recursive", "writable");
     }
-    if flag(at(bind, "ReadOnlyForceRecursive")) {
+    if is_true(lookup(bind, "ReadOnlyForceRecursive")) {
         add("bind-recursive", "readonly");
     }
-    let volume = at(mount, "VolumeOptions");
-    add("volume-subpath", text(at(volume, "Subpath")));
-    if flag(at(volume, "NoCopy")) {
+    let volume = lookup(mount, "VolumeOptions");
+    add("volume-subpath", text(lookup(volume, "Subpath")));
+    if is_true(lookup(volume, "NoCopy")) {
         add("volume-nocopy", "true");
     }
-    for (key, value) in pairs(at(volume, "Labels")) {
+    for (key, value) in pairs(lookup(volume, "Labels")) {
         add("volume-label", &format!("{key}={}", text(value)));
     }
-    let driver = at(volume, "DriverConfig");
-    add("volume-driver", text(at(driver, "Name")));
-    for (key, value) in pairs(at(driver, "Options")) {
+    let driver = lookup(volume, "DriverConfig");
+    add("volume-driver", text(lookup(driver, "Name")));
+    for (key, value) in pairs(lookup(driver, "Options")) {
         add("volume-opt", &format!("{key}={}", text(value)));
     }
     add(
         "image-subpath",
-        text(at(at(mount, "ImageOptions"), "Subpath")),
+        text(lookup(lookup(mount, "ImageOptions"), "Subpath")),
     );
-    let tmpfs = at(mount, "TmpfsOptions");
-    let size = int(at(tmpfs, "SizeBytes"));
+    let tmpfs = lookup(mount, "TmpfsOptions");
+    let size = int(lookup(tmpfs, "SizeBytes"));
     if size != 0 {
         add("tmpfs-size", &size.to_string());
     }
-    let mode = int(at(tmpfs, "Mode"));
+    let mode = int(lookup(tmpfs, "Mode"));
     if mode != 0 {
         add("tmpfs-mode", &format!("{mode:o}"));
     }

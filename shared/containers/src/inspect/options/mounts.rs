@@ -3,11 +3,11 @@
 //! The options for volumes, bind mounts and tmpfs.
 
 use super::mount_csv;
-use super::view::{Family, View};
+use super::view::{OptionFamily, RequestView};
 use crate::inspect::json::{list, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "HostConfig.Binds",
         "Config.Volumes",
@@ -19,42 +19,42 @@ pub(super) const FAMILY: Family = Family {
     emit,
 };
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
-    for bind in texts(view.host("Binds")) {
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
+    for bind in texts(view.host_config("Binds")) {
         if !bind.contains(':') {
             // Only other API clients put a bare path in `Binds`. The docker CLI uses `Volumes`.
             let why = format!("{bind} has no source, so it is printed as an anonymous volume");
-            spec.note("HostConfig.Binds", why);
+            spec.add_harmless_loss("HostConfig.Binds", why);
         }
-        spec.option("--volume", bind, "HostConfig.Binds");
+        spec.add_option("--volume", bind, "HostConfig.Binds");
     }
     for (path, _) in pairs(view.config("Volumes")) {
         if path.contains(':') {
-            spec.loss(
+            spec.add_loss(
                 "Config.Volumes",
                 format!("the path {path:?} has a colon, which docker treats as a separator"),
             );
         } else {
-            spec.option("--volume", path, "Config.Volumes");
+            spec.add_option("--volume", path, "Config.Volumes");
         }
     }
     if view.is_set("HostConfig.VolumeDriver") {
-        spec.option(
+        spec.add_option(
             "--volume-driver",
-            text(view.host("VolumeDriver")),
+            text(view.host_config("VolumeDriver")),
             "HostConfig.VolumeDriver",
         );
     }
-    for mount in list(view.host("Mounts")) {
+    for mount in list(view.host_config("Mounts")) {
         mount_csv::emit(
             mount,
             view.facts.api.is_none() || view.facts.supports_api(1, 44),
             spec,
         );
     }
-    for (path, options) in pairs(view.host("Tmpfs")) {
+    for (path, options) in pairs(view.host_config("Tmpfs")) {
         if path.contains(':') {
-            spec.loss(
+            spec.add_loss(
                 "HostConfig.Tmpfs",
                 format!("the path {path:?} has a colon, which docker treats as a separator"),
             );
@@ -64,9 +64,9 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
             "" => path.to_owned(),
             options => format!("{path}:{options}"),
         };
-        spec.option("--tmpfs", value, "HostConfig.Tmpfs");
+        spec.add_option("--tmpfs", value, "HostConfig.Tmpfs");
     }
-    for from in texts(view.host("VolumesFrom")) {
-        spec.option("--volumes-from", from, "HostConfig.VolumesFrom");
+    for from in texts(view.host_config("VolumesFrom")) {
+        spec.add_option("--volumes-from", from, "HostConfig.VolumesFrom");
     }
 }

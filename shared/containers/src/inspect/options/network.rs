@@ -6,12 +6,12 @@ use serde_json::Value;
 
 use super::client;
 use super::network_csv;
-use super::view::{Family, View};
+use super::view::{OptionFamily, RequestView};
 use crate::inspect::endpoints::is_user_defined;
-use crate::inspect::json::{at, flag, list, pairs, text, texts};
+use crate::inspect::json::{is_true, list, lookup, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "HostConfig.NetworkMode",
         "Config.MacAddress",
@@ -27,18 +27,18 @@ pub(super) const FAMILY: Family = Family {
     emit,
 };
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
-    let mode = text(view.host("NetworkMode"));
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
+    let mode = text(view.host_config("NetworkMode"));
     add_builtin_mode(view, mode, spec);
     network_csv::emit(view, mode, spec);
-    for link in texts(view.host("Links")) {
-        spec.option("--link", link_value(link), "HostConfig.Links");
+    for link in texts(view.host_config("Links")) {
+        spec.add_option("--link", link_value(link), "HostConfig.Links");
     }
     add_published_ports(view, spec);
-    let bindings = view.host("PortBindings");
+    let bindings = view.host_config("PortBindings");
     for (port, _) in pairs(view.config("ExposedPorts")) {
         if bindings.get(port).is_none() {
-            spec.option("--expose", port_value(port), "Config.ExposedPorts");
+            spec.add_option("--expose", port_value(port), "Config.ExposedPorts");
         }
     }
     for (option, field) in [
@@ -49,15 +49,15 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     ] {
         for value in texts(view.field(field)) {
             if option == "--dns" && !client::accepts_address(value) {
-                spec.loss(field, format!("docker rejects the address {value:?}"));
+                spec.add_loss(field, format!("docker rejects the address {value:?}"));
                 continue;
             }
-            spec.option(option, value, field);
+            spec.add_option(option, value, field);
         }
     }
 }
 
-fn add_builtin_mode(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
+fn add_builtin_mode(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     // Engines from API 1.45 on write "bridge" for what was "default" before.
     let omitted = mode.is_empty()
         || mode == "default"
@@ -65,7 +65,7 @@ fn add_builtin_mode(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     if omitted || is_user_defined(mode) {
         return;
     }
-    spec.option("--network", mode, "HostConfig.NetworkMode");
+    spec.add_option("--network", mode, "HostConfig.NetworkMode");
 }
 
 /// Converts the stored `/source:/container/alias` to `source:alias`. Other forms are unchanged.
@@ -79,19 +79,22 @@ fn link_value(stored: &str) -> String {
     }
 }
 
-fn add_published_ports(view: &View<'_>, spec: &mut RunSpec) {
+fn add_published_ports(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.PortBindings";
-    for (port, bindings) in pairs(view.host("PortBindings")) {
+    for (port, bindings) in pairs(view.host_config("PortBindings")) {
         let bindings: &[Value] = list(bindings);
         if bindings.is_empty() {
-            spec.note(
+            spec.add_harmless_loss(
                 field,
                 format!("{port} has no binding, so it is not published"),
             );
-            spec.option("--expose", port_value(port), field);
+            spec.add_option("--expose", port_value(port), field);
         }
         for binding in bindings {
-            let (ip, host) = (text(at(binding, "HostIp")), text(at(binding, "HostPort")));
+            let (ip, host) = (
+                text(lookup(binding, "HostIp")),
+                text(lookup(binding, "HostPort")),
+            );
             let ip = if ip.contains(':') {
                 format!("[{ip}]")
             } else {
@@ -103,11 +106,11 @@ fn add_published_ports(view: &View<'_>, spec: &mut RunSpec) {
                 ("", host) => format!("{host}:{port}"),
                 (ip, host) => format!("{ip}:{host}:{port}"),
             };
-            spec.option("--publish", value, field);
+            spec.add_option("--publish", value, field);
         }
     }
-    if flag(view.host("PublishAllPorts")) {
-        spec.switch("--publish-all", "HostConfig.PublishAllPorts");
+    if is_true(view.host_config("PublishAllPorts")) {
+        spec.add_switch("--publish-all", "HostConfig.PublishAllPorts");
     }
 }
 

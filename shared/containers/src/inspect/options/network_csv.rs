@@ -5,14 +5,14 @@
 
 use serde_json::Value;
 
-use super::view::View;
+use super::view::RequestView;
 use crate::inspect::endpoints::{Endpoint, is_user_defined};
-use crate::inspect::json::{at, int, of, pairs, text, texts};
-use crate::inspect::spec::{Connect, RunSpec};
+use crate::inspect::json::{int, lookup, map_get, pairs, text, texts};
+use crate::inspect::spec::{NetworkConnect, RunSpec};
 
 const FIELD: &str = "NetworkSettings.Networks";
 
-pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
+pub(super) fn emit(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     let mut endpoints = view.request.endpoints.iter();
     let first_matches_mode = endpoints.len() > 0
         && view
@@ -22,7 +22,7 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
             .is_some_and(|first| first.network == mode);
     // The network was removed, or the saved output lists no networks.
     if !first_matches_mode && is_user_defined(mode) {
-        spec.option("--network", mode, "HostConfig.NetworkMode");
+        spec.add_option("--network", mode, "HostConfig.NetworkMode");
     }
     // Several `--network` options need API 1.44 and user-defined networks.
     let allows_several = view.facts.supports_api(1, 44) && is_user_defined(mode);
@@ -30,7 +30,7 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
     if first_matches_mode && let Some(first) = endpoints.next() {
         add_first_endpoint(first, mode, mac, allows_several, spec);
     } else if !mac.is_empty() {
-        spec.option("--mac-address", mac, "Config.MacAddress");
+        spec.add_option("--mac-address", mac, "Config.MacAddress");
     }
     for endpoint in endpoints {
         let long = if allows_several {
@@ -39,7 +39,7 @@ pub(super) fn emit(view: &View<'_>, mode: &str, spec: &mut RunSpec) {
             None
         };
         match long {
-            Some(value) => spec.option("--network", value, FIELD),
+            Some(value) => spec.add_option("--network", value, FIELD),
             None => add_connect_command(endpoint, false, spec),
         }
     }
@@ -53,48 +53,48 @@ fn add_first_endpoint(
     spec: &mut RunSpec,
 ) {
     let settings = &endpoint.settings;
-    let needs_long_form =
-        !pairs(of(settings, "DriverOpts")).is_empty() || int(of(settings, "GwPriority")) != 0;
+    let needs_long_form = !pairs(map_get(settings, "DriverOpts")).is_empty()
+        || int(map_get(settings, "GwPriority")) != 0;
     if needs_long_form && is_user_defined(mode) {
         if let (true, Some(value)) = (allows_several, long_form(endpoint)) {
-            spec.option("--network", value, FIELD);
+            spec.add_option("--network", value, FIELD);
             add_links(settings, spec);
         } else {
-            spec.option("--network", mode, "HostConfig.NetworkMode");
+            spec.add_option("--network", mode, "HostConfig.NetworkMode");
             add_connect_command(endpoint, true, spec);
         }
         return;
     }
     if is_user_defined(mode) {
-        spec.option("--network", mode, "HostConfig.NetworkMode");
-        for alias in texts(of(settings, "Aliases")) {
-            spec.option("--network-alias", alias, FIELD);
+        spec.add_option("--network", mode, "HostConfig.NetworkMode");
+        for alias in texts(map_get(settings, "Aliases")) {
+            spec.add_option("--network-alias", alias, FIELD);
         }
         add_links(settings, spec);
     }
-    let ipam = of(settings, "IPAMConfig");
+    let ipam = map_get(settings, "IPAMConfig");
     for (option, key) in [("--ip", "IPv4Address"), ("--ip6", "IPv6Address")] {
-        let address = text(at(ipam, key));
+        let address = text(lookup(ipam, key));
         if !address.is_empty() {
-            spec.option(option, address, FIELD);
+            spec.add_option(option, address, FIELD);
         }
     }
-    for address in texts(at(ipam, "LinkLocalIPs")) {
-        spec.option("--link-local-ip", address, FIELD);
+    for address in texts(lookup(ipam, "LinkLocalIPs")) {
+        spec.add_option("--link-local-ip", address, FIELD);
     }
     let mac = if mac.is_empty() {
-        text(of(settings, "MacAddress"))
+        text(map_get(settings, "MacAddress"))
     } else {
         mac
     };
     if !mac.is_empty() {
-        spec.option("--mac-address", mac, "Config.MacAddress");
+        spec.add_option("--mac-address", mac, "Config.MacAddress");
     }
 }
 
 fn add_links(settings: &serde_json::Map<String, Value>, spec: &mut RunSpec) {
-    for link in texts(of(settings, "Links")) {
-        spec.option("--link", link, FIELD);
+    for link in texts(map_get(settings, "Links")) {
+        spec.add_option("--link", link, FIELD);
     }
 }
 
@@ -102,33 +102,33 @@ fn add_links(settings: &serde_json::Map<String, Value>, spec: &mut RunSpec) {
 /// lower case, trims spaces and splits it at commas (docker/cli `opts/network.go`).
 fn long_form(endpoint: &Endpoint) -> Option<String> {
     let settings = &endpoint.settings;
-    if !texts(of(settings, "Links")).is_empty() {
+    if !texts(map_get(settings, "Links")).is_empty() {
         return None;
     }
     let mut fields = vec![format!("name={}", endpoint.network)];
     fields.extend(
-        texts(of(settings, "Aliases"))
+        texts(map_get(settings, "Aliases"))
             .iter()
             .map(|alias| format!("alias={alias}")),
     );
-    let ipam = of(settings, "IPAMConfig");
+    let ipam = map_get(settings, "IPAMConfig");
     for (key, field) in [("ip", "IPv4Address"), ("ip6", "IPv6Address")] {
-        let address = text(at(ipam, field));
+        let address = text(lookup(ipam, field));
         if !address.is_empty() {
             fields.push(format!("{key}={address}"));
         }
     }
-    for address in texts(at(ipam, "LinkLocalIPs")) {
+    for address in texts(lookup(ipam, "LinkLocalIPs")) {
         fields.push(format!("link-local-ip={address}"));
     }
-    let mac = text(of(settings, "MacAddress"));
+    let mac = text(map_get(settings, "MacAddress"));
     if !mac.is_empty() {
         fields.push(format!("mac-address={mac}"));
     }
-    for (key, value) in pairs(of(settings, "DriverOpts")) {
+    for (key, value) in pairs(map_get(settings, "DriverOpts")) {
         fields.push(format!("driver-opt={key}={}", text(value)));
     }
-    let priority = int(of(settings, "GwPriority"));
+    let priority = int(map_get(settings, "GwPriority"));
     if priority != 0 {
         fields.push(format!("gw-priority={priority}"));
     }
@@ -157,42 +157,42 @@ fn long_form(endpoint: &Endpoint) -> Option<String> {
 fn add_connect_command(endpoint: &Endpoint, reconnect: bool, spec: &mut RunSpec) {
     let settings = &endpoint.settings;
     let mut options = Vec::new();
-    for alias in texts(of(settings, "Aliases")) {
+    for alias in texts(map_get(settings, "Aliases")) {
         options.push(("--alias", alias.to_owned()));
     }
-    let ipam = of(settings, "IPAMConfig");
+    let ipam = map_get(settings, "IPAMConfig");
     for (option, key) in [("--ip", "IPv4Address"), ("--ip6", "IPv6Address")] {
-        let address = text(at(ipam, key));
+        let address = text(lookup(ipam, key));
         if !address.is_empty() {
             options.push((option, address.to_owned()));
         }
     }
-    for address in texts(at(ipam, "LinkLocalIPs")) {
+    for address in texts(lookup(ipam, "LinkLocalIPs")) {
         options.push(("--link-local-ip", address.to_owned()));
     }
-    for link in texts(of(settings, "Links")) {
+    for link in texts(map_get(settings, "Links")) {
         options.push(("--link", link.to_owned()));
     }
-    for (key, value) in pairs(of(settings, "DriverOpts")) {
+    for (key, value) in pairs(map_get(settings, "DriverOpts")) {
         options.push(("--driver-opt", format!("{key}={}", text(value))));
     }
-    let priority = int(of(settings, "GwPriority"));
+    let priority = int(map_get(settings, "GwPriority"));
     if priority != 0 {
         options.push(("--gw-priority", priority.to_string()));
     }
-    if !text(of(settings, "MacAddress")).is_empty() {
+    if !text(map_get(settings, "MacAddress")).is_empty() {
         let why = format!(
             "`docker network connect` cannot set the MAC address in \"{}\"",
             endpoint.network
         );
-        spec.loss(FIELD, why);
+        spec.add_loss(FIELD, why);
     }
     let options = options
         .into_iter()
-        .map(|(option, value)| (option, spec.word(value, FIELD)))
+        .map(|(option, value)| (option, spec.strip_nul(value, FIELD)))
         .collect();
     let network = endpoint.network.clone();
-    spec.connects.push(Connect {
+    spec.connects.push(NetworkConnect {
         network,
         options,
         reconnect,

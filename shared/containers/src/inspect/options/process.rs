@@ -4,12 +4,12 @@
 
 use serde_json::Value;
 
-use super::view::{Family, View};
+use super::view::{OptionFamily, RequestView};
 use crate::inspect::json::{is_empty, text, texts};
 use crate::inspect::merge::strings;
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "Config.User",
         "Config.WorkingDir",
@@ -23,13 +23,13 @@ pub(super) const FAMILY: Family = Family {
     emit,
 };
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     for (option, field) in [
         ("--user", "Config.User"),
         ("--workdir", "Config.WorkingDir"),
     ] {
         if view.is_set(field) {
-            spec.option(option, text(view.field(field)), field);
+            spec.add_option(option, text(view.field(field)), field);
         }
     }
     for entry in texts(view.config("Env")) {
@@ -37,7 +37,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     add_entrypoint_and_command(view, spec);
     if view.is_set("Config.StopSignal") {
-        spec.option(
+        spec.add_option(
             "--stop-signal",
             text(view.config("StopSignal")),
             "Config.StopSignal",
@@ -45,11 +45,11 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
     }
     // Zero is not the default. It kills the container immediately.
     if let Some(seconds) = view.config("StopTimeout").as_i64() {
-        spec.option("--stop-timeout", seconds.to_string(), "Config.StopTimeout");
+        spec.add_option("--stop-timeout", seconds.to_string(), "Config.StopTimeout");
     }
-    match view.host("Init") {
-        Value::Bool(true) => spec.switch("--init", "HostConfig.Init"),
-        Value::Bool(false) => spec.switch("--init=false", "HostConfig.Init"),
+    match view.host_config("Init") {
+        Value::Bool(true) => spec.add_switch("--init", "HostConfig.Init"),
+        Value::Bool(false) => spec.add_switch("--init=false", "HostConfig.Init"),
         _ => {}
     }
 }
@@ -57,43 +57,43 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
 fn add_env_option(entry: &str, spec: &mut RunSpec) {
     match entry.split_once('=') {
         _ if entry.is_empty() || entry.starts_with('=') => {
-            spec.loss(
+            spec.add_loss(
                 "Config.Env",
                 format!("no option can set {entry:?}, which has no name"),
             );
         }
-        Some(_) => spec.option("--env", entry, "Config.Env"),
+        Some(_) => spec.add_option("--env", entry, "Config.Env"),
         None => {
             // The CLI would copy the variable from the caller's environment, so unset it there.
-            spec.option("--env", entry, "Config.Env");
+            spec.add_option("--env", entry, "Config.Env");
             spec.unset_variables.push(entry.replace('\0', ""));
         }
     }
 }
 
-fn add_entrypoint_and_command(view: &View<'_>, spec: &mut RunSpec) {
+fn add_entrypoint_and_command(view: &RequestView<'_>, spec: &mut RunSpec) {
     let entrypoint = strings(view.config("Entrypoint"));
     let mut command = strings(view.config("Cmd")).unwrap_or_default();
     match entrypoint.as_deref() {
         None => {}
-        Some([]) => spec.option("--entrypoint", "", "Config.Entrypoint"),
-        Some([only]) => spec.option("--entrypoint", only, "Config.Entrypoint"),
+        Some([]) => spec.add_option("--entrypoint", "", "Config.Entrypoint"),
+        Some([only]) => spec.add_option("--entrypoint", only, "Config.Entrypoint"),
         Some([first, rest @ ..]) => {
-            spec.option("--entrypoint", first, "Config.Entrypoint");
+            spec.add_option("--entrypoint", first, "Config.Entrypoint");
             let why = "--entrypoint takes one word only; the others are placed before the command, so the same process runs";
-            spec.loss("Config.Entrypoint", why);
+            spec.add_loss("Config.Entrypoint", why);
             command.splice(0..0, rest.iter().cloned());
         }
     }
     if let (Some([]), true) = (entrypoint.as_deref(), is_empty(view.config("Cmd"))) {
-        spec.loss(
+        spec.add_loss(
             "Config.Cmd",
             "docker rejects a container that has neither an entrypoint nor a command",
         );
     }
     let words = command
         .into_iter()
-        .map(|word| spec.word(word, "Config.Cmd"))
+        .map(|word| spec.strip_nul(word, "Config.Cmd"))
         .collect();
     spec.command = words;
 }

@@ -5,11 +5,11 @@
 use serde_json::Value;
 
 use super::client;
-use super::view::{Family, View};
-use crate::inspect::json::{at, flag, int, list, pairs, text};
+use super::view::{OptionFamily, RequestView};
+use crate::inspect::json::{int, is_true, list, lookup, pairs, text};
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "HostConfig.Memory",
         "HostConfig.MemorySwap",
@@ -87,21 +87,21 @@ const DEVICE_LISTS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     add_memory_options(view, spec);
-    let pids = int(view.host("PidsLimit"));
+    let pids = int(view.host_config("PidsLimit"));
     // Docker stores "unlimited" as null. Podman stores -1, which differs from its default.
     if pids > 0 || (pids == -1 && view.facts.podman) {
-        spec.option("--pids-limit", pids.to_string(), "HostConfig.PidsLimit");
+        spec.add_option("--pids-limit", pids.to_string(), "HostConfig.PidsLimit");
     }
-    let nano = int(view.host("NanoCpus"));
+    let nano = int(view.host_config("NanoCpus"));
     if nano != 0 {
-        spec.option("--cpus", format_cpus(nano), "HostConfig.NanoCpus");
+        spec.add_option("--cpus", format_cpus(nano), "HostConfig.NanoCpus");
     }
     for (option, field) in NUMERIC_OPTIONS {
         let number = int(view.field(field));
         if number != 0 {
-            spec.option(option, number.to_string(), field);
+            spec.add_option(option, number.to_string(), field);
         }
     }
     for (option, field) in [
@@ -110,82 +110,86 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--cgroup-parent", "HostConfig.CgroupParent"),
     ] {
         if view.is_set(field) {
-            spec.option(option, text(view.field(field)), field);
+            spec.add_option(option, text(view.field(field)), field);
         }
     }
     for (option, field, key) in DEVICE_LISTS {
         for device in list(view.field(field)) {
-            let path = text(at(device, "Path"));
+            let path = text(lookup(device, "Path"));
             if path.contains(':') {
-                spec.loss(
+                spec.add_loss(
                     field,
                     format!("the path {path:?} has a colon, which docker treats as a separator"),
                 );
                 continue;
             }
-            spec.option(option, format!("{path}:{}", number(at(device, key))), field);
+            spec.add_option(
+                option,
+                format!("{path}:{}", number(lookup(device, key))),
+                field,
+            );
         }
     }
-    for ulimit in list(view.host("Ulimits")) {
-        let (soft, hard) = (int(at(ulimit, "Soft")), int(at(ulimit, "Hard")));
-        let name = text(at(ulimit, "Name"));
+    for ulimit in list(view.host_config("Ulimits")) {
+        let (soft, hard) = (int(lookup(ulimit, "Soft")), int(lookup(ulimit, "Hard")));
+        let name = text(lookup(ulimit, "Name"));
         let value = format!("{name}={soft}:{hard}");
         if client::accepts_ulimit(name, soft, hard) {
-            spec.option("--ulimit", value, "HostConfig.Ulimits");
+            spec.add_option("--ulimit", value, "HostConfig.Ulimits");
         } else {
-            spec.loss("HostConfig.Ulimits", format!("docker rejects {value:?}"));
+            spec.add_loss("HostConfig.Ulimits", format!("docker rejects {value:?}"));
         }
     }
-    let shm = int(view.host("ShmSize"));
+    let shm = int(view.host_config("ShmSize"));
     if shm != 0 && (shm != DEFAULT_SHM_BYTES || view.facts.podman) {
-        spec.option("--shm-size", format_size(shm), "HostConfig.ShmSize");
+        spec.add_option("--shm-size", format_size(shm), "HostConfig.ShmSize");
     }
     if view.is_set("HostConfig.IOMaximumBandwidth") {
-        let value = number(view.host("IOMaximumBandwidth"));
-        spec.option("--io-maxbandwidth", value, "HostConfig.IOMaximumBandwidth");
+        let value = number(view.host_config("IOMaximumBandwidth"));
+        spec.add_option("--io-maxbandwidth", value, "HostConfig.IOMaximumBandwidth");
     }
-    for (key, value) in pairs(view.host("StorageOpt")) {
+    for (key, value) in pairs(view.host_config("StorageOpt")) {
         let value = format!("{key}={}", text(value));
-        spec.option("--storage-opt", value, "HostConfig.StorageOpt");
+        spec.add_option("--storage-opt", value, "HostConfig.StorageOpt");
     }
 }
 
-fn add_memory_options(view: &View<'_>, spec: &mut RunSpec) {
-    let memory = int(view.host("Memory"));
+fn add_memory_options(view: &RequestView<'_>, spec: &mut RunSpec) {
+    let memory = int(view.host_config("Memory"));
     if memory != 0 {
-        spec.option("--memory", format_size(memory), "HostConfig.Memory");
+        spec.add_option("--memory", format_size(memory), "HostConfig.Memory");
     }
-    match int(view.host("MemorySwap")) {
+    match int(view.host_config("MemorySwap")) {
         0 => {}
-        -1 => spec.option("--memory-swap", "-1", "HostConfig.MemorySwap"),
-        swap => spec.option("--memory-swap", format_size(swap), "HostConfig.MemorySwap"),
+        -1 => spec.add_option("--memory-swap", "-1", "HostConfig.MemorySwap"),
+        swap => spec.add_option("--memory-swap", format_size(swap), "HostConfig.MemorySwap"),
     }
     if view.is_set("HostConfig.MemoryReservation") {
-        let reserved = int(view.host("MemoryReservation"));
-        spec.option(
+        let reserved = int(view.host_config("MemoryReservation"));
+        spec.add_option(
             "--memory-reservation",
             format_size(reserved),
             "HostConfig.MemoryReservation",
         );
     }
     // Zero is a real setting, and -1 means unset.
-    match view.host("MemorySwappiness").as_i64() {
+    match view.host_config("MemorySwappiness").as_i64() {
         None | Some(-1) => {}
         Some(swappiness) => {
             let field = "HostConfig.MemorySwappiness";
-            spec.option("--memory-swappiness", swappiness.to_string(), field);
+            spec.add_option("--memory-swappiness", swappiness.to_string(), field);
         }
     }
-    let kernel = int(view.host("KernelMemory"));
+    let kernel = int(view.host_config("KernelMemory"));
     if kernel != 0 {
-        spec.option(
+        spec.add_option(
             "--kernel-memory",
             format_size(kernel),
             "HostConfig.KernelMemory",
         );
     }
-    if flag(view.host("OomKillDisable")) {
-        spec.switch("--oom-kill-disable", "HostConfig.OomKillDisable");
+    if is_true(view.host_config("OomKillDisable")) {
+        spec.add_switch("--oom-kill-disable", "HostConfig.OomKillDisable");
     }
 }
 

@@ -5,13 +5,13 @@
 use serde_json::Value;
 
 use super::client;
-use super::identity::key_value;
-use super::view::{Family, View};
-use crate::inspect::json::{flag, pairs, text, texts};
+use super::identity::add_key_value_option;
+use super::view::{OptionFamily, RequestView};
+use crate::inspect::json::{is_true, pairs, text, texts};
 use crate::inspect::spec::RunSpec;
 use crate::inspect::system_paths::{EXTRA_PATHS_NOTE, system_paths_of};
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "HostConfig.Privileged",
         "HostConfig.CapAdd",
@@ -32,10 +32,10 @@ pub(super) const FAMILY: Family = Family {
     emit,
 };
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
-    let privileged = flag(view.host("Privileged"));
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
+    let privileged = is_true(view.host_config("Privileged"));
     if privileged {
-        spec.switch("--privileged", "HostConfig.Privileged");
+        spec.add_switch("--privileged", "HostConfig.Privileged");
     }
     for (option, field) in [
         ("--cap-add", "HostConfig.CapAdd"),
@@ -43,10 +43,10 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--group-add", "HostConfig.GroupAdd"),
     ] {
         for value in texts(view.field(field)) {
-            spec.option(option, value, field);
+            spec.add_option(option, value, field);
         }
     }
-    for value in texts(view.host("SecurityOpt")) {
+    for value in texts(view.host_config("SecurityOpt")) {
         add_security_option(value, spec);
     }
     system_paths(view, spec);
@@ -57,31 +57,31 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("--isolation", "HostConfig.Isolation"),
     ] {
         if view.is_set(field) {
-            spec.option(option, text(view.field(field)), field);
+            spec.add_option(option, text(view.field(field)), field);
         }
     }
-    let ipc = text(view.host("IpcMode"));
+    let ipc = text(view.host_config("IpcMode"));
     if !matches!(ipc, "" | "private") {
-        spec.option("--ipc", ipc, "HostConfig.IpcMode");
+        spec.add_option("--ipc", ipc, "HostConfig.IpcMode");
     }
     add_cgroup_namespace(view, spec);
-    if flag(view.host("ReadonlyRootfs")) {
-        spec.switch("--read-only", "HostConfig.ReadonlyRootfs");
+    if is_true(view.host_config("ReadonlyRootfs")) {
+        spec.add_switch("--read-only", "HostConfig.ReadonlyRootfs");
     }
-    for (key, value) in pairs(view.host("Sysctls")) {
+    for (key, value) in pairs(view.host_config("Sysctls")) {
         let field = "HostConfig.Sysctls";
         if view.facts.supports_api(1, 48)
             && !view.facts.podman
             && let Some(generic) = client::interface_sysctl(key)
         {
-            spec.loss(field, format!(
+            spec.add_loss(field, format!(
                 "this engine rejects {key} in --sysctl, so it is omitted; use --network name=NETWORK,driver-opt=com.docker.network.endpoint.sysctls={generic}={}",
                 text(value)
             ));
         } else if client::accepts_sysctl(key) {
-            key_value("--sysctl", field, key, text(value), spec);
+            add_key_value_option("--sysctl", field, key, text(value), spec);
         } else {
-            spec.loss(field, format!("docker rejects the name {key:?}"));
+            spec.add_loss(field, format!("docker rejects the name {key:?}"));
         }
     }
 }
@@ -94,41 +94,43 @@ fn add_security_option(value: &str, spec: &mut RunSpec) {
     match profile {
         Some(profile) if profile.trim_start().starts_with('{') => {
             if serde_json::from_str::<Value>(profile).is_err() {
-                spec.loss(
+                spec.add_loss(
                     field,
                     "the seccomp profile is not valid JSON, which docker rejects",
                 );
                 return;
             }
             // The CLI accepts only a file name, but the engine stores the file's content.
-            spec.file("--security-opt", "seccomp=", profile, field);
+            spec.add_file_option("--security-opt", "seccomp=", profile, field);
         }
-        _ => spec.option("--security-opt", value, field),
+        _ => spec.add_option("--security-opt", value, field),
     }
 }
 
 /// Adds `systempaths=unconfined`, which the CLI sends as two empty lists instead of nulls.
-fn system_paths(view: &View<'_>, spec: &mut RunSpec) {
+fn system_paths(view: &RequestView<'_>, spec: &mut RunSpec) {
     let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {
-        spec.option(
+        spec.add_option(
             "--security-opt",
             "systempaths=unconfined",
             "HostConfig.MaskedPaths",
         );
     }
     for field in paths.custom_fields {
-        spec.loss(field, "no option sets individual paths");
+        spec.add_loss(field, "no option sets individual paths");
     }
     for field in paths.extended_fields {
-        spec.note(field, EXTRA_PATHS_NOTE);
+        spec.add_harmless_loss(field, EXTRA_PATHS_NOTE);
     }
 }
 
-fn add_cgroup_namespace(view: &View<'_>, spec: &mut RunSpec) {
-    let mode = text(view.host("CgroupnsMode"));
-    let default = view.facts.cgroup_namespace(flag(view.host("Privileged")));
+fn add_cgroup_namespace(view: &RequestView<'_>, spec: &mut RunSpec) {
+    let mode = text(view.host_config("CgroupnsMode"));
+    let default = view
+        .facts
+        .cgroup_namespace(is_true(view.host_config("Privileged")));
     if !mode.is_empty() && mode != default {
-        spec.option("--cgroupns", mode, "HostConfig.CgroupnsMode");
+        spec.add_option("--cgroupns", mode, "HostConfig.CgroupnsMode");
     }
 }

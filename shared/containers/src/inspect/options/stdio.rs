@@ -2,11 +2,11 @@
 
 //! The options for the standard streams and the terminal: `-a`, `-d`, `-i` and `-t`.
 
-use super::view::{Family, View};
-use crate::inspect::json::flag;
+use super::view::{OptionFamily, RequestView};
+use crate::inspect::json::is_true;
 use crate::inspect::spec::RunSpec;
 
-pub(super) const FAMILY: Family = Family {
+pub(super) const FAMILY: OptionFamily = OptionFamily {
     fields: &[
         "Config.AttachStdin",
         "Config.AttachStdout",
@@ -59,19 +59,19 @@ fn streams_for(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
     }
 }
 
-fn emit(view: &View<'_>, spec: &mut RunSpec) {
-    let interactive = flag(view.config("OpenStdin"));
+fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
+    let interactive = is_true(view.config("OpenStdin"));
     let wanted = Streams {
-        stdin: flag(view.config("AttachStdin")),
-        stdout: flag(view.config("AttachStdout")),
-        stderr: flag(view.config("AttachStderr")),
-        stdin_once: flag(view.config("StdinOnce")),
+        stdin: is_true(view.config("AttachStdin")),
+        stdout: is_true(view.config("AttachStdout")),
+        stderr: is_true(view.config("AttachStderr")),
+        stdin_once: is_true(view.config("StdinOnce")),
     };
     if interactive {
-        spec.switch("--interactive", "Config.OpenStdin");
+        spec.add_switch("--interactive", "Config.OpenStdin");
     }
-    if flag(view.config("Tty")) {
-        spec.switch("--tty", "Config.Tty");
+    if is_true(view.config("Tty")) {
+        spec.add_switch("--tty", "Config.Tty");
     }
     if streams_for(interactive, false, &[]) == wanted {
         return;
@@ -86,7 +86,7 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         .find(|attach| streams_for(interactive, false, attach) == wanted)
     {
         for stream in *attach {
-            spec.option("--attach", *stream, "Config.AttachStdin");
+            spec.add_option("--attach", *stream, "Config.AttachStdin");
         }
         return;
     }
@@ -99,14 +99,14 @@ fn emit(view: &View<'_>, spec: &mut RunSpec) {
         ("Config.AttachStderr", wanted.stderr, actual.stderr),
     ] {
         if wanted != actual {
-            spec.note(
+            spec.add_harmless_loss(
                 field,
                 format!("no combination of options sets it to {wanted}; this only affects how a client attaches"),
             );
         }
     }
     if wanted.stdin_once != actual.stdin_once {
-        spec.loss(
+        spec.add_loss(
             "Config.StdinOnce",
             format!("no combination of options sets it to {}", wanted.stdin_once),
         );

@@ -3,38 +3,38 @@
 
 use serde_json::Value;
 
-use crate::inspect::json::{is_empty, of};
+use crate::inspect::json::{is_empty, map_get};
 use crate::inspect::spec::RunSpec;
-use crate::inspect::{EngineFacts, Request};
+use crate::inspect::{CreateRequest, EngineFacts};
 
 /// One family of options.
-pub(super) struct Family {
+pub(super) struct OptionFamily {
     /// The fields that the family handles. A field that no family handles is reported as a loss.
     pub(super) fields: &'static [&'static str],
     /// Adds the family's options to the command.
-    pub(super) emit: fn(&View<'_>, &mut RunSpec),
+    pub(super) emit: fn(&RequestView<'_>, &mut RunSpec),
 }
 
 /// The input of every option family.
-pub(super) struct View<'a> {
-    pub(super) request: &'a Request,
+pub(super) struct RequestView<'a> {
+    pub(super) request: &'a CreateRequest,
     pub(super) facts: &'a EngineFacts,
 }
 
-impl<'a> View<'a> {
+impl<'a> RequestView<'a> {
     pub(super) fn config(&self, key: &str) -> &'a Value {
-        of(&self.request.config, key)
+        map_get(&self.request.config, key)
     }
 
-    pub(super) fn host(&self, key: &str) -> &'a Value {
-        of(&self.request.host_config, key)
+    pub(super) fn host_config(&self, key: &str) -> &'a Value {
+        map_get(&self.request.host_config, key)
     }
 
     /// A field by its full name, such as `HostConfig.Memory`.
     pub(super) fn field(&self, name: &str) -> &'a Value {
         match name.split_once('.') {
             Some(("Config", key)) => self.config(key),
-            Some((_, key)) => self.host(key),
+            Some((_, key)) => self.host_config(key),
             None => &Value::Null,
         }
     }

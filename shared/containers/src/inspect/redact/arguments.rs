@@ -45,7 +45,7 @@ const PASSWORD_OPTIONS: &[(&str, &[&str])] = &[
 
 /// The expected content of the next word of a command line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Expected {
+pub(super) enum ExpectedWord {
     #[default]
     Plain,
     Secret,
@@ -56,7 +56,7 @@ pub(super) enum Expected {
 /// The state of a scan through a command line.
 #[derive(Default)]
 pub(super) struct ArgumentScanner {
-    pub next: Expected,
+    pub next: ExpectedWord,
     /// The current program's short password option.
     password_flag: Option<&'static str>,
     /// Whether the last word was an option, so that the next may be a value instead of a program.
@@ -65,9 +65,9 @@ pub(super) struct ArgumentScanner {
 
 impl ArgumentScanner {
     /// Advances the scan by one word.
-    pub fn read(&mut self, word: &str) {
+    pub fn advance(&mut self, word: &str) {
         self.next = if self.password_flag == Some(word) {
-            Expected::Secret
+            ExpectedWord::Secret
         } else {
             expected_after(word)
         };
@@ -113,12 +113,14 @@ fn password_flag_of(word: &str) -> Option<&'static str> {
 }
 
 /// Returns what the word after `word` is expected to hold.
-pub(super) fn expected_after(word: &str) -> Expected {
+pub(super) fn expected_after(word: &str) -> ExpectedWord {
     match word {
-        "-U" | "--user" | "--proxy-user" => Expected::Login,
-        _ if ends_with_u_option(word) => Expected::Login,
-        _ if word.starts_with('-') && !word.contains('=') && is_secret(word) => Expected::Secret,
-        _ => Expected::Plain,
+        "-U" | "--user" | "--proxy-user" => ExpectedWord::Login,
+        _ if ends_with_u_option(word) => ExpectedWord::Login,
+        _ if word.starts_with('-') && !word.contains('=') && is_secret(word) => {
+            ExpectedWord::Secret
+        }
+        _ => ExpectedWord::Plain,
     }
 }
 

@@ -4,12 +4,12 @@
 use serde_json::Value;
 
 use super::value::{mask_field, mask_words};
-use crate::inspect::Request;
-use crate::inspect::json::{at, list, of, texts};
+use crate::inspect::CreateRequest;
+use crate::inspect::json::{list, lookup, map_get, texts};
 
 /// Masks likely secrets in every field, including unknown fields, and returns their number.
-pub fn redact(request: &mut Request) -> usize {
-    let entrypoint = of(&request.config, "Entrypoint").clone();
+pub fn redact(request: &mut CreateRequest) -> usize {
+    let entrypoint = map_get(&request.config, "Entrypoint").clone();
     let mut count = 0;
     let mut mask = |field: &str, value: &mut Value| {
         let new = match field {
@@ -50,7 +50,7 @@ fn count_changes(old: &Value, new: &Value) -> usize {
     match (old, new) {
         (Value::Object(map), Value::Object(_)) => map
             .iter()
-            .map(|(key, value)| count_changes(value, at(new, key)))
+            .map(|(key, value)| count_changes(value, lookup(new, key)))
             .sum(),
         (Value::Array(_), Value::Array(_)) => list(old)
             .iter()
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn the_entrypoint_determines_which_options_hold_passwords() {
-        let mut request = Request::default();
+        let mut request = CreateRequest::default();
         let config =
             json!({"Entrypoint": ["mysqldump", "-uroot"], "Cmd": ["-phunter2", "-p", "--all"]});
         request.config = config.as_object().cloned().unwrap_or_default();
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn secrets_are_masked_and_counted() {
-        let mut request = Request::default();
+        let mut request = CreateRequest::default();
         let config = json!({
             "Env": ["DB_PASSWORD=hunter2", "A=1", "URL=postgres://me:hunter2@db/x", "EMPTY_TOKEN="],
             "Cmd": ["--token", "hunter2", "--api-key=hunter2", "--port", "1"],

@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use super::MASK;
-use super::arguments::{ArgumentScanner, Expected, expected_after};
+use super::arguments::{ArgumentScanner, ExpectedWord, expected_after};
 use super::names::is_secret;
 use super::value::mask_json;
 
@@ -42,24 +42,24 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
         let (open, unquoted, close) = split_quotes(word);
         if word.is_empty() {
             // Two separators in a row.
-        } else if scanner.next == Expected::Secret && !unquoted.starts_with('-') {
+        } else if scanner.next == ExpectedWord::Secret && !unquoted.starts_with('-') {
             // `Authorization: Bearer …`
             let is_scheme =
                 ["bearer", "basic", "token"].contains(&unquoted.to_lowercase().as_str());
             let shown = if is_scheme { unquoted } else { MASK };
             out.extend([open, shown, close]);
             if !is_scheme {
-                scanner.next = Expected::Plain;
+                scanner.next = ExpectedWord::Plain;
             }
-        } else if scanner.next == Expected::Login && !unquoted.starts_with('-') {
+        } else if scanner.next == ExpectedWord::Login && !unquoted.starts_with('-') {
             out.extend([open, &mask_user(unquoted), close]);
-            scanner.next = Expected::Plain;
+            scanner.next = ExpectedWord::Plain;
         } else if let Some(masked) = scanner.mask_attached(unquoted) {
             out.extend([open, &masked, close]);
         } else {
-            scanner.read(unquoted);
+            scanner.advance(unquoted);
             if unquoted.strip_suffix(':').is_some_and(is_secret) {
-                scanner.next = Expected::Secret;
+                scanner.next = ExpectedWord::Secret;
             }
             out.push_str(open);
             match unquoted.split_once('=') {
@@ -67,7 +67,7 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
                 Some((name, value)) if !value.is_empty() && is_secret(name) => {
                     out.extend([name, "=", MASK]);
                 }
-                Some((name, value)) if expected_after(name) == Expected::Login => {
+                Some((name, value)) if expected_after(name) == ExpectedWord::Login => {
                     out.extend([name, "=", &mask_user(value)]);
                 }
                 Some((name, value)) => {

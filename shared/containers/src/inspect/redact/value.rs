@@ -5,7 +5,7 @@
 use serde_json::{Map, Value, json};
 
 use super::MASK;
-use super::arguments::{ArgumentScanner, Expected};
+use super::arguments::{ArgumentScanner, ExpectedWord};
 use super::names::is_secret;
 use super::text::{mask_nested, mask_user};
 
@@ -25,14 +25,14 @@ pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<St
         let is_value = !word.starts_with('-');
         let new = match (scanner.mask_attached(word), word.split_once('=')) {
             (Some(masked), _) => masked,
-            _ if scanner.next == Expected::Secret && is_value => MASK.to_owned(),
-            _ if scanner.next == Expected::Login && is_value => mask_user(word),
+            _ if scanner.next == ExpectedWord::Secret && is_value => MASK.to_owned(),
+            _ if scanner.next == ExpectedWord::Login && is_value => mask_user(word),
             (_, Some((name, value))) if !value.is_empty() && is_option(name) && is_secret(name) => {
                 format!("{name}={MASK}")
             }
             _ => mask_nested(word, 0),
         };
-        scanner.read(word);
+        scanner.advance(word);
         new
     };
     words.into_iter().map(mask).collect()

@@ -43,7 +43,7 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
         losses.push(("Config.Env".to_owned(), why));
     }
     for (field, why) in losses {
-        spec.loss(&field, why);
+        spec.add_loss(&field, why);
     }
     json!(words)
 }

@@ -3,18 +3,22 @@
 
 use serde_json::{Map, Value, json};
 
-use super::compose_file::File;
+use super::compose_file::ComposeFile;
 use super::{compose_resources, compose_volumes, yaml};
 use crate::inspect::endpoints::is_user_defined;
-use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
+use crate::inspect::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
 use crate::inspect::options::{go_duration, unknown_fields};
 use crate::inspect::spec::Loss;
-use crate::inspect::{EngineFacts, Request};
+use crate::inspect::{CreateRequest, EngineFacts};
 
 /// Renders containers as a file for Compose v2, and returns it with the settings it cannot express.
-pub fn compose(requests: &[Request], facts: &EngineFacts, redacted: bool) -> (String, Vec<Loss>) {
+pub fn compose(
+    requests: &[CreateRequest],
+    facts: &EngineFacts,
+    redacted: bool,
+) -> (String, Vec<Loss>) {
     let mut services = Map::new();
-    let mut file = File::default();
+    let mut file = ComposeFile::default();
     for request in requests {
         file.service = Map::new();
         file.losses.extend(request.losses.iter().cloned());
@@ -66,9 +70,9 @@ fn escape_dollars(value: Value) -> Value {
     }
 }
 
-fn add_service(request: &Request, facts: &EngineFacts, file: &mut File) {
-    let config = |key: &str| of(&request.config, key);
-    let host = |key: &str| of(&request.host_config, key);
+fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeFile) {
+    let config = |key: &str| map_get(&request.config, key);
+    let host = |key: &str| map_get(&request.host_config, key);
     file.set("image", json!(request.image));
     if let Some(platform) = &request.platform {
         file.set("platform", json!(platform));
@@ -84,7 +88,7 @@ fn add_service(request: &Request, facts: &EngineFacts, file: &mut File) {
         file.set(key, config(field).clone());
     }
     for (key, field) in [("stdin_open", "OpenStdin"), ("tty", "Tty")] {
-        if flag(config(field)) {
+        if is_true(config(field)) {
             file.set(key, json!(true));
         }
     }
@@ -94,10 +98,10 @@ fn add_service(request: &Request, facts: &EngineFacts, file: &mut File) {
     file.set("labels", config("Labels").clone());
     report_stream_losses(request, file);
     for (field, value) in unknown_fields(request) {
-        file.loss(&field, format!("compose has no key to set it to {value}"));
+        file.add_loss(&field, format!("compose has no key to set it to {value}"));
     }
     if !is_empty(host("ContainerIDFile")) {
-        file.note(
+        file.add_harmless_loss(
             "HostConfig.ContainerIDFile",
             "it is a setting of the docker client",
         );
@@ -107,45 +111,45 @@ fn add_service(request: &Request, facts: &EngineFacts, file: &mut File) {
     }
     add_health_check(config("Healthcheck"), file);
     add_restart_policy(host("RestartPolicy"), file);
-    if flag(host("AutoRemove")) {
-        file.loss("HostConfig.AutoRemove", "compose has no --rm");
+    if is_true(host("AutoRemove")) {
+        file.add_loss("HostConfig.AutoRemove", "compose has no --rm");
     }
     compose_resources::add(request, facts, file);
     compose_volumes::add(request, file);
     add_networking(request, file);
     let log = host("LogConfig");
     let default = facts.logging_driver.as_deref().unwrap_or("json-file");
-    if text(at(log, "Type")) != default || !is_empty(at(log, "Config")) {
+    if text(lookup(log, "Type")) != default || !is_empty(lookup(log, "Config")) {
         let mut logging = Map::new();
-        logging.insert("driver".to_owned(), at(log, "Type").clone());
-        if !is_empty(at(log, "Config")) {
-            logging.insert("options".to_owned(), at(log, "Config").clone());
+        logging.insert("driver".to_owned(), lookup(log, "Type").clone());
+        if !is_empty(lookup(log, "Config")) {
+            logging.insert("options".to_owned(), lookup(log, "Config").clone());
         }
         file.set("logging", Value::Object(logging));
     }
 }
 
-fn report_stream_losses(request: &Request, file: &mut File) {
-    let config = |key: &str| of(&request.config, key);
-    if flag(config("StdinOnce")) {
-        file.loss(
+fn report_stream_losses(request: &CreateRequest, file: &mut ComposeFile) {
+    let config = |key: &str| map_get(&request.config, key);
+    if is_true(config("StdinOnce")) {
+        file.add_loss(
             "Config.StdinOnce",
             "compose leaves stdin open after the first client",
         );
     }
     if ["AttachStdin", "AttachStdout", "AttachStderr"]
         .iter()
-        .any(|key| flag(config(key)))
+        .any(|key| is_true(config(key)))
     {
-        file.note(
+        file.add_harmless_loss(
             "Config.AttachStdout",
             "compose runs it detached; this only affects how a client attaches",
         );
     }
 }
 
-fn add_entrypoint_and_command(request: &Request, file: &mut File) {
-    let entrypoint = of(&request.config, "Entrypoint");
+fn add_entrypoint_and_command(request: &CreateRequest, file: &mut ComposeFile) {
+    let entrypoint = map_get(&request.config, "Entrypoint");
     match list(entrypoint) {
         [Value::String(only)] if only.is_empty() => {
             file.service.insert("entrypoint".to_owned(), json!([]));
@@ -153,13 +157,13 @@ fn add_entrypoint_and_command(request: &Request, file: &mut File) {
         [] => {}
         words => file.set("entrypoint", json!(words)),
     }
-    file.set("command", of(&request.config, "Cmd").clone());
+    file.set("command", map_get(&request.config, "Cmd").clone());
 }
 
-fn add_environment(env: &Value, file: &mut File) {
+fn add_environment(env: &Value, file: &mut ComposeFile) {
     let env = texts(env);
     if env.iter().any(|entry| !entry.contains('=')) {
-        file.loss(
+        file.add_loss(
             "Config.Env",
             "compose reads a variable without a value from the caller's environment",
         );
@@ -167,12 +171,12 @@ fn add_environment(env: &Value, file: &mut File) {
     file.set("environment", json!(env));
 }
 
-fn add_health_check(health: &Value, file: &mut File) {
+fn add_health_check(health: &Value, file: &mut ComposeFile) {
     let mut check = Map::new();
-    match texts(at(health, "Test")).as_slice() {
+    match texts(lookup(health, "Test")).as_slice() {
         [] => {}
         ["NONE", ..] => drop(check.insert("disable".to_owned(), json!(true))),
-        _ => drop(check.insert("test".to_owned(), at(health, "Test").clone())),
+        _ => drop(check.insert("test".to_owned(), lookup(health, "Test").clone())),
     }
     for (key, field) in [
         ("interval", "Interval"),
@@ -180,29 +184,29 @@ fn add_health_check(health: &Value, file: &mut File) {
         ("start_period", "StartPeriod"),
         ("start_interval", "StartInterval"),
     ] {
-        let nanoseconds = int(at(health, field));
+        let nanoseconds = int(lookup(health, field));
         if nanoseconds != 0 {
             check.insert(key.to_owned(), json!(go_duration(nanoseconds)));
         }
     }
-    if int(at(health, "Retries")) != 0 {
-        check.insert("retries".to_owned(), at(health, "Retries").clone());
+    if int(lookup(health, "Retries")) != 0 {
+        check.insert("retries".to_owned(), lookup(health, "Retries").clone());
     }
     file.set("healthcheck", Value::Object(check));
 }
 
-fn add_restart_policy(policy: &Value, file: &mut File) {
-    let count = int(at(policy, "MaximumRetryCount"));
-    match text(at(policy, "Name")) {
+fn add_restart_policy(policy: &Value, file: &mut ComposeFile) {
+    let count = int(lookup(policy, "MaximumRetryCount"));
+    match text(lookup(policy, "Name")) {
         "" | "no" => {}
         "on-failure" if count > 0 => file.set("restart", json!(format!("on-failure:{count}"))),
         name => file.set("restart", json!(name)),
     }
 }
 
-fn add_networking(request: &Request, file: &mut File) {
-    let config = |key: &str| of(&request.config, key);
-    let host = |key: &str| of(&request.host_config, key);
+fn add_networking(request: &CreateRequest, file: &mut ComposeFile) {
+    let config = |key: &str| map_get(&request.config, key);
+    let host = |key: &str| map_get(&request.host_config, key);
     let mode = text(host("NetworkMode"));
     if is_user_defined(mode) {
         let mut networks = Map::new();
@@ -222,7 +226,7 @@ fn add_networking(request: &Request, file: &mut File) {
         file.set("network_mode", json!(mode));
         if request.endpoints.len() > 1 {
             let field = "NetworkSettings.Networks";
-            file.loss(
+            file.add_loss(
                 field,
                 "compose cannot combine additional networks with a network mode",
             );
@@ -233,13 +237,13 @@ fn add_networking(request: &Request, file: &mut File) {
     for (port, bindings) in pairs(host("PortBindings")) {
         let (target, protocol) = port.split_once('/').unwrap_or((port, "tcp"));
         if list(bindings).is_empty() {
-            file.note(
+            file.add_harmless_loss(
                 "HostConfig.PortBindings",
                 format!("{port} has no binding, so it is not published"),
             );
         }
         let Ok(target) = target.parse::<u16>() else {
-            file.loss("HostConfig.PortBindings", format!("{port:?} is not a port"));
+            file.add_loss("HostConfig.PortBindings", format!("{port:?} is not a port"));
             continue;
         };
         for binding in list(bindings) {
@@ -247,8 +251,8 @@ fn add_networking(request: &Request, file: &mut File) {
             entry.insert("target".to_owned(), json!(target));
             entry.insert("protocol".to_owned(), json!(protocol));
             for (key, field) in [("published", "HostPort"), ("host_ip", "HostIp")] {
-                if !is_empty(at(binding, field)) {
-                    entry.insert(key.to_owned(), at(binding, field).clone());
+                if !is_empty(lookup(binding, field)) {
+                    entry.insert(key.to_owned(), lookup(binding, field).clone());
                 }
             }
             ports.push(Value::Object(entry));
@@ -270,8 +274,8 @@ fn add_networking(request: &Request, file: &mut File) {
     expose.sort_unstable();
     expose.dedup();
     file.set("expose", json!(expose));
-    if flag(host("PublishAllPorts")) {
-        file.loss("HostConfig.PublishAllPorts", "compose has no --publish-all");
+    if is_true(host("PublishAllPorts")) {
+        file.add_loss("HostConfig.PublishAllPorts", "compose has no --publish-all");
     }
     for (key, field) in [
         ("dns", "Dns"),
@@ -292,23 +296,23 @@ fn add_networking(request: &Request, file: &mut File) {
 }
 
 /// Returns a service's entry for one network, and collects its links in `file.links`.
-fn network_attachment(settings: &Map<String, Value>, file: &mut File) -> Value {
+fn network_attachment(settings: &Map<String, Value>, file: &mut ComposeFile) -> Value {
     let mut entry = Map::new();
-    let ipam = of(settings, "IPAMConfig");
+    let ipam = map_get(settings, "IPAMConfig");
     for (key, value) in [
-        ("aliases", of(settings, "Aliases")),
-        ("ipv4_address", at(ipam, "IPv4Address")),
-        ("ipv6_address", at(ipam, "IPv6Address")),
-        ("link_local_ips", at(ipam, "LinkLocalIPs")),
-        ("mac_address", of(settings, "MacAddress")),
-        ("driver_opts", of(settings, "DriverOpts")),
-        ("gw_priority", of(settings, "GwPriority")),
+        ("aliases", map_get(settings, "Aliases")),
+        ("ipv4_address", lookup(ipam, "IPv4Address")),
+        ("ipv6_address", lookup(ipam, "IPv6Address")),
+        ("link_local_ips", lookup(ipam, "LinkLocalIPs")),
+        ("mac_address", map_get(settings, "MacAddress")),
+        ("driver_opts", map_get(settings, "DriverOpts")),
+        ("gw_priority", map_get(settings, "GwPriority")),
     ] {
         if !is_empty(value) {
             entry.insert(key.to_owned(), value.clone());
         }
     }
-    let links = texts(of(settings, "Links"));
+    let links = texts(map_get(settings, "Links"));
     file.links.extend(links.into_iter().map(str::to_owned));
     if entry.is_empty() {
         Value::Null

@@ -7,7 +7,7 @@ use crate::inspect::spec::Loss;
 
 /// A Compose file under construction.
 #[derive(Default)]
-pub(super) struct File {
+pub(super) struct ComposeFile {
     /// The service that is being built.
     pub(super) service: Map<String, Value>,
     pub(super) volumes: Map<String, Value>,
@@ -17,7 +17,7 @@ pub(super) struct File {
     pub(super) links: Vec<String>,
 }
 
-impl File {
+impl ComposeFile {
     /// Sets a key of the service, unless the value is empty.
     pub(super) fn set(&mut self, key: &str, value: Value) {
         let is_blank = matches!(&value, Value::Null)
@@ -29,7 +29,7 @@ impl File {
         }
     }
 
-    pub(super) fn loss(&mut self, field: &str, why: impl Into<String>) {
+    pub(super) fn add_loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),
             why: why.into(),
@@ -38,7 +38,7 @@ impl File {
     }
 
     /// Records an omission that does not affect how the container runs.
-    pub(super) fn note(&mut self, field: &str, why: impl Into<String>) {
+    pub(super) fn add_harmless_loss(&mut self, field: &str, why: impl Into<String>) {
         self.losses.push(Loss {
             field: field.to_owned(),
             why: why.into(),

@@ -4,11 +4,11 @@
 
 use serde_json::{Map, Value, json};
 
-use super::compose_file::File;
-use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
+use super::compose_file::ComposeFile;
+use crate::inspect::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
 use crate::inspect::options::device_value;
 use crate::inspect::system_paths::{EXTRA_PATHS_NOTE, system_paths_of};
-use crate::inspect::{EngineFacts, Request};
+use crate::inspect::{CreateRequest, EngineFacts};
 
 /// The Compose keys that take the value of a `HostConfig` field unchanged.
 const COPIED_FIELDS: &[(&str, &str)] = &[
@@ -46,8 +46,8 @@ const UNSUPPORTED_FIELDS: &[&str] = &[
     "IOMaximumIOps",
 ];
 
-pub(super) fn add(request: &Request, facts: &EngineFacts, file: &mut File) {
-    let host = |key: &str| of(&request.host_config, key);
+pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeFile) {
+    let host = |key: &str| map_get(&request.host_config, key);
     for (key, field) in COPIED_FIELDS {
         if !is_empty(host(field)) {
             file.set(key, host(field).clone());
@@ -57,14 +57,14 @@ pub(super) fn add(request: &Request, facts: &EngineFacts, file: &mut File) {
         .iter()
         .filter(|field| !is_empty(host(field)))
     {
-        file.loss(&format!("HostConfig.{field}"), "compose has no key for it");
+        file.add_loss(&format!("HostConfig.{field}"), "compose has no key for it");
     }
     for (key, field) in [
         ("privileged", "Privileged"),
         ("read_only", "ReadonlyRootfs"),
         ("oom_kill_disable", "OomKillDisable"),
     ] {
-        if flag(host(field)) {
+        if is_true(host(field)) {
             file.set(key, json!(true));
         }
     }
@@ -113,8 +113,8 @@ pub(super) fn add(request: &Request, facts: &EngineFacts, file: &mut File) {
     add_devices(request, file);
 }
 
-fn add_security_options(request: &Request, file: &mut File) {
-    let mut options: Vec<Value> = list(of(&request.host_config, "SecurityOpt")).to_vec();
+fn add_security_options(request: &CreateRequest, file: &mut ComposeFile) {
+    let mut options: Vec<Value> = list(map_get(&request.host_config, "SecurityOpt")).to_vec();
     let is_profile = |option: &Value| {
         let text = text(option);
         let profile = text
@@ -124,7 +124,7 @@ fn add_security_options(request: &Request, file: &mut File) {
     };
     if options.iter().any(is_profile) {
         options.retain(|option| !is_profile(option));
-        file.loss(
+        file.add_loss(
             "HostConfig.SecurityOpt",
             "compose reads a seccomp profile only from a file",
         );
@@ -134,27 +134,27 @@ fn add_security_options(request: &Request, file: &mut File) {
         options.push(json!("systempaths=unconfined"));
     }
     for field in paths.custom_fields {
-        file.loss(field, "compose has no key for individual paths");
+        file.add_loss(field, "compose has no key for individual paths");
     }
     for field in paths.extended_fields {
-        file.note(field, EXTRA_PATHS_NOTE);
+        file.add_harmless_loss(field, EXTRA_PATHS_NOTE);
     }
     file.set("security_opt", Value::Array(options));
 }
 
-fn add_ulimits(ulimits: &Value, file: &mut File) {
+fn add_ulimits(ulimits: &Value, file: &mut ComposeFile) {
     let map: Map<String, Value> = list(ulimits)
         .iter()
         .map(|ulimit| {
-            let limits = json!({ "soft": at(ulimit, "Soft"), "hard": at(ulimit, "Hard") });
-            (text(at(ulimit, "Name")).to_owned(), limits)
+            let limits = json!({ "soft": lookup(ulimit, "Soft"), "hard": lookup(ulimit, "Hard") });
+            (text(lookup(ulimit, "Name")).to_owned(), limits)
         })
         .collect();
     file.set("ulimits", Value::Object(map));
 }
 
-fn add_block_io_limits(request: &Request, file: &mut File) {
-    let host = |key: &str| of(&request.host_config, key);
+fn add_block_io_limits(request: &CreateRequest, file: &mut ComposeFile) {
+    let host = |key: &str| map_get(&request.host_config, key);
     let mut config = Map::new();
     if int(host("BlkioWeight")) != 0 {
         config.insert("weight".to_owned(), host("BlkioWeight").clone());
@@ -168,7 +168,7 @@ fn add_block_io_limits(request: &Request, file: &mut File) {
     ] {
         let entries: Vec<Value> = list(host(field))
             .iter()
-            .map(|device| json!({ "path": at(device, "Path"), compose_key: at(device, inspect_key) }))
+            .map(|device| json!({ "path": lookup(device, "Path"), compose_key: lookup(device, inspect_key) }))
             .collect();
         if !entries.is_empty() {
             config.insert(key.to_owned(), Value::Array(entries));
@@ -177,41 +177,41 @@ fn add_block_io_limits(request: &Request, file: &mut File) {
     file.set("blkio_config", Value::Object(config));
 }
 
-fn add_devices(request: &Request, file: &mut File) {
-    let host = |key: &str| of(&request.host_config, key);
+fn add_devices(request: &CreateRequest, file: &mut ComposeFile) {
+    let host = |key: &str| map_get(&request.host_config, key);
     let mut devices = Vec::new();
     for device in list(host("Devices")) {
         match device_value(device) {
             Ok(word) => devices.push(word),
-            Err(why) => file.loss("HostConfig.Devices", why),
+            Err(why) => file.add_loss("HostConfig.Devices", why),
         }
     }
     file.set("devices", json!(devices));
     let mut requests = Vec::new();
     for wanted in list(host("DeviceRequests")) {
         let mut entry = Map::new();
-        if !is_empty(at(wanted, "Driver")) {
-            entry.insert("driver".to_owned(), at(wanted, "Driver").clone());
+        if !is_empty(lookup(wanted, "Driver")) {
+            entry.insert("driver".to_owned(), lookup(wanted, "Driver").clone());
         }
-        match int(at(wanted, "Count")) {
+        match int(lookup(wanted, "Count")) {
             0 => {}
             -1 => drop(entry.insert("count".to_owned(), json!("all"))),
             count => drop(entry.insert("count".to_owned(), json!(count))),
         }
-        if !is_empty(at(wanted, "DeviceIDs")) {
-            entry.insert("device_ids".to_owned(), at(wanted, "DeviceIDs").clone());
+        if !is_empty(lookup(wanted, "DeviceIDs")) {
+            entry.insert("device_ids".to_owned(), lookup(wanted, "DeviceIDs").clone());
         }
-        let capabilities = list(at(wanted, "Capabilities"));
+        let capabilities = list(lookup(wanted, "Capabilities"));
         if capabilities.len() > 1 {
-            file.loss(
+            file.add_loss(
                 "HostConfig.DeviceRequests",
                 "compose accepts only one list of capabilities",
             );
         }
         let first = capabilities.first().map(texts).unwrap_or_default();
         entry.insert("capabilities".to_owned(), json!(first));
-        if !pairs(at(wanted, "Options")).is_empty() {
-            entry.insert("options".to_owned(), at(wanted, "Options").clone());
+        if !pairs(lookup(wanted, "Options")).is_empty() {
+            entry.insert("options".to_owned(), lookup(wanted, "Options").clone());
         }
         requests.push(Value::Object(entry));
     }

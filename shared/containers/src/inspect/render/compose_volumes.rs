@@ -4,14 +4,14 @@
 
 use serde_json::{Map, Value, json};
 
-use super::compose_file::File;
-use crate::inspect::Request;
-use crate::inspect::json::{at, flag, int, is_empty, list, of, pairs, text, texts};
+use super::compose_file::ComposeFile;
+use crate::inspect::CreateRequest;
+use crate::inspect::json::{int, is_empty, is_true, list, lookup, map_get, pairs, text, texts};
 use crate::inspect::options::unknown_keys;
 use crate::inspect::paths::same_path;
 
-pub(super) fn add(request: &Request, file: &mut File) {
-    let host = |key: &str| of(&request.host_config, key);
+pub(super) fn add(request: &CreateRequest, file: &mut ComposeFile) {
+    let host = |key: &str| map_get(&request.host_config, key);
     let mut volumes = Vec::new();
     for bind in texts(host("Binds")) {
         let source = bind.split(':').next().unwrap_or_default();
@@ -23,7 +23,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
         }
         volumes.push(json!(bind));
     }
-    for (path, _) in pairs(of(&request.config, "Volumes")) {
+    for (path, _) in pairs(map_get(&request.config, "Volumes")) {
         // A bind at the same path replaces the anonymous volume.
         let mounted = texts(host("Binds")).iter().any(|bind| {
             bind.split(':')
@@ -42,7 +42,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
     for (path, options) in pairs(host("Tmpfs")) {
         if path.contains(':') {
             let why = format!("the path {path:?} has a colon, which compose treats as a separator");
-            file.loss("HostConfig.Tmpfs", why);
+            file.add_loss("HostConfig.Tmpfs", why);
             continue;
         }
         tmpfs.push(match text(options) {
@@ -57,7 +57,7 @@ pub(super) fn add(request: &Request, file: &mut File) {
         .collect();
     file.set("volumes_from", json!(from));
     if !is_empty(host("VolumeDriver")) {
-        file.loss(
+        file.add_loss(
             "HostConfig.VolumeDriver",
             "compose sets the driver per volume",
         );
@@ -66,13 +66,13 @@ pub(super) fn add(request: &Request, file: &mut File) {
 
 /// Converts an element of `HostConfig.Mounts` to Compose's long volume syntax, and declares its
 /// named volume as external.
-fn long_form(mount: &Value, file: &mut File) -> Value {
+fn long_form(mount: &Value, file: &mut ComposeFile) -> Value {
     for key in unknown_keys(mount) {
         let why = format!(
             "compose has no key for {key} (of {})",
-            text(at(mount, "Target"))
+            text(lookup(mount, "Target"))
         );
-        file.loss("HostConfig.Mounts", why);
+        file.add_loss("HostConfig.Mounts", why);
     }
     let mut entry = Map::new();
     let mut add = |key: &str, value: Value| {
@@ -80,17 +80,17 @@ fn long_form(mount: &Value, file: &mut File) -> Value {
             entry.insert(key.to_owned(), value);
         }
     };
-    let (kind, source) = (text(at(mount, "Type")), text(at(mount, "Source")));
+    let (kind, source) = (text(lookup(mount, "Type")), text(lookup(mount, "Source")));
     add("type", json!(kind));
     add("source", json!(source));
-    add("target", at(mount, "Target").clone());
-    add("read_only", at(mount, "ReadOnly").clone());
-    add("consistency", at(mount, "Consistency").clone());
-    let bind = at(mount, "BindOptions");
+    add("target", lookup(mount, "Target").clone());
+    add("read_only", lookup(mount, "ReadOnly").clone());
+    add("consistency", lookup(mount, "Consistency").clone());
+    let bind = lookup(mount, "BindOptions");
     let recursive = match (
-        flag(at(bind, "NonRecursive")),
-        flag(at(bind, "ReadOnlyNonRecursive")),
-        flag(at(bind, "ReadOnlyForceRecursive")),
+        is_true(lookup(bind, "NonRecursive")),
+        is_true(lookup(bind, "ReadOnlyNonRecursive")),
+        is_true(lookup(bind, "ReadOnlyForceRecursive")),
     ) {
         (true, _, _) => "disabled",
         (_, true, _) => "writable",
@@ -99,8 +99,8 @@ fn long_form(mount: &Value, file: &mut File) -> Value {
     };
     let mut options = Map::new();
     for (key, value) in [
-        ("propagation", at(bind, "Propagation").clone()),
-        ("create_host_path", at(bind, "CreateMountpoint").clone()),
+        ("propagation", lookup(bind, "Propagation").clone()),
+        ("create_host_path", lookup(bind, "CreateMountpoint").clone()),
         ("recursive", json!(recursive)),
     ] {
         if !is_empty(&value) {
@@ -108,23 +108,23 @@ fn long_form(mount: &Value, file: &mut File) -> Value {
         }
     }
     add("bind", Value::Object(options));
-    let volume = at(mount, "VolumeOptions");
+    let volume = lookup(mount, "VolumeOptions");
     let mut options = Map::new();
     for (key, field) in [("nocopy", "NoCopy"), ("subpath", "Subpath")] {
-        if !is_empty(at(volume, field)) {
-            options.insert(key.to_owned(), at(volume, field).clone());
+        if !is_empty(lookup(volume, field)) {
+            options.insert(key.to_owned(), lookup(volume, field).clone());
         }
     }
     add("volume", Value::Object(options));
-    let subpath = at(at(mount, "ImageOptions"), "Subpath");
+    let subpath = lookup(lookup(mount, "ImageOptions"), "Subpath");
     if !is_empty(subpath) {
         add("image", json!({ "subpath": subpath }));
     }
-    let tmpfs = at(mount, "TmpfsOptions");
+    let tmpfs = lookup(mount, "TmpfsOptions");
     let mut options = Map::new();
     for (key, field) in [("size", "SizeBytes"), ("mode", "Mode")] {
-        if int(at(tmpfs, field)) != 0 {
-            options.insert(key.to_owned(), at(tmpfs, field).clone());
+        if int(lookup(tmpfs, field)) != 0 {
+            options.insert(key.to_owned(), lookup(tmpfs, field).clone());
         }
     }
     add("tmpfs", Value::Object(options));
@@ -132,9 +132,9 @@ fn long_form(mount: &Value, file: &mut File) -> Value {
         let external = json!({ "name": source, "external": true });
         file.volumes.insert(source.to_owned(), external);
     }
-    if !is_empty(at(volume, "DriverConfig")) || !is_empty(at(volume, "Labels")) {
+    if !is_empty(lookup(volume, "DriverConfig")) || !is_empty(lookup(volume, "Labels")) {
         let why = "the driver and labels belong to the volume, which is external here";
-        file.loss("HostConfig.Mounts", why);
+        file.add_loss("HostConfig.Mounts", why);
     }
     Value::Object(entry)
 }

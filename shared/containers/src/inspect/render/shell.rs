@@ -3,7 +3,7 @@
 
 use base::shell::quote;
 
-use crate::inspect::spec::{Connect, RunSpec, Value};
+use crate::inspect::spec::{NetworkConnect, RunSpec, Value};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShellStyle {
@@ -93,7 +93,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
     text
 }
 
-fn connect_line(program: &str, connect: &Connect, name: &str) -> String {
+fn connect_line(program: &str, connect: &NetworkConnect, name: &str) -> String {
     let mut text = format!("{program} network connect");
     for (option, value) in &connect.options {
         text.push_str(&format!(" {option} {}", quote(value)));

@@ -14,7 +14,7 @@ pub fn assert_valid_report(report: &FilesReport) {
         assert_verdict_matches_faults(database);
     }
     let text = render(report);
-    assert!(text.contains(report.verdict.word()));
+    assert!(text.contains(report.verdict.as_str()));
     assert_printable(&text);
     // Rendering JSON takes most of the time, so check only about one report in eight.
     if text.len().is_multiple_of(8) {

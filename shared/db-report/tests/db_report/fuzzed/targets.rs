@@ -7,7 +7,7 @@ use std::path::Path;
 
 use db_report::{
     CheckOptions, FilesReport, InspectOptions, SnapshotVerifier, check_file, check_source, inspect,
-    wal_identity_of,
+    parse_wal_identity,
 };
 use salvage::{Options, Replay, STAGED_DATABASE, Salvage};
 
@@ -71,7 +71,7 @@ fn snapshot(bytes: &[u8]) {
 fn wal(bytes: &[u8]) {
     for bytes in [bytes.to_vec(), mend::segment(bytes, &mut 0)] {
         inspect_as_file(SEGMENT, &bytes);
-        let _ = wal_identity_of(&bytes);
+        let _ = parse_wal_identity(&bytes);
     }
 }
 

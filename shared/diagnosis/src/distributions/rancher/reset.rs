@@ -18,8 +18,8 @@ pub const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrit
 /// The file that a replacement also uses for its join. It sorts after the usual configuration files.
 pub const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
 /// This path and the next are relative to the server's `data-dir`.
-pub const DATA: &str = "server/db/etcd";
-pub const MANIFEST: &str = "agent/pod-manifests/etcd.yaml";
+pub const ETCD_DATA_PATH: &str = "server/db/etcd";
+pub const ETCD_MANIFEST_PATH: &str = "agent/pod-manifests/etcd.yaml";
 
 /// The settings that were read on the node of one server.
 pub struct Server {
@@ -78,9 +78,14 @@ impl Server {
             );
         }
         let words: Vec<&str> = self.reset_command.iter().map(String::as_str).collect();
-        let copy = sudo(&["cp", "-aT", &self.path(DATA), &self.backup_path(DATA)]);
+        let copy = sudo(&[
+            "cp",
+            "-aT",
+            &self.path(ETCD_DATA_PATH),
+            &self.backup_path(ETCD_DATA_PATH),
+        ]);
         // This fails on a second run, which would overwrite the copy with the reset data.
-        let reserve = sudo(&["mkdir", &self.backup_path(DATA)]);
+        let reserve = sudo(&["mkdir", &self.backup_path(ETCD_DATA_PATH)]);
         self.step(
             &action,
             &[reserve, copy, sudo(&words), self.systemctl("start")],
@@ -117,14 +122,14 @@ impl Server {
             commands.push(sudo(&[
                 "mv",
                 "-T",
-                &self.path(DATA),
-                &self.backup_path(DATA),
+                &self.path(ETCD_DATA_PATH),
+                &self.backup_path(ETCD_DATA_PATH),
             ]));
         }
         // Otherwise RKE2's kubelet would start the previous etcd pod before the server has joined.
         if self.has_manifest {
             let backup = self.backup_path("agent/etcd.yaml");
-            commands.push(sudo(&["mv", "-T", &self.path(MANIFEST), &backup]));
+            commands.push(sudo(&["mv", "-T", &self.path(ETCD_MANIFEST_PATH), &backup]));
         }
         // The start succeeds once the server has joined. Until then, each restart needs the file.
         commands.extend([self.systemctl("start"), sudo(&["rm", &file])]);
@@ -215,7 +220,7 @@ pub fn restore_steps(distribution: Distribution, path: &str) -> Vec<String> {
 fn join_by_hand(names: &str, url: &str) -> String {
     format!(
         "Join {names}, one server at a time. First set `server` to {url} and configure the token, \
-         because a server without `server` creates a new, empty cluster. Then rename `{DATA}` in \
+         because a server without `server` creates a new, empty cluster. Then rename `{ETCD_DATA_PATH}` in \
          its data directory and start the unit."
     )
 }

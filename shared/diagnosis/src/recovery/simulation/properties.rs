@@ -54,7 +54,7 @@ impl Incident {
         let members = (0..self.readings.len()).map(Some);
         std::iter::once(None).chain(members).map(|requested| {
             let mut survey = survey(&self.readings);
-            survey.requested = requested;
+            survey.requested_source = requested;
             survey.evidence()
         })
     }
@@ -101,7 +101,7 @@ impl Incident {
     fn has_hidden_mistake(&self) -> bool {
         let mut unread = self.readings.iter().filter(|reading| {
             let is_empty = reading.presence.is_reached() && reading.disk.is_none();
-            !is_empty && !reading.log.iter().any(|log| log.1.is_whole())
+            !is_empty && !reading.log.iter().any(|log| log.1.has_all_entries())
         });
         self.world.is_witness_erased
             || unread.any(|reading| self.world.witnesses.contains(&reading.node))
@@ -116,7 +116,7 @@ impl Incident {
         let readable = self
             .readings
             .iter()
-            .filter(|reading| reading.log.iter().any(|log| log.1.is_whole()));
+            .filter(|reading| reading.log.iter().any(|log| log.1.has_all_entries()));
         let readable = readable.filter_map(|reading| reading.disk.as_ref());
         let read: BTreeSet<_> = readable.flat_map(writes).collect();
         let known = self
@@ -244,7 +244,10 @@ fn elections_lag_and_membership_changes_are_not_taken_for_another_history() {
         let members = evidence.candidates.iter().zip(&incident.readings);
         let may_be_wiped = members.clone().any(|(member, reading)| {
             member.presence.is_reached() && member.history == Lineage::Unverified
-                || reading.log.iter().any(|log| log.0.blank_vote().is_some())
+                || reading
+                    .log
+                    .iter()
+                    .any(|log| log.0.first_vote_without_data().is_some())
         });
         let term = |reading: &Reading| reading.log.as_ref().map(|log| log.0.end().term);
         let latest = incident.readings.iter().filter_map(term).max();

@@ -86,7 +86,7 @@ fn history(disk: &Disk) -> WalHistory {
                 };
                 history.add_entry(index, summary);
                 match entry.action {
-                    Action::Start(id) => history.add_start(id, term),
+                    Action::Start(id) => history.add_member_start(id, term),
                     Action::Change(kind, peer) => history.add_member_change(MemberChange {
                         position: EntryPosition { index, term },
                         member_id: peer.id,

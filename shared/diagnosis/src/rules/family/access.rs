@@ -3,7 +3,7 @@
 //! Rules for problems with this tool's access to etcd, such as wrong endpoints or credentials.
 
 use crate::model::{Finding, ListSource, ProbeErrorKind, Severity, Subject, Via};
-use crate::rules::advice::SSH_USER;
+use crate::rules::advice::SSH_USER_HINT;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::labels;
 
@@ -28,7 +28,7 @@ const ALL_UNREACHABLE: Rule = Rule {
     id: "access-nothing-answers",
     title: "all endpoints are unreachable",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "every endpoint times out or has no route, and no etcd process is visible",
     authority: "--dial-timeout",
     meaning: "A VPN, a firewall or a wrong address is more likely than all members being down.",
@@ -39,7 +39,7 @@ const ALL_REFUSED: Rule = Rule {
     id: "access-refused",
     title: "every endpoint refuses the connection",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "every endpoint refuses the connection, and no etcd process is visible",
     authority: "TCP",
     meaning: "etcd is down on every host, a firewall rejects the connections, or the ports are \
@@ -51,7 +51,7 @@ const CLIENT_CERT: Rule = Rule {
     id: "access-client-certificate",
     title: "the client certificate is missing or was rejected",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the TLS handshake fails because of the client certificate",
     authority: "TLS",
     meaning: "With --client-cert-auth, etcd accepts only certificates signed by its CA.",
@@ -62,7 +62,7 @@ const WRONG_CA: Rule = Rule {
     id: "access-ca",
     title: "etcd's certificate is not signed by the given CA",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "no member's certificate verifies against the CA in use",
     authority: "TLS",
     meaning: "The CA file is probably wrong. The members may be healthy.",
@@ -73,7 +73,7 @@ const PLAIN_HTTP: Rule = Rule {
     id: "access-plain-http",
     title: "the endpoint uses the wrong scheme",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "TLS was used on a plain HTTP port, or the reverse",
     authority: "TLS",
     meaning: "The scheme of the endpoint does not match the protocol of the port.",
@@ -84,7 +84,7 @@ const NOT_ETCD: Rule = Rule {
     id: "access-not-etcd",
     title: "the endpoint does not serve etcd's v3 API",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the response is not from etcd's gRPC API",
     authority: "etcd API",
     meaning: "Another server listens on that port, or an etcd without the v3 API.",
@@ -95,7 +95,7 @@ const AUTH: Rule = Rule {
     id: "access-user",
     title: "etcd requires a user and password",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a request fails authentication",
     authority: "etcd authentication",
     meaning: "Authentication is enabled, and the user is missing or lacks permission.",
@@ -107,7 +107,7 @@ const LOGIN_TIMEOUT: Rule = Rule {
     id: "access-login-timeout",
     title: "no login is possible",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a member requires a login, but cannot confirm a linearizable read",
     authority: "etcd authentication",
     meaning: "etcd checks a password only while the member has a quorum.",
@@ -120,7 +120,7 @@ const ONLY_LEARNER: Rule = Rule {
     id: "access-learner",
     title: "only a learner responds",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "an endpoint belongs to a learner, and no voting member is known",
     authority: "etcd API",
     meaning: "A learner serves neither the member list nor a login.",
@@ -131,7 +131,7 @@ const FROM_CACHE: Rule = Rule {
     id: "access-from-cache",
     title: "the list of members comes from the cache",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "no member reported the member list",
     authority: "kubectl-etcd",
     meaning: "The list was saved by an earlier run and may be outdated.",
@@ -153,16 +153,16 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         findings.push(
             FROM_CACHE
                 .finding(Subject::Access, "no member reported the member list")
-                .shown_by("cache", format!("member list saved at {when}")),
+                .with_evidence("cache", format!("member list saved at {when}")),
         );
     }
     findings.extend(rejected_user(view));
     findings.extend(login_timeout(view));
     if let Some(error) = view.learner_only_error() {
         let finding = ONLY_LEARNER.finding(Subject::Access, "a learner cannot list the members");
-        findings.push(finding.shown_by("linearizable read", &error.message));
+        findings.push(finding.with_evidence("linearizable read", &error.message));
     }
-    if view.members.is_empty() || view.members.iter().any(|m| m.seen.answered()) {
+    if view.members.is_empty() || view.members.iter().any(|m| m.observed.answered()) {
         return;
     }
     for (kinds, rule) in RULES_BY_ERROR_KIND {
@@ -179,8 +179,8 @@ fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
                 Subject::Access,
                 "the members' sizes, versions and leader were not checked",
             )
-            .titled("this user may not read the members' status")
-            .rated(Severity::Warning),
+            .with_title("this user may not read the members' status")
+            .with_severity(Severity::Warning),
         false => AUTH.finding(
             Subject::Access,
             "the user is missing or lacks permission, or the password is wrong",
@@ -188,22 +188,25 @@ fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
     };
     for member in &view.members {
         if let Some(error) = member.login_error() {
-            finding = finding.shown_by(member.endpoint(), &error.message);
+            finding = finding.with_evidence(member.endpoint(), &error.message);
         }
     }
     Some(finding)
 }
 
 fn login_timeout(view: &ClusterView<'_>) -> Option<Finding> {
-    let members = view.members.iter().filter(|m| m.seen.cannot_serve_login());
+    let members = view
+        .members
+        .iter()
+        .filter(|m| m.observed.cannot_serve_login());
     let cause = format!(
         "a login needs a quorum, which {} could not confirm",
         labels(members.clone())
     );
     let mut finding = LOGIN_TIMEOUT.finding(Subject::Access, cause);
     for member in members {
-        let error = member.seen.linearizable_read.error()?;
-        finding = finding.shown_by(member.endpoint(), &error.message);
+        let error = member.observed.linearizable_read.error()?;
+        finding = finding.with_evidence(member.endpoint(), &error.message);
     }
     Some(finding).filter(|finding| !finding.evidence.is_empty())
 }
@@ -227,18 +230,18 @@ fn shared_failure(
         ),
     );
     for (member, message) in failing {
-        finding = finding.shown_by(member.endpoint(), message);
+        finding = finding.with_evidence(member.endpoint(), message);
     }
     if rule.id == CLIENT_CERT.id && view.observation.access.via == Via::Api {
         finding.remedy.text +=
-            &format!(" Alternatively, use the nodes' own certificates over ssh. {SSH_USER}");
+            &format!(" Alternatively, use the nodes' own certificates over ssh. {SSH_USER_HINT}");
         finding = finding.with_command(view.commands().over_ssh("kubectl etcd-health"));
     }
     Some(finding)
 }
 
 fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
-    let process_seen = view.members.iter().any(|m| m.seen.process.is_some());
+    let process_seen = view.members.iter().any(|m| m.observed.process.is_some());
     if process_seen {
         return None;
     }
@@ -269,7 +272,7 @@ fn no_endpoint_connects(view: &ClusterView<'_>) -> Option<Finding> {
     };
     let mut finding = rule.finding(Subject::Access, cause);
     for (member, message) in failing {
-        finding = finding.shown_by(member.endpoint(), message);
+        finding = finding.with_evidence(member.endpoint(), message);
     }
     Some(finding)
 }
@@ -280,6 +283,6 @@ fn failing_with<'a>(
 ) -> Vec<(&'a MemberView<'a>, &'a str)> {
     view.members
         .iter()
-        .filter_map(|m| m.silent_with(kinds).map(|e| (m, e.message.as_str())))
+        .filter_map(|m| m.no_response_error(kinds).map(|e| (m, e.message.as_str())))
         .collect()
 }

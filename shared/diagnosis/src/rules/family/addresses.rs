@@ -4,7 +4,7 @@
 
 use crate::model::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::{Move, is_loopback, labels};
+use crate::view::{AddressChange, is_loopback, labels};
 
 pub(crate) const FAMILY: Family = Family {
     name: "addresses",
@@ -45,18 +45,18 @@ pub(crate) const RESTORED: Rule = Rule {
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(separate_restore_finding(view));
-    let moves = view.moves();
+    let moves = view.moved_members();
     if moves.is_empty() {
         return;
     }
-    let remedy = view.change_of_address(&moves);
+    let remedy = view.address_change_remedy(&moves);
     findings.extend(moves.iter().map(|(member, moved)| Finding {
         remedy: remedy.clone(),
         ..moved_finding(member, moved)
     }));
 }
 
-fn moved_finding(member: &MemberView<'_>, moved: &Move) -> Finding {
+fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
     let (name, old) = (member.label(), &moved.old);
     let addresses = member.node_addresses();
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
@@ -67,16 +67,16 @@ fn moved_finding(member: &MemberView<'_>, moved: &Move) -> Finding {
         (false, false) => format!("it is listed at {old}, but now advertises {new}"),
     };
     let listed = member.listed().map(|entry| entry.peer_urls.join(", "));
-    let mut finding = MOVED.finding(member.subject(), cause).shown_by(
+    let mut finding = MOVED.finding(member.subject(), cause).with_evidence(
         "member list",
         format!("{name} at {}", listed.unwrap_or_default()),
     );
     if member.health.is_healthy() {
-        finding = finding.rated(Severity::Warning);
+        finding = finding.with_severity(Severity::Warning);
     }
     // Damaged data needs a repair of its own.
     if member.health.is_healthy() || member.has_lost_its_data() {
-        finding.rank = rank::OWN;
+        finding.rank = rank::INDEPENDENT;
     }
     finding
 }

@@ -16,7 +16,7 @@ pub(crate) const NOSPACE: Rule = Rule {
     title: "etcd rejects writes because of a NOSPACE alarm",
     severity: Severity::Critical,
     // The alarm stops the whole cluster: whatever else is wrong with that member must not hide it.
-    rank: rank::OWN + 8,
+    rank: rank::INDEPENDENT + 8,
     condition: "a NOSPACE alarm is active",
     authority: "etcd",
     meaning: "A database reached --quota-backend-bytes (2 GiB by default). The cluster accepts \
@@ -30,7 +30,7 @@ pub(crate) const CORRUPT: Rule = Rule {
     id: "alarm-corrupt",
     title: "CORRUPT alarm: members hold different data",
     severity: Severity::Critical,
-    rank: rank::OWN + 9,
+    rank: rank::INDEPENDENT + 9,
     condition: "a CORRUPT alarm is active",
     authority: "etcd",
     meaning: "etcd detected inconsistent data and rejects writes with \"corrupt cluster\".",
@@ -52,7 +52,7 @@ const UNKNOWN_TYPE: Rule = Rule {
     id: "alarm-other",
     title: "an alarm of an unknown type is active",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "an alarm other than NOSPACE or CORRUPT is active",
     authority: "etcd",
     meaning: "This tool does not know the alarm type.",
@@ -81,29 +81,33 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 CORRUPT.finding(subject, "etcd detected that members hold different data"),
             ),
         };
-        findings
-            .push(finding.shown_by("alarm list", format!("{kind} raised by member {member_id}")));
+        findings.push(
+            finding.with_evidence("alarm list", format!("{kind} raised by member {member_id}")),
+        );
     }
 }
 
 fn advise_nospace(view: &ClusterView<'_>, finding: Finding) -> Finding {
     match view.defrag_blockers().into_iter().next() {
         None => match view.live_data_remedy() {
-            Some(remedy) => finding.remedied(remedy.text).with_commands(remedy.commands),
+            Some(remedy) => finding
+                .with_remedy(remedy.text)
+                .with_commands(remedy.commands),
             None => finding.with_command(view.commands().defrag_command()),
         },
         Some(blocker) if blocker.id == RefusalId::QuorumLost => finding
-            .remedied("Restore the quorum first. Compacting and disarming the alarm need it."),
-        Some(blocker) if blocker.id == RefusalId::NotPermitted => finding
-            .remedied("Run `kubectl etcd-replace defrag` with a `--user` that has the root role."),
+            .with_remedy("Restore the quorum first. Compacting and disarming the alarm need it."),
+        Some(blocker) if blocker.id == RefusalId::NotPermitted => finding.with_remedy(
+            "Run `kubectl etcd-replace defrag` with a `--user` that has the root role.",
+        ),
         Some(blocker) if blocker.id == RefusalId::LearnerFull => finding
-            .remedied(format!(
+            .with_remedy(format!(
                 "Do not defragment yet: {}. {}",
                 blocker.sentence, blocker.remedy
             ))
             .with_commands(blocker.commands),
         Some(blocker) => finding
-            .remedied(format!(
+            .with_remedy(format!(
                 "Do not defragment yet: {}. {} Then run this command.",
                 blocker.sentence, blocker.remedy
             ))
@@ -117,10 +121,15 @@ fn advise_corrupt(view: &ClusterView<'_>, finding: Finding) -> Finding {
     }
     let remedy = "All members hold the same data now. If you repaired or replaced the affected \
                   member, disarm the alarm. Otherwise read the logs first.";
-    finding.remedied(remedy).with_commands(disarm_command(view))
+    finding
+        .with_remedy(remedy)
+        .with_commands(disarm_command(view))
 }
 
 fn disarm_command(view: &ClusterView<'_>) -> Option<String> {
-    let voter = view.own().find(|m| m.is_voter())?;
-    Some(view.commands().etcdctl_command(voter.seen, "alarm disarm"))
+    let voter = view.responding_members().find(|m| m.is_voter())?;
+    Some(
+        view.commands()
+            .etcdctl_command(voter.observed, "alarm disarm"),
+    )
 }

@@ -3,14 +3,16 @@
 //! Relates one member's latency to the figures of its node. The `slowness` module reports these
 //! findings. Each rule's `condition` states its main thresholds.
 
-use base::human::counted;
+use base::human::pluralize;
 use base::shell::quote;
 use etcd_logs::sanitize;
 
 use super::disk;
 use crate::model::{DiskWriter, Finding, NodeLoad, Severity};
 use crate::rules::earlier::CURRENT_LINE_SECONDS;
-use crate::rules::latency::{ELECTIONS, Latency, duration, logged_within, percent, throughput};
+use crate::rules::latency::{
+    ELECTIONS_METRIC, Latency, format_duration, format_percent, format_throughput, logged_within,
+};
 use crate::rules::{ClusterView, Rule, rank};
 
 pub(super) const CPU_LIMIT: Rule = Rule {
@@ -66,7 +68,7 @@ const MIB: f64 = 1_048_576.0;
 
 /// Finds a cause that holds even if another member is slow too. A lack of CPU or memory lengthens
 /// the syncs that etcd measures, so the disk is considered after them.
-pub(super) fn own_cause(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
+pub(super) fn local_cause(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     cpu_limit(view, latency)
         .or_else(|| paging(latency))
         .or_else(|| slow_writes(view, latency))
@@ -85,26 +87,26 @@ fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Findin
     }
     let cause = format!(
         "etcd is limited to {} of a core by {}, and was throttled in {} of the scheduler's periods",
-        percent(limit.cores),
+        format_percent(limit.cores),
         sanitize(&limit.file),
-        percent(limit.throttled_share)
+        format_percent(limit.throttled_share)
     );
     let finding = CPU_LIMIT.finding(latency.member.subject(), cause);
     let group = sanitize(limit.cgroup.rsplit('/').next().unwrap_or_default());
     Some(if limit.cgroup.contains("kubepods") {
-        finding.remedied("Remove resources.limits.cpu from etcd's pod. That restarts it, so change one member at a time.")
+        finding.with_remedy("Remove resources.limits.cpu from etcd's pod. That restarts it, so change one member at a time.")
     } else if group.ends_with(".service") || group.ends_with(".slice") {
         let show = format!(
             "systemctl show -p CPUQuotaPerSecUSec,FragmentPath,DropInPaths {}",
             quote(&group)
         );
         finding
-            .remedied(format!(
+            .with_remedy(format!(
                 "Remove CPUQuota from {group}. This command lists the files that can set it."
             ))
-            .with_command(view.commands().on_member(latency.member.seen, &show))
+            .with_command(view.commands().on_member(latency.member.observed, &show))
     } else if limit.cgroup.contains("docker") {
-        finding.remedied("Raise or remove --cpus or --cpu-quota on etcd's container.")
+        finding.with_remedy("Raise or remove --cpus or --cpu-quota on etcd's container.")
     } else {
         finding
     })
@@ -120,18 +122,18 @@ fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {
     is_short.then(|| PAGING.finding(latency.member.subject(), cause))
 }
 
-pub(super) fn starved(latency: &Latency<'_, '_>) -> Option<Finding> {
-    let node = latency
-        .node
-        .filter(|_| latency.may_be_slow() || latency.grown(ELECTIONS) >= Some(2.0))?;
+pub(super) fn cpu_starvation(latency: &Latency<'_, '_>) -> Option<Finding> {
+    let node = latency.node.filter(|_| {
+        latency.may_be_slow() || latency.counter_increase(ELECTIONS_METRIC) >= Some(2.0)
+    })?;
     let mut cause = match (node.steal_share, node.cpu_wait_share) {
         (Some(steal @ 0.2..), _) => format!(
             "the hypervisor withheld {} of the node's CPU time",
-            percent(steal)
+            format_percent(steal)
         ),
         (_, Some(wait @ 1.0..)) => format!(
             "etcd's threads together waited {} for a CPU in every second",
-            duration(wait)
+            format_duration(wait)
         ),
         _ => return None,
     };
@@ -166,12 +168,12 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
             "{}, and etcd's disk {} receives {}",
             describe_writer(writer),
             sanitize(&device.name),
-            throughput(device.written_bytes_per_second)
+            format_throughput(device.written_bytes_per_second)
         );
         return Some(
             CONTENDED
                 .finding(latency.member.subject(), cause)
-                .rated(severity),
+                .with_severity(severity),
         );
     }
     // Several threads wait for a CPU at once, and only one of them syncs.
@@ -179,13 +181,13 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
     let lacks_cpu = latency.node.is_some_and(|node| {
         node.cpu_wait_share >= Some(share * 3.0) || node.steal_share >= Some(share / 2.0)
     });
-    if let Some(starved) = starved(latency).filter(|_| lacks_cpu) {
+    if let Some(starved) = cpu_starvation(latency).filter(|_| lacks_cpu) {
         return expensive_requests(view, latency).or(Some(starved));
     }
     let mut cause = format!(
         "etcd spent {} of {} {what}",
-        duration(timing.seconds.min(latency.seconds)),
-        duration(latency.seconds)
+        format_duration(timing.seconds.min(latency.seconds)),
+        format_duration(latency.seconds)
     );
     cause.extend(
         device
@@ -205,9 +207,12 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         )),
     }
     let finding = rule
-        .finding(latency.member.subject(), cause + &exclusions(&checks))
-        .rated(severity);
-    Some(finding.remedied(match latency.node {
+        .finding(
+            latency.member.subject(),
+            cause + &describe_exclusions(&checks),
+        )
+        .with_severity(severity);
+    Some(finding.with_remedy(match latency.node {
         Some(_) => "Give etcd a faster disk, or raise the I/O limits of its volume.",
         None => "Add `--ssh USER@HOST` to check the node for other causes. If it has none, give etcd a faster disk.",
     }))
@@ -235,7 +240,7 @@ fn describe_writer(writer: &DiskWriter) -> String {
         .as_ref()
         .map(|owner| format!(", {owner}"))
         .unwrap_or_default();
-    let rate = throughput(writer.written_bytes_per_second);
+    let rate = format_throughput(writer.written_bytes_per_second);
     sanitize(&format!(
         "{} (process {}{owner}) writes {rate}",
         writer.program, writer.pid
@@ -261,9 +266,9 @@ fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Opti
     }
     let mut cause = format!(
         "{} in {} took over 100 ms, and the member sent {} to clients",
-        counted(slow as u64, "request"),
-        duration(latency.seconds),
-        throughput(sent)
+        pluralize(slow as u64, "request"),
+        format_duration(latency.seconds),
+        format_throughput(sent)
     );
     cause.extend(trace.map(|trace| format!("; {}", trace.cause)));
     Some(EXPENSIVE.finding(latency.member.subject(), cause))
@@ -292,7 +297,7 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
 }
 
 /// Lists the causes that were ruled out and those that were not checked, to follow a sentence.
-pub(super) fn exclusions(checks: &[(&str, bool)]) -> String {
+pub(super) fn describe_exclusions(checks: &[(&str, bool)]) -> String {
     let list = |(label, wanted): (&str, bool)| {
         let names = Vec::from_iter(
             checks

@@ -10,12 +10,12 @@ use crate::view::host;
 
 pub(crate) const FAMILY: Family = Family {
     name: "certificates",
-    rules: &[FOREIGN, ADDRESS, MISSING_USAGE, EMPTY],
+    rules: &[FOREIGN_CA, MISSING_ADDRESS, MISSING_USAGE, EMPTY_FILE],
     check,
 };
 
 /// Also covers the log signature for unknown authorities.
-pub(super) const FOREIGN: Rule = Rule {
+pub(super) const FOREIGN_CA: Rule = Rule {
     id: "cert-foreign",
     title: "the member's certificate is from another CA",
     severity: Severity::Degraded,
@@ -29,11 +29,11 @@ pub(super) const FOREIGN: Rule = Rule {
              member.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
-pub(crate) const ADDRESS: Rule = Rule {
+pub(crate) const MISSING_ADDRESS: Rule = Rule {
     id: "cert-address",
     title: "the certificate does not name the member's address",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the host of the member's client or peer URL is not a subject alternative name of \
                 its certificate",
     authority: "etcd#11770, etcd#13485",
@@ -45,20 +45,20 @@ pub(crate) const ADDRESS: Rule = Rule {
 pub(super) const ADDRESS_REFUSED: Rule = Rule {
     severity: Severity::Degraded,
     rank: rank::CAUSE + 18,
-    ..ADDRESS
+    ..MISSING_ADDRESS
 };
 const MISSING_USAGE: Rule = Rule {
     id: "cert-usage",
     title: "the certificate lacks a usage that etcd needs",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the extended key usage lacks serverAuth or, on the peer port, clientAuth",
     authority: "etcd security guide",
     meaning: "Members use the peer certificate both as a server and as a client.",
     remedy: "Reissue the certificate with serverAuth and clientAuth.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
-pub(crate) const EMPTY: Rule = Rule {
+pub(crate) const EMPTY_FILE: Rule = Rule {
     id: "cert-empty",
     title: "a certificate file holds no certificate",
     severity: Severity::Degraded,
@@ -101,16 +101,16 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 fn empty_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let paths = Some(&member.host()?.empty_certificates).filter(|it| !it.is_empty())?;
-    let mut finding = EMPTY
+    let mut finding = EMPTY_FILE
         .finding(
             member.subject(),
             "the file is empty, truncated or not in PEM format",
         )
-        .shown_by(format!("files of {}", member.label()), paths.join(", "))
+        .with_evidence(format!("files of {}", member.label()), paths.join(", "))
         .with_command(view.commands().health_command());
     // If the member is down, its log shows whether this is the reason.
-    if member.seen.answered() || member.process_state() != ProcessState::Running {
-        finding.rank = rank::OWN;
+    if member.observed.answered() || member.process_state() != ProcessState::Running {
+        finding.rank = rank::INDEPENDENT;
     }
     Some(finding)
 }
@@ -119,8 +119,8 @@ fn ports<'a>(view: &'a ClusterView<'_>) -> Vec<Port<'a>> {
     let mut ports = Vec::new();
     for (listed, member) in view.listed() {
         for (kind, urls, probe) in [
-            ("client", &listed.client_urls, &member.seen.client_tls),
-            ("peer", &listed.peer_urls, &member.seen.peer_tls),
+            ("client", &listed.client_urls, &member.observed.client_tls),
+            ("peer", &listed.peer_urls, &member.observed.peer_tls),
         ] {
             if let Some(tls) = probe.value() {
                 ports.push(Port {
@@ -160,7 +160,7 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
         .iter()
         .filter(|url| url.starts_with("https://"))
         .filter_map(|url| host(url))
-        .filter(|h| !leaf.is_for(h))
+        .filter(|h| !leaf.is_valid_for_host(h))
         .collect();
     if missing.is_empty() {
         return None;
@@ -168,7 +168,7 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
     let mut valid_names: Vec<&str> = leaf.ip_addresses.iter().map(String::as_str).collect();
     valid_names.extend(leaf.dns_names.iter().map(String::as_str));
     Some(
-        ADDRESS
+        MISSING_ADDRESS
             .finding(
                 port.subject(),
                 format!(
@@ -176,7 +176,7 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
                     missing.join(", ")
                 ),
             )
-            .shown_by(
+            .with_evidence(
                 port.source(),
                 format!("valid for {}", valid_names.join(", ")),
             )
@@ -186,17 +186,17 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
 
 /// Checks the addresses in the certificate files of a member whose ports show no certificate.
 fn missing_address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let lacking = member.certificates_lacking(|role| member.hosts_to_certify(role));
+    let lacking = member.certificates_missing_hosts(|role| member.hosts_to_certify(role));
     let (file, missing) = lacking.first()?;
     let cause = format!(
         "its certificate has no subject alternative name {}",
         missing.join(", ")
     );
-    let finding = ADDRESS
+    let finding = MISSING_ADDRESS
         .finding(member.subject(), cause)
-        .shown_by(member.label(), &file.path)
+        .with_evidence(member.label(), &file.path)
         .with_commands(view.add_configured_addresses(member));
-    let ports = [&member.seen.client_tls, &member.seen.peer_tls];
+    let ports = [&member.observed.client_tls, &member.observed.peer_tls];
     ports
         .iter()
         .all(|port| port.value().is_none())
@@ -221,7 +221,7 @@ fn missing_usage(port: &Port<'_>) -> Option<Finding> {
                 port.subject(),
                 format!("its extended key usage lacks {}", missing.join(" and ")),
             )
-            .shown_by(port.source(), &leaf.subject),
+            .with_evidence(port.source(), &leaf.subject),
     )
 }
 
@@ -256,20 +256,20 @@ fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) 
         if !other_issuer && !unknown_ca {
             continue;
         }
-        let mut finding = FOREIGN
+        let mut finding = FOREIGN_CA
             .finding(
                 port.subject(),
                 "its certificate and those of the other members are signed by different CAs",
             )
-            .shown_by(port.source(), format!("issued by {}", leaf.issuer));
+            .with_evidence(port.source(), format!("issued by {}", leaf.issuer));
         if let Some(majority_issuer) = majority_issuer.filter(|_| other_issuer) {
-            finding = finding.shown_by(
+            finding = finding.with_evidence(
                 "the other members' certificates",
                 format!("issued by {majority_issuer}"),
             );
         }
         if let Err(reason) = &port.tls.verified {
-            finding = finding.shown_by(port.source(), reason);
+            finding = finding.with_evidence(port.source(), reason);
         }
         findings.push(finding);
     }
@@ -294,8 +294,8 @@ fn says_unknown_ca(reason: &str) -> bool {
 
 /// Whether the member's certificates were verified. If so, certificate errors in its log concern
 /// another party.
-pub(super) fn are_sound(member: &MemberView<'_>) -> bool {
-    let seen = [&member.seen.client_tls, &member.seen.peer_tls];
+pub(super) fn are_verified(member: &MemberView<'_>) -> bool {
+    let seen = [&member.observed.client_tls, &member.observed.peer_tls];
     let mut observed = seen.iter().filter_map(|probe| probe.value()).peekable();
     observed.peek().is_some() && observed.all(|tls| tls.verified.is_ok())
 }

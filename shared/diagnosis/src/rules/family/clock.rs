@@ -20,7 +20,7 @@ pub(super) const DIFFERS: Rule = Rule {
     id: "clock-differs",
     title: "a member's clock is out of sync",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the clock differs from the other members' by more than 1 s, plus 1 s for the \
                 resolution of the Date header",
     authority: "etcd (peer prober)",
@@ -33,7 +33,7 @@ pub(super) const DIFFERS: Rule = Rule {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut offsets: Vec<_> = view
         .listed()
-        .filter_map(|(_, m)| m.seen.clock_offset_seconds)
+        .filter_map(|(_, m)| m.observed.clock_offset_seconds)
         .filter(|o| o.is_finite())
         .collect();
     offsets.sort_by(f64::total_cmp);
@@ -41,7 +41,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     };
     for (_, member) in view.listed() {
-        let Some(offset) = member.seen.clock_offset_seconds else {
+        let Some(offset) = member.observed.clock_offset_seconds else {
             continue;
         };
         let deviation = offset - median;
@@ -54,7 +54,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     member.subject(),
                     "its clock differs from the other members'",
                 )
-                .shown_by(
+                .with_evidence(
                     format!("Date header of {}", member.label()),
                     format!(
                         "{deviation:+.1} s relative to the other members, {offset:+.1} s relative \

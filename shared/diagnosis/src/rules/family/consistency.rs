@@ -4,17 +4,17 @@
 
 use crate::model::{Finding, Severity, Status, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::{group_by, labels};
+use crate::view::{group_labels_by, labels};
 
 pub(crate) const FAMILY: Family = Family {
     name: "consistency",
     rules: &[
-        HASH,
-        REVISION,
+        HASH_MISMATCH,
+        REVISION_MISMATCH,
         NOT_COMPARED,
         NO_LEADER,
-        LEADERS,
-        TERMS,
+        LEADERS_DIFFER,
+        TERMS_DIFFER,
         RAFT_LAG,
         APPLIED_LAG,
     ],
@@ -29,7 +29,7 @@ const MAX_APPLIED_LAG: u64 = 5000;
 /// instant, so a busy cluster always shows some lag.
 const MAX_RAFT_LAG: u64 = 5000;
 
-pub(crate) const HASH: Rule = Rule {
+pub(crate) const HASH_MISMATCH: Rule = Rule {
     id: "hash-mismatch",
     title: "the members hold different data",
     severity: Severity::Critical,
@@ -42,7 +42,7 @@ pub(crate) const HASH: Rule = Rule {
              Without a majority, choose the data to keep with `kubectl etcd-replace recover`.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
-pub(crate) const REVISION: Rule = Rule {
+pub(crate) const REVISION_MISMATCH: Rule = Rule {
     id: "revision-mismatch",
     title: "a member has applied the same entries but has a lower revision",
     severity: Severity::Critical,
@@ -60,7 +60,7 @@ const NOT_COMPARED: Rule = Rule {
     id: "hash-not-compared",
     title: "the data of some members was not compared",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a responding voting member returns no HashKV for the common revision, or has a \
                 different compact revision",
     authority: "etcd (server/etcdserver/corrupt.go)",
@@ -81,22 +81,22 @@ pub(crate) const NO_LEADER: Rule = Rule {
     remedy: "Check its peer port (2380) to and from the other members.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
-pub(crate) const LEADERS: Rule = Rule {
+pub(crate) const LEADERS_DIFFER: Rule = Rule {
     id: "leaders-differ",
     title: "members report different leaders",
     severity: Severity::Degraded,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "two members report different leader ids",
     authority: "etcd-diagnosis",
     meaning: "An election just took place, or isolated members still follow the old leader.",
     remedy: "Run the check again. If this persists, check the peer ports (2380).",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
-pub(crate) const TERMS: Rule = Rule {
+pub(crate) const TERMS_DIFFER: Rule = Rule {
     id: "terms-differ",
     title: "members are in different raft terms",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the raft terms of two members differ",
     authority: "etcd-diagnosis",
     meaning: "An election is in progress, or an isolated member keeps starting elections.",
@@ -131,9 +131,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(not_compared(view));
     check_leaders(view, findings);
     findings.extend(check_terms(view));
-    for member in view.own() {
+    for member in view.responding_members() {
         findings.extend(check_revision(view, member));
-        if let Some(status) = member.seen.status.value() {
+        if let Some(status) = member.observed.status.value() {
             findings.extend(raft_lag(view, member, status));
             findings.extend(applied_lag(member, status));
         }
@@ -153,13 +153,13 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
             labels(largest.clone())
         ),
     };
-    let mut finding = HASH.finding(Subject::Cluster, cause);
+    let mut finding = HASH_MISMATCH.finding(Subject::Cluster, cause);
     for (hash, members) in &hashes.groups {
         let text = format!(
             "{} at revision {} (compacted to {})",
             hash.hash, hash.revision, hash.compact_revision
         );
-        finding = finding.shown_by(format!("HashKV of {}", labels(members.clone())), text);
+        finding = finding.with_evidence(format!("HashKV of {}", labels(members.clone())), text);
     }
     let commands = view.commands();
     Some(match hashes.minority[..] {
@@ -169,15 +169,15 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
             let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has.";
             view.advise_replacement(
                 finding
-                    .remedied(remedy)
-                    .with_commands(commands.backup(member.seen)),
+                    .with_remedy(remedy)
+                    .with_commands(commands.backup_commands(member.observed)),
                 member,
             )
         }
         _ => finding.with_commands(
             view.voters()
-                .filter(|m| m.is_own)
-                .flat_map(|m| commands.backup(m.seen)),
+                .filter(|m| m.answers_as_listed)
+                .flat_map(|m| commands.backup_commands(m.observed)),
         ),
     })
 }
@@ -186,20 +186,22 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     let ahead = view.voters_ahead_of(member);
     let hashes = view.compare_hashes(|_| true);
     // Another rule reports a member that is ahead of the whole majority.
-    if ahead.iter().all(|other| view.outvoted(other).is_some())
+    if ahead
+        .iter()
+        .all(|other| view.majority_data_loss_evidence(other).is_some())
         || (hashes.has_several_hashes() && hashes.minority.iter().any(|m| m.id() == member.id()))
     {
         return None;
     }
     let cause = format!("it lacks revisions that {} reached", labels(ahead.clone()));
-    let mut finding = REVISION.finding(member.subject(), cause);
+    let mut finding = REVISION_MISMATCH.finding(member.subject(), cause);
     for one in std::iter::once(member).chain(ahead) {
-        let status = one.seen.status.value()?;
+        let status = one.observed.status.value()?;
         let (revision, applied) = (status.header.revision, status.raft_applied_index);
         let text = format!("revision {revision}, applied index {applied}");
-        finding = finding.shown_by(format!("status of {}", one.label()), text);
+        finding = finding.with_evidence(format!("status of {}", one.label()), text);
     }
-    let finding = finding.with_commands(view.commands().backup(member.seen));
+    let finding = finding.with_commands(view.commands().backup_commands(member.observed));
     Some(match view.has_lost_writes(member) {
         true => view.advise_replacement(finding, member),
         false => finding,
@@ -210,7 +212,7 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
 fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     view.observation.hash_revision?;
     let missing = view.compare_hashes(|_| true).missing;
-    if missing.is_empty() || view.own().filter(|m| m.is_voter()).count() < 2 {
+    if missing.is_empty() || view.responding_members().filter(|m| m.is_voter()).count() < 2 {
         return None;
     }
     let names: Vec<_> = missing.iter().map(|(m, _)| m.label()).collect();
@@ -219,43 +221,43 @@ fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
         format!("no comparable hash is available for {}", names.join(", ")),
     );
     for (member, reason) in missing {
-        finding = finding.shown_by(format!("HashKV of {}", member.label()), reason);
+        finding = finding.with_evidence(format!("HashKV of {}", member.label()), reason);
     }
     Some(finding.with_command(view.commands().health_command()))
 }
 
 fn check_leaders(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    for member in view.own().filter(|m| m.leader().is_none()) {
+    for member in view.responding_members().filter(|m| m.leader().is_none()) {
         let finding = NO_LEADER.finding(member.subject(), "it has no contact with a leader");
-        findings.push(finding.shown_by(format!("status of {}", member.label()), "leader 0"));
+        findings.push(finding.with_evidence(format!("status of {}", member.label()), "leader 0"));
     }
-    let following = view.own().filter(|m| m.leader().is_some());
-    let leaders = group_by(following, |m| {
+    let following = view.responding_members().filter(|m| m.leader().is_some());
+    let leaders = group_labels_by(following, |m| {
         Some(format!("leader {}", m.status.value()?.leader))
     });
     if leaders.len() > 1 {
         let cause = "an election just took place, or the network is partitioned";
         findings.push(
-            LEADERS
+            LEADERS_DIFFER
                 .finding(Subject::Cluster, cause)
-                .shown_by_groups("status", leaders),
+                .with_grouped_evidence("status", leaders),
         );
     }
 }
 
 fn check_terms(view: &ClusterView<'_>) -> Option<Finding> {
-    let healthy = view.own().filter(|m| m.health.is_healthy());
-    let terms = group_by(healthy, |m| {
+    let healthy = view.responding_members().filter(|m| m.health.is_healthy());
+    let terms = group_labels_by(healthy, |m| {
         Some(format!("raft term {}", m.status.value()?.raft_term))
     });
-    let finding = TERMS.finding(Subject::Cluster, "an election is in progress");
-    (terms.len() > 1).then(|| finding.shown_by_groups("status", terms))
+    let finding = TERMS_DIFFER.finding(Subject::Cluster, "an election is in progress");
+    (terms.len() > 1).then(|| finding.with_grouped_evidence("status", terms))
 }
 
 fn raft_lag(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {
     let leader = view
-        .own()
-        .filter_map(|m| m.seen.status.value())
+        .responding_members()
+        .filter_map(|m| m.observed.status.value())
         .find(|s| s.header.member_id == status.leader)?;
     let lag = leader.raft_index.saturating_sub(status.raft_index);
     if lag <= MAX_RAFT_LAG {
@@ -264,7 +266,7 @@ fn raft_lag(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) ->
     Some(
         RAFT_LAG
             .finding(member.subject(), "it does not keep up with the leader")
-            .shown_by(
+            .with_evidence(
                 format!("status of {}", member.label()),
                 format!(
                     "raft index {}, the leader's is {} ({lag} behind)",
@@ -290,7 +292,7 @@ fn applied_lag(member: &MemberView<'_>, status: &Status) -> Option<Finding> {
                 member.subject(),
                 "it applies changes more slowly than they are committed",
             )
-            .shown_by(
+            .with_evidence(
                 format!("status of {}", member.label()),
                 format!(
                     "committed {}, applied {} ({lag} behind)",

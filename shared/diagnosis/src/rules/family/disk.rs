@@ -3,14 +3,14 @@
 //! Rules for a slow or full disk.
 
 use crate::model::{Finding, Metrics, Severity};
-use crate::rules::earlier::by_period;
+use crate::rules::earlier::check_each_period;
 use crate::rules::histogram::{Window, p99, window};
-use crate::rules::latency::{COMMIT, FSYNC};
+use crate::rules::latency::{COMMIT_METRIC, FSYNC_METRIC};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "disk",
-    rules: &[SLOW, COMMIT_SLOW, NO_ROOM],
+    rules: &[SLOW, COMMIT_SLOW, SPACE_LOW],
     check,
 };
 
@@ -19,7 +19,7 @@ pub(crate) const SLOW: Rule = Rule {
     id: "disk-slow",
     title: "the disk is too slow for etcd",
     severity: Severity::Warning,
-    rank: rank::OWN + 5,
+    rank: rank::INDEPENDENT + 5,
     condition: "measured syncs average 50 ms or stall for a third of the time; or WAL fsync p99 \
                 exceeds 10 ms (info), 100 ms (warning) or 1 s (degraded) between two samples, or \
                 10 ms (info) since etcd started; or the log reports slow fsyncs in the last 45 s",
@@ -34,7 +34,7 @@ pub(crate) const COMMIT_SLOW: Rule = Rule {
     id: "disk-commit-slow",
     title: "writing the database to disk is slow",
     severity: Severity::Warning,
-    rank: rank::OWN + 4,
+    rank: rank::INDEPENDENT + 4,
     condition: "backend commit p99 exceeds 25 ms (info) or 250 ms (warning) between two samples, \
                 or 25 ms (info) since etcd started",
     authority: "etcd FAQ (25 ms), etcd mixin (0.25 s)",
@@ -43,11 +43,11 @@ pub(crate) const COMMIT_SLOW: Rule = Rule {
     reference: "https://etcd.io/docs/latest/faq/",
 };
 
-pub(crate) const NO_ROOM: Rule = Rule {
+pub(crate) const SPACE_LOW: Rule = Rule {
     id: "disk-space-low",
     title: "the file system of a running member is full",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the log reports a full disk, and the node has less than 16 MiB or no inode free there",
     authority: "bbolt (allocation size)",
     meaning: "etcd keeps running until it has used up the space that it has already allocated.",
@@ -69,7 +69,7 @@ struct Thresholds {
 const THRESHOLDS: &[Thresholds] = &[
     Thresholds {
         rule: &SLOW,
-        metric: FSYNC,
+        metric: FSYNC_METRIC,
         description: "WAL fsync p99",
         sampled: &[
             (1.0, Severity::Degraded),
@@ -80,7 +80,7 @@ const THRESHOLDS: &[Thresholds] = &[
     },
     Thresholds {
         rule: &COMMIT_SLOW,
-        metric: COMMIT,
+        metric: COMMIT_METRIC,
         description: "backend commit p99",
         sampled: &[(0.25, Severity::Warning), (0.025, Severity::Info)],
         lifetime: &[(0.025, Severity::Info)],
@@ -89,14 +89,19 @@ const THRESHOLDS: &[Thresholds] = &[
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (_, member) in view.listed() {
-        let Some(metrics) = member.seen.metrics.value() else {
+        let Some(metrics) = member.observed.metrics.value() else {
             continue;
         };
-        findings.extend(by_period(member, metrics, |it| rates(member, it)));
+        findings.extend(check_each_period(member, metrics, |it| {
+            check_latencies(member, it)
+        }));
     }
 }
 
-pub(in crate::rules) fn rates(member: &MemberView<'_>, metrics: &Metrics) -> Vec<Finding> {
+pub(in crate::rules) fn check_latencies(
+    member: &MemberView<'_>,
+    metrics: &Metrics,
+) -> Vec<Finding> {
     THRESHOLDS
         .iter()
         .filter_map(|s| latency_finding(member, metrics, s))
@@ -126,8 +131,8 @@ fn latency_finding(
                 }
             },
         )
-        .rated(*severity)
-        .shown_by(
+        .with_severity(*severity)
+        .with_evidence(
             format!("metrics of {}", member.label()),
             format!(
                 "{} {:.1} ms {}",
@@ -138,7 +143,9 @@ fn latency_finding(
         );
     // If the member is unhealthy, a disk this slow explains it.
     Some(
-        if (member.health.is_healthy() && !member.is_late()) || *severity < Severity::Warning {
+        if (member.health.is_healthy() && !member.responds_slowly())
+            || *severity < Severity::Warning
+        {
             finding
         } else {
             Finding {

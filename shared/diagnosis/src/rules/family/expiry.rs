@@ -2,7 +2,7 @@
 
 //! Rules for the validity period of the certificates on the members' ports and in their files.
 
-use base::human::counted;
+use base::human::pluralize;
 use jiff::Timestamp;
 
 use crate::model::{
@@ -37,7 +37,7 @@ const EXPIRING: Rule = Rule {
     id: "cert-expiring",
     title: "a certificate expires soon",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "such a certificate expires within 30 days (warning) or 7 days (degraded)",
     authority: "kubeadm and RKE certificates are valid for a year; OpenShift SignerCAExpiration",
     meaning: "After it expires, new connections fail.",
@@ -82,7 +82,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                             member.subject(),
                             "the validity of its certificate starts in the future",
                         )
-                        .shown_by(located.location, text)
+                        .with_evidence(located.location, text)
                 }),
         );
         findings.extend(expiry_finding(view, member));
@@ -106,7 +106,7 @@ fn member_certificates<'a>(member: &MemberView<'a>) -> Vec<LocatedCertificate<'a
             });
         }
     }
-    let seen = member.seen;
+    let seen = member.observed;
     for (port, probe) in [("client", &seen.client_tls), ("peer", &seen.peer_tls)] {
         let chain = probe.value().into_iter().flat_map(|tls| &tls.chain);
         found.extend(chain.map(|facts| LocatedCertificate {
@@ -124,7 +124,7 @@ fn due_for_renewal<'a>(now: Timestamp, member: &MemberView<'a>) -> Vec<LocatedCe
     for located in member_certificates(member) {
         let is_known =
             located.file.is_none() && due.iter().any(|d| d.facts.sha256 == located.facts.sha256);
-        if !is_known && located.facts.is_due(now) {
+        if !is_known && located.facts.needs_renewal(now) {
             due.push(located);
         }
     }
@@ -143,7 +143,7 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         .min()?;
     let days = match remaining_seconds.unsigned_abs() / DAY_SECONDS.unsigned_abs() {
         0 => "less than a day".to_owned(),
-        days => counted(days, "day"),
+        days => pluralize(days, "day"),
     };
     due.retain(|located| remaining_seconds > 0 || seconds_left(view.now(), located.facts) <= 0);
     let earliest_expiry = due.iter().map(|located| located.facts.not_after).min()?;
@@ -165,14 +165,14 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             EXPIRING.finding(member.subject(), format!("the first one expires in {days}"));
         return Some(
             finding
-                .rated(severity)
-                .shown_by(source, format!("{locations} ({day})")),
+                .with_severity(severity)
+                .with_evidence(source, format!("{locations} ({day})")),
         );
     }
     let cause = format!("it expired {days} ago, so new connections fail");
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
-        .shown_by(source, format!("{locations} ({day})"));
+        .with_evidence(source, format!("{locations} ({day})"));
     // etcd starts with expired certificates, so they do not explain a member that is down.
     let is_running = matches!(
         member.process_state(),
@@ -183,8 +183,8 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             .file
             .is_some_and(|f| f.role == CertificateRole::Client)
     });
-    if !is_running || member.has_lost_its_data() || (only_clients && member.seen.answered()) {
-        finding.rank = rank::OWN;
+    if !is_running || member.has_lost_its_data() || (only_clients && member.observed.answered()) {
+        finding.rank = rank::INDEPENDENT;
     }
     Some(finding)
 }
@@ -203,7 +203,7 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
             )
         })
     });
-    let renewal = view.renewal(&affected.collect::<Vec<_>>());
+    let renewal = view.renewal_remedy(&affected.collect::<Vec<_>>());
     for finding in findings.iter_mut().filter(|f| is_about_expiry(f)) {
         finding.remedy = renewal.clone();
         if finding.id == EXPIRED.id {

@@ -2,7 +2,7 @@
 
 //! Predicts a full database, and notices when the history is no longer compacted.
 
-use base::human::{counted, human_bytes};
+use base::human::{human_bytes, pluralize};
 
 use super::space::{is_quota_guessed, quota_bytes};
 use crate::model::{Finding, MetricSample, Severity, Subject};
@@ -38,7 +38,7 @@ const GROWING: Rule = Rule {
     id: "db-growing",
     title: "the database is growing towards its quota",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "growth that no compaction removes would reach the quota within four hours, or any growth would \
                 reach it within 15 minutes",
     authority: "etcd mixin (four hours), kube-apiserver (up to ten minutes of history)",
@@ -50,7 +50,7 @@ const NOT_COMPACTED: Rule = Rule {
     id: "compaction-stopped",
     title: "the history is not being compacted",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "10,000 revisions are stored, and nothing was compacted for 30 minutes with Kubernetes, or \
                 otherwise for two hours without --auto-compaction-retention and with a tenth of the quota in use",
     authority: "kube-apiserver compacts every five minutes, and etcd's periodic mode every hour",
@@ -63,7 +63,7 @@ const NOT_COMPACTED: Rule = Rule {
 impl MemberView<'_> {
     /// The quota, unless it is disabled or could only be guessed.
     pub fn reported_quota_bytes(&self) -> Option<u64> {
-        let (bytes, _) = quota_bytes(self, self.seen.status.value()?)?;
+        let (bytes, _) = quota_bytes(self, self.observed.status.value()?)?;
         (!is_quota_guessed(self)).then_some(bytes.unsigned_abs())
     }
 }
@@ -76,14 +76,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     // A member that is catching up grows faster than the cluster.
     let members = || {
         view.voters()
-            .filter(|it| it.health.is_healthy() && it.seen.metrics.value().is_some())
+            .filter(|it| it.health.is_healthy() && it.observed.metrics.value().is_some())
     };
     let forecasts = members().filter_map(|it| forecast(view, it));
     let growing = forecasts.min_by(|a, b| a.0.total_cmp(&b.0)).map(|it| it.1);
     let found = growing
         .into_iter()
         .chain(members().find_map(|it| not_compacted(view, it)));
-    findings.extend(found.map(|it| it.with_command(view.commands().ours(TOP_COMMAND))));
+    findings
+        .extend(found.map(|it| it.with_command(view.commands().with_access_flags(TOP_COMMAND))));
 }
 
 fn value(sample: &MetricSample, name: &str) -> Option<f64> {
@@ -91,14 +92,15 @@ fn value(sample: &MetricSample, name: &str) -> Option<f64> {
 }
 
 fn uptime(member: &MemberView<'_>, sample: &MetricSample) -> Option<f64> {
-    let now = sample.taken_at?.as_second() as f64 + member.seen.clock_offset_seconds.unwrap_or(0.0);
+    let now =
+        sample.taken_at?.as_second() as f64 + member.observed.clock_offset_seconds.unwrap_or(0.0);
     (sample.process_start_seconds > 0.0).then_some(now - sample.process_start_seconds)
 }
 
 /// Returns the seconds until the quota is reached and the finding, if that is less than
 /// `FORECAST_SECONDS` away.
 fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Finding)> {
-    let metrics = member.seen.metrics.value()?;
+    let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let change = |name| Some(value(now, name)? - value(before, name)?);
@@ -154,7 +156,7 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         seconds_left,
         GROWING
             .finding(Subject::Cluster, cause)
-            .shown_by(format!("metrics of {}", member.label()), evidence),
+            .with_evidence(format!("metrics of {}", member.label()), evidence),
     ))
 }
 
@@ -167,7 +169,7 @@ fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
 }
 
 fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let now = &member.seen.metrics.value()?.now;
+    let now = &member.observed.metrics.value()?.now;
     let compacted = value(now, COMPACTED)?.max(0.0);
     let stored_revisions = value(now, REVISION)? - compacted;
     let since_start = match value(now, COMPACTED_AT) {
@@ -177,7 +179,11 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
         None => return None,
     };
     let age = uptime(member, now)? - since_start;
-    let config = member.seen.process.as_ref().map(|process| &process.config);
+    let config = member
+        .observed
+        .process
+        .as_ref()
+        .map(|process| &process.config);
     let has_retention = config
         .and_then(|it| it.get("auto-compaction-retention"))
         .is_some_and(|it| it != "0");
@@ -198,14 +204,14 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
             format!("{stored_revisions} revisions are stored after revision {compacted}");
         NOT_COMPACTED
             .finding(Subject::Cluster, cause)
-            .shown_by(format!("metrics of {}", member.label()), evidence)
+            .with_evidence(format!("metrics of {}", member.label()), evidence)
     })
 }
 
 /// Whether the initial observation suggests growth, so that the check should measure it.
 pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
     let suggests_growth = |member: &MemberView<'_>| {
-        let metrics = member.seen.metrics.value()?;
+        let metrics = member.observed.metrics.value()?;
         let now = &metrics.now;
         let written_before = metrics.before.as_ref().and_then(|it| value(it, PUT_BYTES));
         if value(now, PUT_BYTES)
@@ -235,9 +241,9 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
 
 fn format_duration(seconds: f64) -> String {
     match seconds.ceil() as u64 {
-        seconds @ ..120 => counted(seconds, "second"),
-        seconds @ ..7200 => counted(seconds / 60, "minute"),
-        seconds => counted(seconds / 3600, "hour"),
+        seconds @ ..120 => pluralize(seconds, "second"),
+        seconds @ ..7200 => pluralize(seconds / 60, "minute"),
+        seconds => pluralize(seconds / 3600, "hour"),
     }
 }
 

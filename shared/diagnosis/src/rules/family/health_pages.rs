@@ -40,8 +40,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         // Both pages try a linearizable read, which a learner does not serve, so they do not show a
         // learner's health (check non_learner of /readyz from 3.5.19, /health before 3.4.29).
         if !listed.is_learner {
-            findings.extend(check_page(member, &HEALTH, &member.seen.http_health));
-            findings.extend(check_page(member, &READYZ, &member.seen.http_readyz));
+            findings.extend(check_page(member, &HEALTH, &member.observed.http_health));
+            findings.extend(check_page(member, &READYZ, &member.observed.http_readyz));
         }
     }
 }
@@ -59,6 +59,6 @@ fn check_page(member: &MemberView<'_>, rule: &Rule, probe: &Probe<HttpHealth>) -
     };
     Some(
         rule.finding(member.subject(), format!("etcd reports: {reason}"))
-            .shown_by(&page.url, format!("{} {reason}", page.status_code)),
+            .with_evidence(&page.url, format!("{} {reason}", page.status_code)),
     )
 }

@@ -3,7 +3,7 @@
 //! Rules for members that respond with unexpected ids, and for clusters that have split or were
 //! bootstrapped again.
 
-use base::human::counted;
+use base::human::pluralize;
 use etcd_logs::Finding as LogFinding;
 
 use super::process;
@@ -17,18 +17,18 @@ use crate::view::labels;
 pub(crate) const FAMILY: Family = Family {
     name: "identity",
     rules: &[
-        FOREIGN,
-        MISMATCH,
+        FOREIGN_CLUSTER,
+        CLUSTER_ID_MISMATCH,
         WRONG_MEMBER,
-        ANEW,
+        CLUSTER_REPLACED,
         TWO_CLUSTERS,
         SPLIT,
-        OUTVOTED,
+        MAJORITY_STARTED_OVER,
     ],
     check,
 };
 
-pub(crate) const FOREIGN: Rule = Rule {
+pub(crate) const FOREIGN_CLUSTER: Rule = Rule {
     id: "foreign-cluster",
     title: "another cluster answers at the member's address",
     severity: Severity::Degraded,
@@ -43,7 +43,7 @@ pub(crate) const FOREIGN: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 /// Shares its id with the log signature for the same problem.
-pub(crate) const MISMATCH: Rule = Rule {
+pub(crate) const CLUSTER_ID_MISMATCH: Rule = Rule {
     id: "cluster-id-mismatch",
     title: "the member has a different cluster id",
     severity: Severity::Degraded,
@@ -68,7 +68,7 @@ const WRONG_MEMBER: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 
-pub(crate) const ANEW: Rule = Rule {
+pub(crate) const CLUSTER_REPLACED: Rule = Rule {
     id: "cluster-started-anew",
     title: "a smaller cluster has replaced the one seen earlier",
     severity: Severity::Critical,
@@ -111,7 +111,7 @@ pub(crate) const SPLIT: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 
-pub(crate) const OUTVOTED: Rule = Rule {
+pub(crate) const MAJORITY_STARTED_OVER: Rule = Rule {
     id: "majority-started-over",
     title: "the majority may have lost its data",
     severity: Severity::Critical,
@@ -138,28 +138,31 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if let Some(note) = view.observation.access.replaced_cluster_note() {
         let cause = "it has different ids or older data than the cluster seen earlier";
         findings.push(
-            ANEW.finding(Subject::Cluster, cause)
-                .shown_by("cache", note),
+            CLUSTER_REPLACED
+                .finding(Subject::Cluster, cause)
+                .with_evidence("cache", note),
         );
     }
     for (listed, member) in view.listed() {
-        if let Some(cause) = view.outvoted(member) {
+        if let Some(cause) = view.majority_data_loss_evidence(member) {
             let revision = format!("revision {}", view.majority_revision().unwrap_or(0));
-            let finding = OUTVOTED.finding(member.subject(), cause);
-            let finding = finding.shown_by("status of the majority", revision);
-            findings.push(match member.is_own && view.histories().len() > 1 {
-                true => view.advise_histories(finding),
-                false => finding.with_command(view.recover_command()),
-            });
+            let finding = MAJORITY_STARTED_OVER.finding(member.subject(), cause);
+            let finding = finding.with_evidence("status of the majority", revision);
+            findings.push(
+                match member.answers_as_listed && view.histories().len() > 1 {
+                    true => view.advise_histories(finding),
+                    false => finding.with_command(view.recover_dry_run_command()),
+                },
+            );
         }
-        let Some(header) = member.seen.header() else {
+        let Some(header) = member.observed.header() else {
             continue;
         };
         if header.cluster_id != cluster {
             findings.push(other_cluster_finding(view, member, cluster, header));
         } else if header.member_id != listed.id {
             findings.push(wrong_member(member, listed, header));
-        } else if is_split_off(view.observation, member.seen) {
+        } else if is_split_off(view.observation, member.observed) {
             findings.push(split_finding(view, member));
         }
     }
@@ -167,7 +170,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
-    let (name, others) = (member.label(), labels(view.own()));
+    let (name, others) = (member.label(), labels(view.responding_members()));
     let (member_revision, cluster_revision) =
         (member.revision().unwrap_or(0), view.revision().unwrap_or(0));
     let cause = if member_revision > cluster_revision {
@@ -177,24 +180,24 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     };
     let finding = SPLIT
         .finding(member.subject(), cause)
-        .shown_by(
+        .with_evidence(
             format!("status of {name}"),
             format!("revision {member_revision}, lists only itself"),
         )
-        .shown_by(
+        .with_evidence(
             format!("status of {others}"),
             format!("revision {cluster_revision}"),
         );
     if !view.quorum_holds() {
         return finding;
     }
-    view.advise_replacement(finding.remedied(FOREIGN.remedy), member)
+    view.advise_replacement(finding.with_remedy(FOREIGN_CLUSTER.remedy), member)
 }
 
 /// Reports former members if only the member that bootstrapped the cluster is left. They do not
 /// answer or are not ahead, so they may also have been removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
-    let founder = view.lone_founder()?.label();
+    let founder = view.sole_bootstrap_member()?.label();
     let others = view
         .members
         .iter()
@@ -212,13 +215,13 @@ fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     Some(
         SPLIT
             .finding(Subject::Cluster, cause)
-            .titled("the cluster may be split")
-            .rated(if is_stopped {
+            .with_title("the cluster may be split")
+            .with_severity(if is_stopped {
                 Severity::Warning
             } else {
                 SPLIT.severity
             })
-            .shown_by(format!("status of {founder}"), evidence),
+            .with_evidence(format!("status of {founder}"), evidence),
     )
 }
 
@@ -227,7 +230,7 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
         .members
         .iter()
         .filter(|m| is_another_cluster(view, m))
-        .filter_map(|m| m.seen.header().map(|h| (m, h)))
+        .filter_map(|m| m.observed.header().map(|h| (m, h)))
         .collect();
     let (_, first) = outsiders.first()?;
     let cause = if first.cluster_id == cluster {
@@ -241,22 +244,25 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
         )
     };
     let mut finding = TWO_CLUSTERS.finding(Subject::Cluster, cause);
-    if let Some((member, _)) = outsiders.iter().find(|(m, _)| view.runs_apart(m)) {
+    if let Some((member, _)) = outsiders
+        .iter()
+        .find(|(m, _)| view.runs_separate_cluster(m))
+    {
         let remedy = format!(
             "Add {} to the cluster again. Its data is kept.",
             member.label()
         );
-        finding = view.advise_replacement(finding.remedied(remedy), member);
+        finding = view.advise_replacement(finding.with_remedy(remedy), member);
     }
     Some(outsiders.iter().fold(finding, |finding, (member, header)| {
-        let known = member.seen.member_list.value().map_or(0, Vec::len);
-        finding.shown_by(
+        let known = member.observed.member_list.value().map_or(0, Vec::len);
+        finding.with_evidence(
             format!("response header of {}", member.endpoint()),
             format!(
                 "cluster id {}, revision {}, {} in its member list",
                 header.cluster_id,
                 header.revision,
-                counted(known as u64, "member")
+                pluralize(known as u64, "member")
             ),
         )
     }))
@@ -264,7 +270,7 @@ fn several_clusters(view: &ClusterView<'_>, cluster: ClusterId) -> Option<Findin
 
 /// Whether the member is not listed and answers as part of another cluster.
 pub(super) fn is_another_cluster(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    let cluster = member.seen.header().map(|header| header.cluster_id);
+    let cluster = member.observed.header().map(|header| header.cluster_id);
     member.listed().is_none()
         && cluster.is_some()
         && (cluster != view.observation.cluster_id || view.has_own_quorum(member))
@@ -276,10 +282,14 @@ fn other_cluster_finding(
     expected: ClusterId,
     header: ResponseHeader,
 ) -> Finding {
-    let works_alone = member.seen.linearizable_read.value().is_some();
-    let rule = if works_alone { &FOREIGN } else { &MISMATCH };
+    let works_alone = member.observed.linearizable_read.value().is_some();
+    let rule = if works_alone {
+        &FOREIGN_CLUSTER
+    } else {
+        &CLUSTER_ID_MISMATCH
+    };
     let size = member
-        .seen
+        .observed
         .member_list
         .value()
         .map(|list| list.len())
@@ -295,24 +305,27 @@ fn other_cluster_finding(
         cause.push_str("; ");
         cause.push_str(&why);
     }
-    let mut finding = rule.finding(member.subject(), cause).shown_by(
+    let mut finding = rule.finding(member.subject(), cause).with_evidence(
         format!("response header of {}", member.endpoint()),
         format!(
             "cluster id {}, but the member list has {expected}",
             header.cluster_id
         ),
     );
-    if let Some(process) = &member.seen.process
+    if let Some(process) = &member.observed.process
         && let Some(flags) = flags_text(member)
     {
-        finding = finding.shown_by(format!("flags of {}", process::source(process)), flags);
+        finding = finding.with_evidence(
+            format!("flags of {}", process::evidence_source(process)),
+            flags,
+        );
     }
     view.advise_replacement(finding, member)
 }
 
 /// The flags that decide the ids.
 fn flags_text(member: &MemberView<'_>) -> Option<String> {
-    let config = &member.seen.process.as_ref()?.config;
+    let config = &member.observed.process.as_ref()?.config;
     let words: Vec<_> = [
         "initial-cluster-state",
         "initial-cluster-token",
@@ -334,7 +347,7 @@ pub(super) fn explain_cluster_id(
     expected: ClusterId,
     got: ClusterId,
 ) -> Option<String> {
-    let config = &member.seen.process.as_ref()?.config;
+    let config = &member.observed.process.as_ref()?.config;
     let ids = bootstrap_ids(config)?;
     let state = config.get("initial-cluster-state").unwrap_or("new");
     if ids.cluster == got {
@@ -342,7 +355,7 @@ pub(super) fn explain_cluster_id(
             "{got} is the id that its flags produce with an empty data directory (token {:?}, {} \
              in --initial-cluster)",
             ids.token,
-            counted(ids.members.len() as u64, "member")
+            pluralize(ids.members.len() as u64, "member")
         ));
     }
     if ids.cluster == expected {
@@ -363,7 +376,7 @@ fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: Response
             member.subject(),
             "its client URL leads to another member of the same cluster",
         )
-        .shown_by(
+        .with_evidence(
             format!("response header of {}", member.endpoint()),
             format!(
                 "member id {}, but the member list has {}",

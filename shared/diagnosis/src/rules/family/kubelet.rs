@@ -4,7 +4,7 @@
 
 use etcd_logs::MemberState;
 
-use super::process::source;
+use super::process::evidence_source;
 use crate::model::{Finding, KubeletFacts, ProcessObservation, Severity, Termination};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
@@ -69,7 +69,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let process = member.seen.process.as_ref()?;
+    let process = member.observed.process.as_ref()?;
     let facts = member.host().and_then(|host| host.kubelet.as_ref());
     let in_api = process
         .pod
@@ -87,7 +87,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     }
     let journal = |words: &str| {
         let command = format!("journalctl --unit kubelet --since -15min --grep {words}");
-        view.commands().on_member(member.seen, &command)
+        view.commands().on_member(member.observed, &command)
     };
     let drivers = facts.and_then(|facts| facts.kubelet_driver.zip(facts.runtime_driver));
     let finding = if let Some((kubelet, runtime)) = drivers.filter(|(a, b)| a != b) {
@@ -96,7 +96,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         finding.with_command(view.set_cgroup_driver(member, kubelet))
     } else if let Some(port) = facts.and_then(|facts| unserved_port(process, facts)) {
         let cause = format!("the probe connects to port {port}, on which etcd does not listen");
-        PROBE.finding(member.subject(), cause).remedied(format!(
+        PROBE.finding(member.subject(), cause).with_remedy(format!(
             "Set --listen-metrics-urls=http://127.0.0.1:{port} in the pod's manifest. The kubelet \
              then creates the pod again."
         ))
@@ -108,7 +108,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             member.subject(),
             "a liveness or startup probe keeps failing",
         );
-        finding.shown_by(source(process), event)
+        finding.with_evidence(evidence_source(process), event)
     } else if facts.is_some_and(|facts| facts.has_kept_sandbox) {
         let cause =
             "only the container was stopped, as it is after a failed liveness or startup probe";
@@ -125,7 +125,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         match facts {
             Some(_) => finding.with_command(journal("etcd")),
             None => finding
-                .remedied(
+                .with_remedy(
                     "Check the node over ssh, which compares the cgroup drivers and the probes.",
                 )
                 .with_command(view.commands().over_ssh("kubectl etcd-health")),
@@ -136,7 +136,11 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         "{restarts} restarts, last exit code {}",
         termination.exit_code
     );
-    Some(finding.remedied(text).shown_by(source(process), state))
+    Some(
+        finding
+            .with_remedy(text)
+            .with_evidence(evidence_source(process), state),
+    )
 }
 
 /// Whether SIGTERM recently ended a short run. etcd then exits with 0 in a container, else 143.

@@ -3,7 +3,7 @@
 //! Rules for the state of the Kubernetes nodes and of the API server.
 
 use crate::model::{Finding, NodeObservation, Severity, Subject};
-use crate::rules::advice::SSH_USER;
+use crate::rules::advice::SSH_USER_HINT;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
@@ -32,7 +32,7 @@ const NOT_READY: Rule = Rule {
     id: "node-not-ready",
     title: "a control-plane node is NotReady",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the Ready condition of an etcd or control-plane node is not True",
     authority: "Kubernetes",
     meaning: "Its kubelet reports a problem or has stopped reporting.",
@@ -43,7 +43,7 @@ const PRESSURE: Rule = Rule {
     id: "node-pressure",
     title: "a control-plane node is under resource pressure",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a condition such as DiskPressure, MemoryPressure or PIDPressure is True",
     authority: "Kubernetes",
     meaning: "The node is low on disk space, memory or process ids.",
@@ -54,7 +54,7 @@ pub(crate) const API_DOWN: Rule = Rule {
     id: "api-server-down",
     title: "the Kubernetes API does not answer",
     severity: Severity::Degraded,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the API server did not respond to a request",
     authority: "kubectl-etcd",
     meaning: "The API server is down, or it cannot reach etcd.",
@@ -73,7 +73,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     Subject::Cluster,
                     "the API server did not respond to a request",
                 )
-                .shown_by(format!("API server {}", kubernetes.server), reason),
+                .with_evidence(format!("API server {}", kubernetes.server), reason),
         );
     }
     for node in &kubernetes.nodes {
@@ -85,11 +85,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let node = member
-        .seen
+        .observed
         .node
         .as_ref()
         .filter(|node| node.ready.is_none())?;
-    if member.seen.answered() || !view.node_fails_with(member) || !view.needs_ssh(member) {
+    if member.observed.answered() || !view.node_fails_with(member) || !view.needs_ssh(member) {
         return None;
     }
     let cause = format!(
@@ -98,15 +98,15 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
     );
     let remedy = format!(
         "Find the cause over ssh. If the member must be replaced, that report prints the command. \
-         {SSH_USER}"
+         {SSH_USER_HINT}"
     );
     let finding = NODE_DOWN_WITH_MEMBER
         .finding(member.subject(), cause)
-        .shown_by(
+        .with_evidence(
             format!("node {}", node.name),
             "the Ready condition is Unknown",
         )
-        .remedied(remedy)
+        .with_remedy(remedy)
         .with_command(view.commands().over_ssh("kubectl etcd-health"));
     Some(view.advise_removal_if_gone(finding, member))
 }
@@ -126,7 +126,7 @@ fn not_ready(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> 
     Some(
         NOT_READY
             .finding(subject(node), cause)
-            .shown_by(format!("node {}", node.name), text)
+            .with_evidence(format!("node {}", node.name), text)
             .with_command(
                 view.commands()
                     .kubectl(&format!("describe node {}", node.name)),
@@ -140,7 +140,7 @@ fn pressure(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
     }
     let mut finding = PRESSURE.finding(subject(node), "its kubelet reports that a resource is low");
     for condition in &node.pressures {
-        finding = finding.shown_by(
+        finding = finding.with_evidence(
             format!("node {}", node.name),
             format!("{}: {}", condition.kind, condition.message),
         );

@@ -4,7 +4,7 @@
 
 use crate::model::{Choice, Finding, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::learners::{Stall, has_caught_up, leader_index, stall};
+use crate::view::learners::{Stall, has_caught_up, leader_index, stall_reason};
 
 pub(crate) const FAMILY: Family = Family {
     name: "learners",
@@ -16,7 +16,7 @@ pub(crate) const PRESENT: Rule = Rule {
     id: "learner-present",
     title: "a member is still a learner",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a learner is in sync, or started less than 5 minutes ago; it is a warning if the \
                 number of voting members is even",
     authority: "etcd (learner design)",
@@ -56,7 +56,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
         let removal = view
             .remove_command(member)
             .filter(|_| finding.id == STALLED.id);
-        let stopped = member.seen.process.as_ref().filter(|it| {
+        let stopped = member.observed.process.as_ref().filter(|it| {
             it.state == ProcessState::Exited && view.may_start_members() && !member.has_no_data()
         });
         return match (
@@ -70,14 +70,14 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
             (start, remove) => finding.with_commands(start.or(remove)),
         };
     }
-    match view.promotion(member) {
+    match view.try_promote_command(member) {
         Ok(command) => finding
-            .remedied(
+            .with_remedy(
                 "It has caught up. Promote it, unless the tool that added it is still running.",
             )
             .with_command(command),
         Err(blocker) => finding
-            .remedied(format!(
+            .with_remedy(format!(
                 "Do not promote it yet: {}. {}",
                 blocker.sentence, blocker.remedy
             ))
@@ -88,47 +88,47 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
 fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     let index = index_text(view, member);
     let stalled = |cause: &str| STALLED.finding(member.subject(), cause);
-    match stall(view, member) {
+    match stall_reason(view, member) {
         Some(Stall::Unhealthy) => {
             let reason = member.health.reason().unwrap_or_default();
             stalled(&format!("the learner is not healthy: {reason}"))
-                .shown_by(
+                .with_evidence(
                     "member list",
                     format!("member {} is a learner", member.id()),
                 )
-                .shown_by(member.label(), reason)
+                .with_evidence(member.label(), reason)
         }
         Some(Stall::NoLeader) => {
             stalled("the learner has no contact with the leader, so it receives nothing")
-                .shown_by(format!("status of {}", member.label()), "no leader")
-                .shown_by("status", index)
+                .with_evidence(format!("status of {}", member.label()), "no leader")
+                .with_evidence("status", index)
         }
         Some(Stall::CutOff { source, text }) => {
             stalled("it is far behind and the leader cannot send it anything")
-                .shown_by("status", index)
-                .shown_by(source, text)
+                .with_evidence("status", index)
+                .with_evidence(source, text)
         }
         Some(Stall::Behind) => {
             stalled("it has been up for more than 5 minutes and is still far behind the leader")
-                .shown_by("status", index)
+                .with_evidence("status", index)
         }
         Some(Stall::NotPromoted) => {
             stalled("it has been running for more than 5 minutes without being promoted")
-                .rated(Severity::Warning)
-                .titled("a learner is in sync and not promoted")
-                .shown_by("status", index)
+                .with_severity(Severity::Warning)
+                .with_title("a learner is in sync and not promoted")
+                .with_evidence("status", index)
         }
         None => PRESENT
             .finding(
                 member.subject(),
                 "it was added as a learner and not promoted yet",
             )
-            .shown_by("status", index),
+            .with_evidence("status", index),
     }
 }
 
 fn index_text(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
-    let own = member.seen.status.value().map(|s| s.raft_index);
+    let own = member.observed.status.value().map(|s| s.raft_index);
     match (own, leader_index(view)) {
         (Some(own), Some(leader)) => format!("raft index {own}, the leader's is {leader}"),
         (Some(own), None) => format!("raft index {own}"),

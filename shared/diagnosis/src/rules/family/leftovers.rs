@@ -17,7 +17,7 @@ pub(crate) const FORCE_NEW: Rule = Rule {
     id: "force-new-cluster-left",
     title: "force-new-cluster is still set",
     severity: Severity::Critical,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "force-new-cluster is set in a member's flags or environment, and the cluster has \
                 several members; the severity is degraded if that member is already unhealthy",
     authority: "observed on 3.4.23",
@@ -30,7 +30,7 @@ const DISCOVERY: Rule = Rule {
     id: "discovery-left",
     title: "a discovery flag is still set",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "discovery, discovery-srv or discovery-token is set in a member's flags or \
                 environment",
     authority: "etcd clustering guide",
@@ -49,17 +49,17 @@ const DISCOVERY_FLAGS: &[&str] = &[
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (_, member) in view.listed() {
-        let Some(etcd_process) = &member.seen.process else {
+        let Some(etcd_process) = &member.observed.process else {
             continue;
         };
-        let source = format!("flags of {}", process::source(etcd_process));
+        let source = format!("flags of {}", process::evidence_source(etcd_process));
         if etcd_process.config.is_true("force-new-cluster") {
             let finding = FORCE_NEW
                 .finding(
                     member.subject(),
                     "its next restart would remove all other members",
                 )
-                .shown_by(&source, "force-new-cluster is true");
+                .with_evidence(&source, "force-new-cluster is true");
             let severity = if view.quorum.voters <= 1 {
                 findings.extend(forced_restart_finding(view, member, &source));
                 Severity::Warning
@@ -72,7 +72,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .iter()
                 .any(|f| f.id == FORCE_NEW.id && f.subject == finding.subject);
             if !is_reported {
-                findings.push(finding.rated(severity));
+                findings.push(finding.with_severity(severity));
             }
         }
         for flag in DISCOVERY_FLAGS {
@@ -83,7 +83,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                             member.subject(),
                             "the flag takes effect if the data directory is empty",
                         )
-                        .shown_by(&source, format!("--{flag} is set")),
+                        .with_evidence(&source, format!("--{flag} is set")),
                 );
             }
         }
@@ -97,7 +97,7 @@ fn forced_restart_finding(
     member: &MemberView<'_>,
     source: &str,
 ) -> Option<Finding> {
-    let process = member.seen.process.as_ref()?;
+    let process = member.observed.process.as_ref()?;
     let initial_size = process
         .config
         .get("initial-cluster")
@@ -105,7 +105,7 @@ fn forced_restart_finding(
     let unlisted: Vec<_> = view
         .members
         .iter()
-        .filter(|m| m.listed().is_none() && m.seen.process.is_some())
+        .filter(|m| m.listed().is_none() && m.observed.process.is_some())
         .map(|m| m.label())
         .collect();
     if initial_size <= 1 && unlisted.is_empty() {
@@ -116,27 +116,27 @@ fn forced_restart_finding(
             member.subject(),
             "it restarted with the flag, which removed all other members",
         )
-        .titled("force-new-cluster reduced the cluster to one member")
-        .remedied(
+        .with_title("force-new-cluster reduced the cluster to one member")
+        .with_remedy(
             "Keep every data directory. Remove the flag from this member's configuration, if it is \
              still there, and restart it. Then check again, and \
              replace the other members one at a time. Their old data can hold acknowledged writes \
              that this member lacks.",
         )
-        .shown_by(source, "force-new-cluster is true")
-        .shown_by("member list", "1 voting member");
+        .with_evidence(source, "force-new-cluster is true")
+        .with_evidence("member list", "1 voting member");
     if initial_size > 1 {
-        finding = finding.shown_by(
+        finding = finding.with_evidence(
             source,
             format!("--initial-cluster names {initial_size} members"),
         );
     }
     if !unlisted.is_empty() {
-        finding = finding.shown_by("unlisted processes", unlisted.join(", "));
+        finding = finding.with_evidence("unlisted processes", unlisted.join(", "));
     }
     let restart = view
         .restart_service(member)
-        .map(|commands| view.script(member, &commands));
+        .map(|commands| view.script_on_member(member, &commands));
     Some(
         finding
             .with_commands(restart)

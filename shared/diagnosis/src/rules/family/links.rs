@@ -5,7 +5,7 @@
 
 use super::load::{PEER_SLOW, SLOW_ROUND_TRIP_SECONDS};
 use crate::model::{Finding, LinkResult, PeerLink, Severity};
-use crate::rules::latency::{Latency, SLOW_SECONDS, duration};
+use crate::rules::latency::{Latency, SLOW_SECONDS, format_duration};
 use crate::rules::{ClusterView, MemberView, Rule, rank};
 
 pub(super) const REFUSED: Rule = Rule {
@@ -71,7 +71,7 @@ impl Link<'_, '_> {
         match self.test.result {
             // A member that is still starting has not opened its ports.
             LinkResult::Refused => (
-                self.to.is_own.then_some(&REFUSED),
+                self.to.answers_as_listed.then_some(&REFUSED),
                 format!("{address} refuses the connection"),
             ),
             LinkResult::Silent => (Some(&BLOCKED), format!("{address} does not answer")),
@@ -88,14 +88,14 @@ impl Link<'_, '_> {
             } => {
                 let seconds = f64::from(round_trip_microseconds) / 1e6;
                 let packets = lost_packets.zip(sent_packets);
-                let mut text = format!("round trip {}", duration(seconds));
+                let mut text = format!("round trip {}", format_duration(seconds));
                 text.extend(
                     packets.map(|(lost, sent)| format!(", {lost} of {sent} small packets lost")),
                 );
                 let waits = || {
                     [self.from, self.to]
                         .into_iter()
-                        .filter_map(Latency::of)
+                        .filter_map(Latency::from_member)
                         .any(|it| it.waits_for_raft())
                 };
                 let rule = if packets.is_some_and(|(lost, sent)| {
@@ -120,7 +120,7 @@ impl Link<'_, '_> {
 fn tested_links<'v, 'a>(view: &'v ClusterView<'a>) -> Vec<Link<'v, 'a>> {
     let mut links = Vec::new();
     for (_, from) in view.listed() {
-        for test in from.seen.measurement.iter().flat_map(|it| &it.links) {
+        for test in from.observed.measurement.iter().flat_map(|it| &it.links) {
             links.extend(view.member(test.to).map(|to| Link { from, to, test }));
         }
     }
@@ -182,7 +182,7 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
             .iter()
             .chain(others.iter().filter(|link| link.involves(member)));
         Some(shown.fold(finding, |finding, link| {
-            finding.shown_by(link.name(), link.evaluate().1)
+            finding.with_evidence(link.name(), link.evaluate().1)
         }))
     };
     kinds.into_iter().filter_map(finding).collect()

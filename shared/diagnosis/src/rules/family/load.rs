@@ -4,31 +4,33 @@
 //! thresholds.
 
 use crate::model::{Finding, Metrics, Severity};
-use crate::rules::earlier::by_period;
-use crate::rules::histogram::{Window, growth, label_value, lifetime, smoothed_p99, window};
-use crate::rules::latency::{ELECTIONS, LATE_HEARTBEATS, ROUND_TRIP};
+use crate::rules::earlier::check_each_period;
+use crate::rules::histogram::{
+    Window, counter_increase, label_value, since_process_start, smoothed_p99, window,
+};
+use crate::rules::latency::{ELECTIONS_METRIC, LATE_HEARTBEATS_METRIC, ROUND_TRIP_METRIC};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "load",
     rules: &[
-        PEER_CUT,
+        PEER_DISCONNECTED,
         PEER_SLOW,
         LEADER_CHANGES,
-        FAILED,
-        PENDING,
-        HEARTBEATS,
+        PROPOSALS_FAILED,
+        PROPOSALS_PENDING,
+        HEARTBEATS_MISSED,
         SLOW_APPLIES,
-        FILES,
+        FILE_DESCRIPTORS,
     ],
     check,
 };
 
-pub(crate) const PEER_CUT: Rule = Rule {
+pub(crate) const PEER_DISCONNECTED: Rule = Rule {
     id: "peer-disconnected",
     title: "two healthy members have no connection to each other",
     severity: Severity::Warning,
-    rank: rank::OWN + 1,
+    rank: rank::INDEPENDENT + 1,
     condition: "etcd_network_active_peers is 0 for a member that is healthy (from 3.4)",
     authority: "etcd metrics guide",
     meaning: "If one of them becomes the leader, the other loses contact with the cluster.",
@@ -39,7 +41,7 @@ pub(crate) const PEER_SLOW: Rule = Rule {
     id: "peer-slow",
     title: "the network between two members is slow",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the round trip to a peer exceeds 150 ms in a test of the link, between two \
                 samples, or since etcd started (info); or a test shows 50 ms and reads wait",
     authority: "etcd mixin (150 ms)",
@@ -53,7 +55,7 @@ pub(crate) const LEADER_CHANGES: Rule = Rule {
     id: "leader-changes",
     title: "the leader changes often",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the leader changed at least 4 times in 15 minutes, or that often on average since \
                 etcd started (info)",
     authority: "etcd mixin (4 in 15 min)",
@@ -62,22 +64,22 @@ pub(crate) const LEADER_CHANGES: Rule = Rule {
     remedy: "Check the leader's disk and CPU, and the network between the members.",
     reference: "https://etcd.io/docs/latest/tuning/",
 };
-pub(crate) const FAILED: Rule = Rule {
+pub(crate) const PROPOSALS_FAILED: Rule = Rule {
     id: "proposals-failed",
     title: "raft proposals are failing",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "proposals failed at a rate of more than 5 a second between two samples",
     authority: "etcd mixin",
     meaning: "Writes failed during an election or a loss of quorum.",
     remedy: "Check for leader changes and unreachable members.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
-pub(crate) const PENDING: Rule = Rule {
+pub(crate) const PROPOSALS_PENDING: Rule = Rule {
     id: "proposals-pending",
     title: "raft proposals are queuing up",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "more than 5 proposals are pending, and the number has grown since the previous \
                 sample",
     authority: "etcd metrics guide",
@@ -85,11 +87,11 @@ pub(crate) const PENDING: Rule = Rule {
     remedy: "Check the members' disks and the write load.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
-pub(crate) const HEARTBEATS: Rule = Rule {
+pub(crate) const HEARTBEATS_MISSED: Rule = Rule {
     id: "heartbeats-missed",
     title: "the leader sends heartbeats too late",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "etcd_server_heartbeat_send_failures_total grew between two samples",
     authority: "etcd metrics guide",
     meaning: "A slow disk or a lack of CPU delays the leader, which can cause elections.",
@@ -100,7 +102,7 @@ pub(crate) const SLOW_APPLIES: Rule = Rule {
     id: "slow-applies",
     title: "requests are slow to apply",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "etcd_server_slow_apply_total or etcd_server_slow_read_indexes_total grew between \
                 two samples",
     authority: "etcd FAQ (100 ms)",
@@ -109,11 +111,11 @@ pub(crate) const SLOW_APPLIES: Rule = Rule {
     remedy: "Check the disk and CPU, and look for clients that make large list requests.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
-pub(super) const FILES: Rule = Rule {
+pub(super) const FILE_DESCRIPTORS: Rule = Rule {
     id: "file-descriptors",
     title: "etcd is running out of file descriptors",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "at least 80 % of the file descriptor limit is in use",
     authority: "etcd (etcdserver/metrics.go)",
     meaning: "At the limit, etcd cannot accept connections or open its files.",
@@ -126,16 +128,18 @@ const QUARTER_HOUR_SECONDS: f64 = 900.0;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (_, member) in view.listed() {
-        let Some(metrics) = member.seen.metrics.value() else {
+        let Some(metrics) = member.observed.metrics.value() else {
             continue;
         };
-        findings.extend(by_period(member, metrics, |it| rates(view, member, it)));
+        findings.extend(check_each_period(member, metrics, |it| {
+            check_rates(view, member, it)
+        }));
         disconnected_peers(view, member, metrics, findings);
         findings.extend(file_descriptors(member, metrics));
     }
 }
 
-pub(in crate::rules) fn rates(
+pub(in crate::rules) fn check_rates(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     metrics: &Metrics,
@@ -155,10 +159,10 @@ fn slow_peers(
     findings: &mut Vec<Finding>,
 ) {
     // etcd records round trips only every 30 seconds, so a short window may have none.
-    let (window, trips) = match smoothed_p99(metrics, ROUND_TRIP) {
+    let (window, trips) = match smoothed_p99(metrics, ROUND_TRIP_METRIC) {
         trips if trips.is_empty() => (
             Window::Lifetime,
-            smoothed_p99(&lifetime(metrics), ROUND_TRIP),
+            smoothed_p99(&since_process_start(metrics), ROUND_TRIP_METRIC),
         ),
         trips => (window(metrics), trips),
     };
@@ -181,8 +185,8 @@ fn slow_peers(
                     member.subject(),
                     format!("the round trip to {name} {state}"),
                 )
-                .rated(severity)
-                .shown_by(
+                .with_severity(severity)
+                .with_evidence(
                     format!("metrics of {}", member.label()),
                     format!(
                         "round trip to {name} p99 {:.0} ms {}",
@@ -219,7 +223,7 @@ fn disconnected_peers(
             .find(|(l, m)| l.id.to_string() == remote && m.health.is_healthy());
         if let Some((_, peer)) = peer.filter(|_| *active <= 0.0) {
             findings.push(
-                PEER_CUT
+                PEER_DISCONNECTED
                     .finding(
                         member.subject(),
                         format!(
@@ -227,7 +231,7 @@ fn disconnected_peers(
                             peer.label()
                         ),
                     )
-                    .shown_by(
+                    .with_evidence(
                         format!("metrics of {}", member.label()),
                         format!("{name} 0"),
                     ),
@@ -237,7 +241,7 @@ fn disconnected_peers(
 }
 
 fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding> {
-    let changes = growth(metrics, ELECTIONS)?;
+    let changes = counter_increase(metrics, ELECTIONS_METRIC)?;
     let window = window(metrics);
     let (seconds, severity) = match window {
         Window::Seconds(seconds) => (seconds, Severity::Warning),
@@ -250,8 +254,8 @@ fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding>
     Some(
         LEADER_CHANGES
             .finding(member.subject(), "elections are frequent")
-            .rated(severity)
-            .shown_by(
+            .with_severity(severity)
+            .with_evidence(
                 format!("metrics of {}", member.label()),
                 format!("{changes:.0} leader changes {}", window.label()),
             ),
@@ -272,15 +276,15 @@ fn sampled_rates(
     seconds: f64,
     findings: &mut Vec<Finding>,
 ) {
-    let increase = |name| growth(metrics, name).filter(|g| *g > 0.0);
+    let increase = |name| counter_increase(metrics, name).filter(|g| *g > 0.0);
     let period = format!("over the last {seconds:.0} s");
     let source = format!("metrics of {}", member.label());
     let failed = increase("etcd_server_proposals_failed_total");
     if let Some(failed) = failed.filter(|f| f / seconds > 5.0) {
         findings.push(
-            FAILED
+            PROPOSALS_FAILED
                 .finding(member.subject(), "writes failed before they were committed")
-                .shown_by(&source, format!("{failed:.0} failed proposals {period}")),
+                .with_evidence(&source, format!("{failed:.0} failed proposals {period}")),
         );
     }
     let pending = |sample: &crate::model::MetricSample| {
@@ -294,22 +298,22 @@ fn sampled_rates(
     let now = pending(&metrics.now);
     if now > 5.0 && now > before {
         findings.push(
-            PENDING
+            PROPOSALS_PENDING
                 .finding(
                     member.subject(),
                     "writes arrive faster than they are committed",
                 )
-                .shown_by(
+                .with_evidence(
                     &source,
                     format!("{now:.0} pending proposals, {before:.0} before"),
                 ),
         );
     }
-    if let Some(missed) = increase(LATE_HEARTBEATS) {
+    if let Some(missed) = increase(LATE_HEARTBEATS_METRIC) {
         findings.push(
-            HEARTBEATS
+            HEARTBEATS_MISSED
                 .finding(member.subject(), "it was delayed while it was the leader")
-                .shown_by(&source, format!("{missed:.0} late heartbeats {period}")),
+                .with_evidence(&source, format!("{missed:.0} late heartbeats {period}")),
         );
     }
     for (name, what) in [
@@ -327,7 +331,7 @@ fn sampled_rates(
                         member.subject(),
                         "requests took over 100 ms to apply or confirm",
                     )
-                    .shown_by(&source, format!("{slow:.0} {what} {period}")),
+                    .with_evidence(&source, format!("{slow:.0} {what} {period}")),
             );
         }
     }
@@ -342,9 +346,9 @@ fn file_descriptors(member: &MemberView<'_>, metrics: &Metrics) -> Option<Findin
         return None;
     }
     Some(
-        FILES
+        FILE_DESCRIPTORS
             .finding(member.subject(), "it is close to its limit of open files")
-            .shown_by(
+            .with_evidence(
                 format!("metrics of {}", member.label()),
                 format!("{open:.0} of {limit:.0} in use"),
             ),

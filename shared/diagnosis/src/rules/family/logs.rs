@@ -10,7 +10,7 @@ use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, earlier, host_faults, rank};
-use crate::view::log_reading::{LogReading, is_complaint, signature};
+use crate::view::log_reading::{LogReading, concerns_other_members, signature};
 
 pub(crate) const FAMILY: Family = Family {
     name: "logs",
@@ -21,17 +21,17 @@ pub(crate) const FAMILY: Family = Family {
 /// Signatures that detect the same problem as a rule, and therefore use the rule's id.
 const EQUIVALENT_RULES: &[(&str, &Rule)] = &[
     ("tls-expired", &expiry::EXPIRED),
-    ("tls-unknown-ca", &certificates::FOREIGN),
-    ("db-flock", &process::LOCKED),
+    ("tls-unknown-ca", &certificates::FOREIGN_CA),
+    ("db-flock", &process::DB_LOCKED),
     ("oom", &process::OOM),
     ("nospace", &alarms::NOSPACE),
-    ("cluster-id-mismatch", &identity::MISMATCH),
-    ("hash-divergence", &consistency::HASH),
+    ("cluster-id-mismatch", &identity::CLUSTER_ID_MISMATCH),
+    ("hash-divergence", &consistency::HASH_MISMATCH),
     ("slow-fsync", &disk::SLOW),
-    ("slow-heartbeat", &load::HEARTBEATS),
+    ("slow-heartbeat", &load::HEARTBEATS_MISSED),
     ("slow-apply", &load::SLOW_APPLIES),
     ("expensive-read", &load::SLOW_APPLIES),
-    ("fd-limit", &load::FILES),
+    ("fd-limit", &load::FILE_DESCRIPTORS),
     ("clock", &clock::DIFFERS),
 ];
 
@@ -51,22 +51,24 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             findings.extend(unlisted_finding(view, member, log));
         } else if member.health.is_healthy() {
             findings.extend(
-                log.troubles()
+                log.problems()
                     .filter_map(|f| healthy_finding(view, member, log, f)),
             );
-            findings.extend(host_faults::about_to_fail(view, member));
+            findings.extend(host_faults::full_disk_warning(view, member));
         } else {
-            let has_alarm_list = view.own().any(|m| m.seen.alarms.value().is_some());
+            let has_alarm_list = view
+                .responding_members()
+                .any(|m| m.observed.alarms.value().is_some());
             let logged = log
-                .everything()
+                .all_findings()
                 .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
-            let crashed = log.everything().any(|f| log.ended_in(f));
+            let crashed = log.all_findings().any(|f| log.is_crash_cause(f));
             for logged in logged {
                 let mut finding = unhealthy_finding(view, member, log, logged);
                 // Earlier messages do not explain a crash, and would hide the line that does.
                 finding
                     .evidence
-                    .retain(|_| !crashed || log.ended_in(logged));
+                    .retain(|_| !crashed || log.is_crash_cause(logged));
                 findings.push(finding);
             }
         }
@@ -92,7 +94,7 @@ fn unhealthy_finding(
         };
     } else if stopped
         // The member was working when it logged these, so they do not explain why it no longer does.
-        || ["slow-heartbeat", "expensive-read"].contains(&id(logged)) && !log.ended_in(logged)
+        || ["slow-heartbeat", "expensive-read"].contains(&id(logged)) && !log.is_crash_cause(logged)
         || (view.waits_for_quorum(member) && id(logged).starts_with("slow-"))
         || (member.process_state() == ProcessState::Exited && id(logged).starts_with("slow-"))
         || is_slow_and_unreachable(member, logged)
@@ -100,9 +102,9 @@ fn unhealthy_finding(
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, logged) {
         rank::CAUSE + 3
-    } else if is_complaint(logged, false) {
+    } else if concerns_other_members(logged, false) {
         rank::SYMPTOM
-    } else if log.ended_in(logged) {
+    } else if log.is_crash_cause(logged) {
         rank::CAUSE + 24
     } else if is_cause(log, logged) {
         rank::CAUSE + 10
@@ -112,7 +114,7 @@ fn unhealthy_finding(
     let mut finding = quoting_finding(view, member, log, logged);
     finding.severity = Severity::Degraded;
     finding.rank = rank;
-    if logged.id == identity::MISMATCH.id
+    if logged.id == identity::CLUSTER_ID_MISMATCH.id
         && let Some(why) = identity::explain_from_log(view, member, logged)
     {
         finding.cause.push_str("; ");
@@ -133,13 +135,13 @@ fn is_harmless(logged: &LogFinding) -> bool {
 /// peers.
 fn is_slow_and_unreachable(member: &MemberView<'_>, logged: &LogFinding) -> bool {
     let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-    id(logged).starts_with("slow-") && member.silent_with(&out_of_reach).is_some()
+    id(logged).starts_with("slow-") && member.no_response_error(&out_of_reach).is_some()
 }
 
 /// Whether a running process is unresponsive and logs that its disk is slow.
 fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, logged: &LogFinding) -> bool {
     let runs = member
-        .seen
+        .observed
         .process
         .as_ref()
         .is_some_and(|process| process.state == ProcessState::Running);
@@ -166,9 +168,10 @@ fn healthy_finding(
         logged.severity == LogSeverity::Fatal || STARTUP_SIGNATURES.contains(&id(logged));
     // etcd 3.6 and later do not log that a mismatch was resolved, so live answers take precedence.
     let has_live_answer =
-        member.seen.hash_kv.value().is_some() || member.seen.alarms.value().is_some();
+        member.observed.hash_kv.value().is_some() || member.observed.alarms.value().is_some();
     let is_resolved = is_resolved || (id(logged) == "hash-divergence" && has_live_answer);
-    if is_resolved || is_complaint(logged, true) || ALARM_SIGNATURES.contains(&id(logged)) {
+    if is_resolved || concerns_other_members(logged, true) || ALARM_SIGNATURES.contains(&id(logged))
+    {
         return None;
     }
     if let Some(earlier) = earlier::from_log(view, member, logged) {
@@ -183,7 +186,7 @@ fn healthy_finding(
         Some(rule) => rule.severity,
         None => severity,
     };
-    if id(logged) == "slow-fsync" && member.is_late() {
+    if id(logged) == "slow-fsync" && member.responds_slowly() {
         return Some(Finding {
             severity: Severity::Degraded,
             rank: rank::CAUSE + 3,
@@ -193,7 +196,7 @@ fn healthy_finding(
     Some(Finding {
         severity,
         // A problem of a working member does not explain other findings.
-        rank: finding.rank.min(rank::OWN + 5),
+        rank: finding.rank.min(rank::INDEPENDENT + 5),
         ..finding
     })
 }
@@ -206,8 +209,9 @@ fn unlisted_finding(
     log: &LogReading,
 ) -> Option<Finding> {
     let cause = log.diagnosis.cause.as_ref()?;
-    let process = member.seen.process.as_ref()?;
-    if !log.ended_in(cause) || process.state == ProcessState::Exited && !member.was_removed() {
+    let process = member.observed.process.as_ref()?;
+    if !log.is_crash_cause(cause) || process.state == ProcessState::Exited && !member.was_removed()
+    {
         return None;
     }
     let mut finding = quoting_finding(view, member, log, cause);
@@ -223,11 +227,11 @@ fn quoting_finding(
     log: &LogReading,
     logged: &LogFinding,
 ) -> Finding {
-    let place = log.place(logged);
+    let place = log.evidence_source(logged);
     if let Some(rule) = equivalent_rule(member, logged) {
         let mut finding = rule
             .finding(member.subject(), logged.cause.clone())
-            .shown_by(place, &logged.last.text);
+            .with_evidence(place, &logged.last.text);
         if rule.id != logged.id {
             finding.echoes.push(logged.into());
         }
@@ -245,9 +249,9 @@ fn quoting_finding(
         remedy: crate::model::Remedy::new(applicable_remedy(view, logged), []),
         reference: logged.references.join(", "),
         echoes: Vec::new(),
-        rank: rank::OWN,
+        rank: rank::INDEPENDENT,
     }
-    .shown_by(place, &logged.last.text)
+    .with_evidence(place, &logged.last.text)
 }
 
 /// Returns the rule for the same problem. A certificate error may concern a peer, so it only counts if
@@ -255,7 +259,7 @@ fn quoting_finding(
 fn equivalent_rule(member: &MemberView<'_>, logged: &LogFinding) -> Option<&'static Rule> {
     let (_, rule) = EQUIVALENT_RULES.iter().find(|(id, _)| *id == logged.id)?;
     let about_certificates = logged.id.starts_with("tls-");
-    if about_certificates && certificates::are_sound(member) {
+    if about_certificates && certificates::are_verified(member) {
         return None;
     }
     Some(rule)
@@ -270,7 +274,7 @@ fn add_catalogue_remedy(
 ) -> Finding {
     finding.remedy.text = applicable_remedy(view, logged);
     let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
-    let is_cause = member.log().is_some_and(|log| log.ended_in(logged));
+    let is_cause = member.log().is_some_and(|log| log.is_crash_cause(logged));
     if is_unstarted && is_cause && member.has_failed_to_join() && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }

@@ -3,7 +3,7 @@
 //! Rules for duplicate, invalid or unapplied etcd manifests in the static pod directory.
 
 use base::shell::quote;
-use etcd_logs::shown_setting;
+use etcd_logs::redact_setting;
 
 use crate::model::{
     Distribution, EtcdConfig, Finding, ManifestFile, ManifestFolder, Severity, Subject,
@@ -42,7 +42,7 @@ const NOT_APPLIED: Rule = Rule {
     id: "manifest-not-applied",
     title: "the running pod differs from the etcd manifest",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a flag differs between the manifest and the pod",
     authority: "kubectl-etcd",
     meaning: "The kubelet is down, has rejected the change, or uses another file.",
@@ -69,7 +69,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let broken = broken.filter(|_| view.observation.distribution() != Some(Distribution::Kops));
         let found = extra_manifests(view, folder, subject.clone()).into_iter();
         findings.extend(found.chain(broken).map(|finding| {
-            let rank = if is_healthy { rank::OWN } else { finding.rank };
+            let rank = if is_healthy {
+                rank::INDEPENDENT
+            } else {
+                finding.rank
+            };
             Finding { rank, ..finding }
         }));
         findings.extend(member.and_then(|member| unapplied_manifest(folder, member)));
@@ -82,7 +86,7 @@ fn member_of<'a, 'b>(
     folder: &ManifestFolder,
 ) -> Option<&'b MemberView<'a>> {
     let by_node = view.members.iter().find(|member| {
-        let node = member.seen.node.as_ref();
+        let node = member.observed.node.as_ref();
         folder.node.is_some() && node.map(|node| &node.name) == folder.node.as_ref()
     });
     by_node.or_else(|| {
@@ -93,7 +97,7 @@ fn member_of<'a, 'b>(
             .collect();
         view.members
             .iter()
-            .find(|member| names.contains(&member.seen.label.as_str()))
+            .find(|member| names.contains(&member.observed.label.as_str()))
     })
 }
 
@@ -142,8 +146,8 @@ fn extra_manifests(
         return Some(
             EXTRA_MANIFEST
                 .finding(subject, cause)
-                .shown_by(&folder.path, names.join(", "))
-                .remedied("Keep the correct one and move the others out of that directory."),
+                .with_evidence(&folder.path, names.join(", "))
+                .with_remedy("Keep the correct one and move the others out of that directory."),
         );
     }
     let copies: Vec<&str> = names
@@ -162,7 +166,7 @@ fn extra_manifests(
                 subject,
                 format!("the kubelet also runs {}", copies.join(", ")),
             )
-            .shown_by(&folder.path, names.join(", "))
+            .with_evidence(&folder.path, names.join(", "))
             .with_commands(copies.iter().map(move_out)),
     )
 }
@@ -174,7 +178,7 @@ fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding>
         Some(
             INVALID_MANIFEST
                 .finding(subject.clone(), "the kubelet cannot parse it")
-                .shown_by(path, problem),
+                .with_evidence(path, problem),
         )
     };
     folder.files.iter().filter_map(unreadable).collect()
@@ -187,7 +191,7 @@ fn is_service_variable(name: &str) -> bool {
 }
 
 fn unapplied_manifest(folder: &ManifestFolder, member: &MemberView<'_>) -> Option<Finding> {
-    let process = member.seen.process.as_ref()?;
+    let process = member.observed.process.as_ref()?;
     let file = folder.files.iter().find(|file| file.name == "etcd.yaml")?;
     let (in_file, in_pod) = (file.config.as_ref()?, &process.config);
     if in_pod == &EtcdConfig::default() {
@@ -202,7 +206,7 @@ fn unapplied_manifest(folder: &ManifestFolder, member: &MemberView<'_>) -> Optio
         .map(|name| {
             let shown = |config: &EtcdConfig| {
                 let value = config.get(name);
-                value.map_or_else(|| "nothing".to_owned(), |value| shown_setting(name, value))
+                value.map_or_else(|| "nothing".to_owned(), |value| redact_setting(name, value))
             };
             let (in_file, in_pod) = (shown(in_file), shown(in_pod));
             format!("--{name}: {in_file} in the file, {in_pod} in the pod")
@@ -215,6 +219,6 @@ fn unapplied_manifest(folder: &ManifestFolder, member: &MemberView<'_>) -> Optio
     Some(
         NOT_APPLIED
             .finding(member.subject(), "the kubelet has not applied the file")
-            .shown_by(path, changed.join("; ")),
+            .with_evidence(path, changed.join("; ")),
     )
 }

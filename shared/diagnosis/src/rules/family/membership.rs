@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use base::human::counted;
+use base::human::pluralize;
 
 use crate::model::{
     Choice, Distribution, Finding, KubernetesObservation, ListSource, ListedMember, MemberId,
     NodeObservation, Probe, ProbeErrorKind, ProcessState, Severity, Subject, Via,
 };
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::{group_by, host, is_loopback, labels, list_text};
+use crate::view::{format_member_list, group_labels_by, host, is_loopback, labels};
 
 use super::{identity, process};
 
@@ -22,11 +22,11 @@ pub(crate) const FAMILY: Family = Family {
         DUPLICATE_NAME,
         DUPLICATE_URL,
         LISTS_DIFFER,
-        EVEN,
+        EVEN_VOTERS,
         TOO_MANY_VOTERS,
-        SINGLE,
-        NO_NODE,
-        NO_MEMBER,
+        SINGLE_VOTER,
+        MEMBER_WITHOUT_NODE,
+        NODE_WITHOUT_MEMBER,
         NOT_LISTED,
     ],
     check,
@@ -50,7 +50,7 @@ const DUPLICATE_NAME: Rule = Rule {
     id: "duplicate-name",
     title: "two members have the same name",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a name occurs twice in the member list",
     authority: "etcd#13757",
     meaning: "A new member would fail to start with \"member count is unequal\".",
@@ -62,7 +62,7 @@ const DUPLICATE_URL: Rule = Rule {
     id: "duplicate-url",
     title: "two members have the same URL",
     severity: Severity::Degraded,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "two members share a peer or client URL; a shared client URL is allowed if each \
                 member also has its own",
     authority: "etcd#5244",
@@ -75,7 +75,7 @@ const LISTS_DIFFER: Rule = Rule {
     id: "member-lists-differ",
     title: "members report different member lists",
     severity: Severity::Degraded,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the member lists differ in ids, URLs or roles",
     authority: "etcd-diagnosis; etcd#20967",
     meaning: "A member is far behind, or its stores are inconsistent (a defect before 3.5.26).",
@@ -83,11 +83,11 @@ const LISTS_DIFFER: Rule = Rule {
              remove members.",
     reference: "https://github.com/etcd-io/etcd/issues/20967",
 };
-pub(crate) const EVEN: Rule = Rule {
+pub(crate) const EVEN_VOTERS: Rule = Rule {
     id: "even-voters",
     title: "the number of voting members is even",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the cluster has 2, 4, 6, … voting members",
     authority: "etcd FAQ",
     meaning: "The extra member can fail but adds no fault tolerance.",
@@ -98,29 +98,29 @@ const TOO_MANY_VOTERS: Rule = Rule {
     id: "too-many-voters",
     title: "there are more than 7 voting members",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the cluster has more than 7 voting members",
     authority: "etcd FAQ",
     meaning: "Every write waits for a majority; beyond 7 members writes slow down for little gain.",
     remedy: "Reduce the cluster to 5 or 7 voting members.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
-pub(crate) const SINGLE: Rule = Rule {
+pub(crate) const SINGLE_VOTER: Rule = Rule {
     id: "single-voter",
     title: "the cluster has one voting member",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "1 voter",
     authority: "etcd FAQ",
     meaning: "If it fails, only a snapshot can restore the data.",
     remedy: "Take snapshots regularly, and keep them elsewhere.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
-pub(crate) const NO_NODE: Rule = Rule {
+pub(crate) const MEMBER_WITHOUT_NODE: Rule = Rule {
     id: "member-without-node",
     title: "a member runs on no known node",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the member's URLs match no control-plane or etcd node, although another member's \
                 URLs do",
     authority: "cluster-api, Talos, k3s",
@@ -128,11 +128,11 @@ pub(crate) const NO_NODE: Rule = Rule {
     remedy: "If the node is permanently gone, remove the member. Otherwise correct its URLs.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
-pub(crate) const NO_MEMBER: Rule = Rule {
+pub(crate) const NODE_WITHOUT_MEMBER: Rule = Rule {
     id: "node-without-member",
     title: "an etcd node has no member",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a node with the etcd role matches no member's URLs, although other nodes do; with \
                 static pods, control-plane nodes count if no node has that role",
     authority: "cluster-api, Talos, k3s",
@@ -180,8 +180,8 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in unmatched {
         // A restarted member behaves like this for as long as it has no quorum.
         let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
-        let hangs = member.silent_with(&hangs).is_some();
-        let cause = match (member.seen.answered(), &member.seen.process) {
+        let hangs = member.no_response_error(&hangs).is_some();
+        let cause = match (member.observed.answered(), &member.observed.process) {
             (true, _) => "it answers with this cluster's id, but as a member that is not listed",
             _ if hangs => {
                 "it accepts connections but does not respond, as a restarted member without a \
@@ -204,29 +204,32 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 [],
             );
             finding = view
-                .advise_replacement(finding.remedied(text), member)
-                .or_choice("Add it to the cluster.", retired);
+                .advise_replacement(finding.with_remedy(text), member)
+                .with_alternative("Add it to the cluster.", retired);
         } else if !aliases.is_empty() {
             finding.cause += &format!("; it may be another address of {aliases}");
         } else if hangs || may_be_majority {
-            finding = finding.rated(Severity::Degraded);
+            finding = finding.with_severity(Severity::Degraded);
         }
         if let Some(revision) = member.revision() {
-            finding = finding.shown_by(member.endpoint(), format!("revision {revision}"));
+            finding = finding.with_evidence(member.endpoint(), format!("revision {revision}"));
         } else if let Some(error) = member.api_error() {
-            finding = finding.shown_by(member.endpoint(), &error.message);
-        } else if let Probe::Skipped { reason } = &member.seen.status {
-            finding = finding.shown_by("access", reason);
+            finding = finding.with_evidence(member.endpoint(), &error.message);
+        } else if let Probe::Skipped { reason } = &member.observed.status {
+            finding = finding.with_evidence("access", reason);
         }
-        if let Some(etcd_process) = &member.seen.process {
-            finding = finding.shown_by(process::source(etcd_process), &etcd_process.state_text);
+        if let Some(etcd_process) = &member.observed.process {
+            finding = finding.with_evidence(
+                process::evidence_source(etcd_process),
+                &etcd_process.state_text,
+            );
         }
         let mut list = labels(view.listed().map(|(_, listed)| listed));
         list.extend(
             view.revision()
                 .map(|number| format!(" (revision {number})")),
         );
-        findings.push(finding.shown_by("member list", list));
+        findings.push(finding.with_evidence("member list", list));
     }
 }
 
@@ -234,30 +237,37 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     let ended_by_removal = || {
         let log = member.log().filter(|_| member.was_removed());
-        log.is_some_and(|log| log.diagnosis.cause.iter().any(|cause| log.ended_in(cause)))
+        log.is_some_and(|log| {
+            log.diagnosis
+                .cause
+                .iter()
+                .any(|cause| log.is_crash_cause(cause))
+        })
     };
     if member.listed().is_some() || identity::is_another_cluster(view, member) || ended_by_removal()
     {
         return false;
     }
-    member.seen.process.as_ref().is_none_or(|process| {
+    member.observed.process.as_ref().is_none_or(|process| {
         // A backup job or an earlier container can lie beside a member, without a URL of its own.
-        let mut listed = view.listed().filter_map(|(_, m)| m.seen.process.as_ref());
-        let is_leftover =
-            member.seen.endpoint.is_none() && listed.any(|other| other.seen_on == process.seen_on);
+        let mut listed = view
+            .listed()
+            .filter_map(|(_, m)| m.observed.process.as_ref());
+        let is_leftover = member.observed.endpoint.is_none()
+            && listed.any(|other| other.seen_on == process.seen_on);
         process.state != ProcessState::Running && process.pod.is_none() && !is_leftover
     })
 }
 
 /// The listed members that a silent address could lead to, because they were not reached either.
 fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
-    if member.seen.answered() || member.seen.process.is_some() {
+    if member.observed.answered() || member.observed.process.is_some() {
         return String::new();
     }
     let listed = view.listed().map(|(_, listed)| listed);
-    labels(listed.filter(|listed| match member.seen.endpoint {
-        Some(_) => !listed.seen.answered(),
-        None => listed.seen.process.is_none(),
+    labels(listed.filter(|listed| match member.observed.endpoint {
+        Some(_) => !listed.observed.answered(),
+        None => listed.observed.process.is_none(),
     }))
 }
 
@@ -276,7 +286,7 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 member.subject(),
                 "no etcd process has joined as this member",
             )
-            .shown_by(
+            .with_evidence(
                 "member list",
                 format!(
                     "member {} ({role}, {}) has no name",
@@ -285,7 +295,7 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 ),
             );
         if listed.is_learner {
-            finding = finding.rated(Severity::Warning);
+            finding = finding.with_severity(Severity::Warning);
         }
         if view.observation.distribution() == Some(Distribution::Kubeadm) {
             finding.cause += "; this entry makes the next `kubeadm join --control-plane` fail";
@@ -342,7 +352,7 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                         Subject::Cluster,
                         format!("several members use the same {what}"),
                     )
-                    .shown_by("member list", format!("{value}: members {}", id_list(&ids)))
+                    .with_evidence("member list", format!("{value}: members {}", id_list(&ids)))
                 })
                 .collect()
         };
@@ -351,9 +361,11 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
-    let lists = group_by(view.own(), |m| Some(list_text(m.member_list.value()?)));
+    let lists = group_labels_by(view.responding_members(), |m| {
+        Some(format_member_list(m.member_list.value()?))
+    });
     let finding = LISTS_DIFFER.finding(Subject::Cluster, "the members store different lists");
-    (lists.len() > 1).then(|| finding.shown_by_groups("member list", lists))
+    (lists.len() > 1).then(|| finding.with_grouped_evidence("member list", lists))
 }
 
 fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
@@ -364,18 +376,18 @@ fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
     let voters = view.quorum.voters;
     let rule = match voters {
         0 => return None,
-        1 => &SINGLE,
+        1 => &SINGLE_VOTER,
         n if n > MAX_VOTERS => &TOO_MANY_VOTERS,
-        n if n % 2 == 0 => &EVEN,
+        n if n % 2 == 0 => &EVEN_VOTERS,
         _ => return None,
     };
     let cause = format!(
         "the member list has {}",
-        counted(voters as u64, "voting member")
+        pluralize(voters as u64, "voting member")
     );
     let finding = rule
         .finding(Subject::Cluster, cause)
-        .shown_by("member list", counted(voters as u64, "voter"));
+        .with_evidence("member list", pluralize(voters as u64, "voter"));
     Some(match voters > MAX_VOTERS {
         true => finding,
         false => view.explain_missing_voters(finding),
@@ -398,14 +410,17 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member, node) in &matched {
         if node.is_none() {
             findings.push(
-                NO_NODE
+                MEMBER_WITHOUT_NODE
                     .finding(
                         member.subject(),
                         "no node has an address of its peer or client URLs",
                     )
-                    .shown_by("member list", listed.peer_urls.join(", "))
-                    .shown_by("nodes", addresses(&kubernetes.nodes))
-                    .with_commands(view.remove_command(member).filter(|_| !member.is_own)),
+                    .with_evidence("member list", listed.peer_urls.join(", "))
+                    .with_evidence("nodes", addresses(&kubernetes.nodes))
+                    .with_commands(
+                        view.remove_command(member)
+                            .filter(|_| !member.answers_as_listed),
+                    ),
             );
         }
     }
@@ -417,14 +432,14 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let role = node.roles.iter().find(|r| roles.contains(&r.as_str()));
         if let Some(role) = role.filter(|_| !has_member) {
             findings.push(
-                NO_MEMBER
+                NODE_WITHOUT_MEMBER
                     .finding(
                         Subject::Node {
                             name: node.name.clone(),
                         },
                         format!("the node has the role {role}, but no member has its address"),
                     )
-                    .shown_by(
+                    .with_evidence(
                         format!("node {}", node.name),
                         format!("roles {}", node.roles.join(", ")),
                     )
@@ -459,7 +474,7 @@ fn node_of<'a>(
     listed: &ListedMember,
     member: &MemberView<'a>,
 ) -> Option<&'a NodeObservation> {
-    if let Some(node) = &member.seen.node {
+    if let Some(node) = &member.observed.node {
         return Some(node);
     }
     let hosts: Vec<_> = listed

@@ -5,7 +5,7 @@
 use crate::model::{Distribution, Finding, PodEvent, PodFacts, ProcessObservation, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
-use super::process::source;
+use super::process::evidence_source;
 
 pub(crate) const FAMILY: Family = Family {
     name: "pods",
@@ -95,7 +95,7 @@ const NO_POD: Rule = Rule {
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
-        match &member.seen.process {
+        match &member.observed.process {
             Some(process) => {
                 if let Some(facts) = &process.pod {
                     findings.extend(check_rejection(view, member, process, facts));
@@ -113,7 +113,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 impl ClusterView<'_> {
     /// The finding that says why the kubelet does not start the member's pod.
     pub(crate) fn pod_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
-        let process = member.seen.process.as_ref()?;
+        let process = member.observed.process.as_ref()?;
         let facts = process.pod.as_ref()?;
         check_rejection(self, member, process, facts)
             .or_else(|| check_image_pull(member, process))
@@ -148,7 +148,7 @@ fn check_rejection(
                 member.subject(),
                 format!("the kubelet reports {reason} and does not retry"),
             )
-            .shown_by(source(process), format!("{reason}: {message}"))
+            .with_evidence(evidence_source(process), format!("{reason}: {message}"))
             .with_commands(restart),
     )
 }
@@ -170,8 +170,8 @@ fn check_image_pull(member: &MemberView<'_>, process: &ProcessObservation) -> Op
         format!("the image {image} is not on the node and cannot be pulled"),
     );
     let error_text = process.error.as_deref().unwrap_or_default();
-    Some(finding.shown_by(
-        source(process),
+    Some(finding.with_evidence(
+        evidence_source(process),
         format!("{reason} {error_text}").trim_end().to_owned(),
     ))
 }
@@ -203,7 +203,7 @@ fn cannot_start(
     process: &ProcessObservation,
     facts: &PodFacts,
 ) -> Option<Finding> {
-    if member.seen.answered() {
+    if member.observed.answered() {
         return None;
     }
     let reasons = ["FailedMount", "FailedCreatePodSandBox"];
@@ -214,8 +214,8 @@ fn cannot_start(
                 member.subject(),
                 "the node lacks something that the pod needs",
             )
-            .shown_by(
-                source(process),
+            .with_evidence(
+                evidence_source(process),
                 format!("{}: {}", last.reason, last.message),
             ),
     )
@@ -238,12 +238,12 @@ fn check_probes(
             member.subject(),
             format!("{count} probes failed; repeated failures restart etcd"),
         )
-        .shown_by(source(process), &last.message)
+        .with_evidence(evidence_source(process), &last.message)
         .with_command(view.commands().log_command(process));
     // If the member is healthy, this finding is independent.
     Some(if member.health.is_healthy() {
         Finding {
-            rank: rank::OWN,
+            rank: rank::INDEPENDENT,
             ..finding
         }
     } else {
@@ -269,8 +269,8 @@ fn check_termination(
     Some(
         TERMINATION
             .finding(member.subject(), "its last run left a termination message")
-            .shown_by(
-                source(process),
+            .with_evidence(
+                evidence_source(process),
                 format!("{reason}, exit code {}: {message}", end.exit_code),
             ),
     )
@@ -278,7 +278,7 @@ fn check_termination(
 
 fn check_missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let deployment = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
-    let node = member.seen.node.as_ref()?;
+    let node = member.observed.node.as_ref()?;
     // Other access methods do not read the pods.
     let mut processes = view
         .observation
@@ -299,7 +299,7 @@ fn check_missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<
                 member.subject(),
                 format!("nothing on node {} runs etcd", node.name),
             )
-            .shown_by(
+            .with_evidence(
                 format!("node {}", node.name),
                 "this node has no etcd mirror pod, but other nodes do",
             )

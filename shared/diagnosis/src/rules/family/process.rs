@@ -2,7 +2,7 @@
 
 //! Rules for the state of the container, pod or service that runs a member.
 
-use base::human::counted;
+use base::human::pluralize;
 
 use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -10,7 +10,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
-        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, UNLISTED, UNCLEAR,
+        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, UNLISTED, AMBIGUOUS,
     ],
     check,
 };
@@ -78,7 +78,7 @@ pub(crate) const OOM: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/hardware/",
 };
 /// Only the log shows this. From outside, the port just does not respond.
-pub(super) const LOCKED: Rule = Rule {
+pub(super) const DB_LOCKED: Rule = Rule {
     id: "db-locked",
     title: "the database is locked by another process",
     severity: Severity::Degraded,
@@ -94,7 +94,7 @@ const RESTARTED: Rule = Rule {
     id: "process-restarts",
     title: "etcd restarted repeatedly",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the process restarted at least 5 times and has been running for less than an hour",
     authority: "cozystack etcd-operator (5 restarts)",
     meaning: "It is running now, but it was restarted several times recently.",
@@ -105,7 +105,7 @@ pub(crate) const UNLISTED: Rule = Rule {
     id: "process-not-a-member",
     title: "a running etcd process is not in the member list",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a running etcd process matches no entry in the member list",
     authority: "kubectl-etcd",
     meaning: "It belongs to a removed member or to another cluster.",
@@ -113,11 +113,11 @@ pub(crate) const UNLISTED: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 
-pub(crate) const UNCLEAR: Rule = Rule {
+pub(crate) const AMBIGUOUS: Rule = Rule {
     id: "process-unclear",
     title: "an etcd process cannot be matched to a member",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a process has the name of a member with no known process, but the name is not \
                 unique, and neither its URLs nor its log identify it",
     authority: "kubectl-etcd; etcd#13757",
@@ -129,7 +129,7 @@ pub(crate) const UNCLEAR: Rule = Rule {
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
-        let Some(process) = &member.seen.process else {
+        let Some(process) = &member.observed.process else {
             continue;
         };
         if member.listed().is_none() {
@@ -146,13 +146,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 impl ClusterView<'_> {
     /// The finding that says why the runtime could not start the member's process, or has killed it.
     pub(crate) fn runtime_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
-        let process = member.seen.process.as_ref()?;
+        let process = member.observed.process.as_ref()?;
         let has_error = process.kind == ProcessKind::DockerContainer
             && process.error.as_deref().is_some_and(|e| !e.is_empty());
         match process.state {
             ProcessState::Exited | ProcessState::Created if has_error => {
                 let finding = state_finding(self, member, process)?;
-                Some(finding.remedied("Fix the cause of that error."))
+                Some(finding.with_remedy("Fix the cause of that error."))
             }
             // Damaged data can also exhaust the memory.
             ProcessState::Exited | ProcessState::Restarting if !member.has_lost_its_data() => {
@@ -178,14 +178,14 @@ fn state_finding(
     }
     if process.state == ProcessState::Restarting && has_stale_pod_status(member, process) {
         return Some(Finding {
-            rank: rank::OWN,
+            rank: rank::INDEPENDENT,
             ..RESTARTING
                 .finding(
                     member.subject(),
                     "it has just started: it answers, but its pod status is not updated yet",
                 )
-                .rated(Severity::Info)
-                .shown_by(source(process), state_text(process))
+                .with_severity(Severity::Info)
+                .with_evidence(evidence_source(process), state_text(process))
         });
     }
     let (rule, cause, command) = match process.state {
@@ -213,13 +213,13 @@ fn state_finding(
     };
     let mut finding = rule
         .finding(member.subject(), cause)
-        .shown_by(source(process), state_text(process));
+        .with_evidence(evidence_source(process), state_text(process));
     if let Some(error) = process.error.as_deref().filter(|e| !e.is_empty()) {
-        finding = finding.shown_by(source(process), error);
+        finding = finding.with_evidence(evidence_source(process), error);
     }
     let is_down = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     if is_down && process.config.is_true("force-new-cluster") {
-        finding = finding.remedied(
+        finding = finding.with_remedy(
             "Do not start it yet. Remove force-new-cluster from its configuration first, or it \
              removes all other members.",
         );
@@ -230,10 +230,10 @@ fn state_finding(
         );
         return Some(
             finding
-                .remedied(text)
-                .with_command(view.commands().ours(&format!(
+                .with_remedy(text)
+                .with_command(view.commands().with_access_flags(&format!(
                     "kubectl etcd-replace plan {}",
-                    base::shell::quote(&member.name_to_replace())
+                    base::shell::quote(&member.cli_name())
                 ))),
         );
     }
@@ -244,7 +244,7 @@ fn state_finding(
         .storage()
         .filter(|it| it.is_empty && is_down && has_served && view.quorum_holds())
     {
-        let finding = finding.shown_by("node", format!("{:?} holds no database and no log", storage.data_dir)).remedied(
+        let finding = finding.with_evidence("node", format!("{:?} holds no database and no log", storage.data_dir)).with_remedy(
             "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.",
         );
         return Some(view.advise_replacement(finding, member));
@@ -254,15 +254,15 @@ fn state_finding(
     }
     if is_down && !view.may_start_members() && !process.config.is_true("force-new-cluster") {
         return Some(match view.quorum_is_lost() {
-            true => finding.remedied(
+            true => finding.with_remedy(
                 "Check its log to see why it stopped. Start it only as the finding about the quorum says.",
             ),
             false => finding
-                .remedied(
+                .with_remedy(
                     "Check its log to see why it stopped. No quorum is confirmed, so start it only if \
                      the dry run shows that it still has its data.",
                 )
-                .with_command(view.recover_command()),
+                .with_command(view.recover_dry_run_command()),
         });
     }
     Some(finding.with_commands(command))
@@ -308,17 +308,17 @@ fn out_of_memory(
             member.subject(),
             "it exceeded its memory limit, or the machine ran out of memory",
         )
-        .shown_by(
-            source(process),
+        .with_evidence(
+            evidence_source(process),
             format!("OOMKilled, {}", state_text(process)),
         )
         .with_command(view.commands().inspect_command(process));
     let finding = match member.has_lost_its_data() {
         true => finding,
-        false => finding.remedied(format!("A kill leaves the data intact. {}", OOM.remedy)),
+        false => finding.with_remedy(format!("A kill leaves the data intact. {}", OOM.remedy)),
     };
     Some(if member.health.is_healthy() {
-        finding.rated(Severity::Warning)
+        finding.with_severity(Severity::Warning)
     } else {
         finding
     })
@@ -346,10 +346,10 @@ fn frequent_restarts(
             member.subject(),
             format!(
                 "it exited {} and has been up for less than an hour",
-                counted(count, "time")
+                pluralize(count, "time")
             ),
         )
-        .shown_by(source(process), state_text(process))
+        .with_evidence(evidence_source(process), state_text(process))
         .with_command(view.commands().log_command(process));
     // If the member is also unhealthy, the restarts explain that.
     Some(if member.health.is_healthy() {
@@ -392,20 +392,20 @@ fn ambiguous_process(
     let name = process.config.get("name")?;
     let namesakes: Vec<String> = view
         .listed()
-        .filter(|(listed, m)| listed.name == name && m.seen.process.is_none())
+        .filter(|(listed, m)| listed.name == name && m.observed.process.is_none())
         .map(|(listed, _)| format!("{} at {}", listed.id, listed.peer_urls.join(", ")))
         .collect();
     if namesakes.is_empty() {
         return None;
     }
     Some(
-        UNCLEAR
+        AMBIGUOUS
             .finding(
                 member.subject(),
                 "several members or processes share its name and cannot be distinguished",
             )
-            .shown_by(source(process), state_text(process))
-            .shown_by("member list", format!("{name}: {}", namesakes.join("; ")))
+            .with_evidence(evidence_source(process), state_text(process))
+            .with_evidence("member list", format!("{name}: {}", namesakes.join("; ")))
             .with_command(view.commands().inspect_command(process)),
     )
 }
@@ -424,8 +424,8 @@ fn unlisted_process(
         .zip(member.revision().filter(|revision| *revision > 0));
     let finding = if revisions.is_some_and(|(new, old)| crate::recovery::supersedes(new, old)) {
         UNLISTED.finding(member.subject(), "it serves much older data, as a member from before a recovery does")
-.rated(Severity::Critical)
-.remedied("Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.")
+.with_severity(Severity::Critical)
+.with_remedy("Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.")
     } else {
         UNLISTED.finding(
             member.subject(),
@@ -434,13 +434,13 @@ fn unlisted_process(
     };
     Some(
         finding
-            .shown_by(source(process), state_text(process))
+            .with_evidence(evidence_source(process), state_text(process))
             .with_command(view.commands().inspect_command(process)),
     )
 }
 
 /// Names the process as a source of evidence, such as "container etcd on ssh://…".
-pub(super) fn source(process: &ProcessObservation) -> String {
+pub(super) fn evidence_source(process: &ProcessObservation) -> String {
     use crate::model::ProcessKind;
     let kind = match process.kind {
         ProcessKind::DockerContainer => "container",

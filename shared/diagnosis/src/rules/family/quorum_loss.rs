@@ -50,9 +50,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let cause = format!("{} that can reach each other", view.quorum_shortfall());
     let mut finding = LOST.finding(Subject::Cluster, cause);
     if quorum.voters == 0 {
-        finding = finding.titled("the members that answer have no quorum");
+        finding = finding.with_title("the members that answer have no quorum");
     } else if quorum.unknown_voters >= quorum.quorum {
-        finding = finding.titled("the members that answer have no quorum");
+        finding = finding.with_title("the members that answer have no quorum");
         finding.cause.push_str(&format!(
             "; the {} unreachable members may have a quorum if the network is split",
             quorum.unknown_voters
@@ -60,7 +60,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     for member in view.voters() {
         let reason = member.health.reason().unwrap_or("healthy");
-        finding = finding.shown_by(member.label(), reason);
+        finding = finding.with_evidence(member.label(), reason);
     }
     finding.remedy = view.quorum_remedy();
     findings.push(finding);
@@ -72,9 +72,9 @@ fn slow_cluster_finding(view: &ClusterView<'_>) -> Option<Finding> {
     }
     let cause = "a majority follows a leader, and none of them confirms a read in time";
     let mut finding = SLOW.finding(Subject::Cluster, cause);
-    for member in view.own().filter(|m| m.is_voter()) {
-        if let Some(status) = member.seen.status.value() {
-            finding = finding.shown_by(
+    for member in view.responding_members().filter(|m| m.is_voter()) {
+        if let Some(status) = member.observed.status.value() {
+            finding = finding.with_evidence(
                 format!("status of {}", member.label()),
                 format!("leader {}, raft term {}", status.leader, status.raft_term),
             );

@@ -6,7 +6,7 @@ use base::shell::quote;
 
 use crate::model::{Finding, MemberHealth, ProbeErrorKind, ProcessState, Severity, Via};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::health::listens_to_itself;
+use crate::view::health::listens_only_on_loopback;
 use crate::view::host;
 
 use super::{certificates, expiry};
@@ -166,7 +166,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 /// Explains a member that answered no request.
 fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    if member.seen.answered() || member.seen.cannot_serve_login() {
+    if member.observed.answered() || member.observed.cannot_serve_login() {
         return None;
     }
     let Some(error) = member.api_error() else {
@@ -178,9 +178,9 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         return Some(
             NO_ANSWER
                 .finding(member.subject(), cause)
-                .titled("the member is probably waiting for a quorum")
-                .shown_by(member.endpoint(), &error.message)
-                .remedied("Keep this member and its data as they are, and restore the quorum."),
+                .with_title("the member is probably waiting for a quorum")
+                .with_evidence(member.endpoint(), &error.message)
+                .with_remedy("Keep this member and its data as they are, and restore the quorum."),
         );
     }
     let (rule, cause) = match error.kind {
@@ -188,7 +188,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             &UNREACHABLE,
             "its address does not respond, so it is unknown whether etcd is running",
         ),
-        ProbeErrorKind::Refused if listens_to_itself(member.seen) => {
+        ProbeErrorKind::Refused if listens_only_on_loopback(member.observed) => {
             (&NOT_CHECKED, "it listens only on loopback")
         }
         ProbeErrorKind::Refused if member.health.is_unknown() => (
@@ -214,7 +214,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         // If no member responds, the cause is probably local, and the access rules report it.
         _ if member.health.is_unknown() => return None,
         ProbeErrorKind::UnknownCa => (
-            &certificates::FOREIGN,
+            &certificates::FOREIGN_CA,
             "its certificate and those of the other members are signed by different CAs",
         ),
         ProbeErrorKind::CertificateExpired => (
@@ -236,7 +236,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         ProbeErrorKind::NotEtcd => (&NOT_ETCD, "another process is listening on its client port"),
         _ => return None,
     };
-    let finding = rule.finding(member.subject(), cause).shown_by(
+    let finding = rule.finding(member.subject(), cause).with_evidence(
         format!("connection to {}", member.endpoint()),
         &error.message,
     );
@@ -245,22 +245,22 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
 
 fn not_checked(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let unstarted = member.listed().is_some_and(|l| !l.is_started());
-    if unstarted || member.seen.process.is_some() {
+    if unstarted || member.observed.process.is_some() {
         return None;
     }
     let reason = member.health.reason().unwrap_or_default();
     let finding = NOT_CHECKED
         .finding(member.subject(), "the access method in use cannot reach it")
-        .shown_by("access", reason);
+        .with_evidence("access", reason);
     Some(advise(view, member, finding))
 }
 
 /// Explains a member that answered some requests, but not the read that decides its health.
 fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    if !member.seen.answered() || !matches!(member.health, MemberHealth::Unhealthy { .. }) {
+    if !member.observed.answered() || !matches!(member.health, MemberHealth::Unhealthy { .. }) {
         return None;
     }
-    let error = member.seen.linearizable_read.error()?;
+    let error = member.observed.linearizable_read.error()?;
     let rule = match error.kind {
         ProbeErrorKind::NoAnswer
         | ProbeErrorKind::NoLeader
@@ -275,7 +275,7 @@ fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             member.subject(),
             "it has no contact with a leader that has a quorum",
         )
-        .shown_by(
+        .with_evidence(
             format!("linearizable read of {}", member.endpoint()),
             &error.message,
         );
@@ -284,7 +284,7 @@ fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
 
 /// Adds the commands that investigate the failure, and a removal if the machine may be gone.
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
-    let inspection = member.seen.process.as_ref().map(|process| {
+    let inspection = member.observed.process.as_ref().map(|process| {
         if process.state == ProcessState::Running {
             view.commands().inspect_command(process)
         } else {
@@ -293,8 +293,8 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
     });
     let mut finding = finding.with_commands(inspection);
     if [UNREACHABLE.id, NAME_UNRESOLVED.id].contains(&finding.id.as_str()) {
-        if let Some(sign) = view.sign_of_life(member) {
-            finding = finding.remedied(format!(
+        if let Some(sign) = view.running_evidence(member) {
+            finding = finding.with_remedy(format!(
                 "The member is running, because {sign}. Check the network and any firewall \
                  between this machine and its client port."
             ));
@@ -310,7 +310,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
     let log_tells_why =
         [REFUSED.id, NO_ANSWER.id, CONNECTION_DROPPED.id].contains(&finding.id.as_str());
     if log_tells_why
-        && member.seen.process.is_none()
+        && member.observed.process.is_none()
         && view.observation.access.via == Via::Endpoints
     {
         finding.remedy.text.push_str(

@@ -17,7 +17,7 @@ const CORRUPTION_CHECKS: Rule = Rule {
     id: "corruption-checks-off",
     title: "the initial corruption check is disabled",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a running member enables neither the initial corruption check nor the \
                 InitialCorruptCheck feature gate in its flags or environment",
     authority: "etcd data corruption guide",
@@ -30,7 +30,7 @@ const RESTART_POLICY: Rule = Rule {
     id: "restart-policy",
     title: "etcd does not restart automatically",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the restart policy of a running member's container is neither always nor \
                 unless-stopped",
     authority: "Docker; RKE1 uses always",
@@ -47,7 +47,7 @@ const CORRUPTION_CHECK_FLAGS: &[&str] = &[
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut members_without_check = Vec::new();
     for (_, member) in view.listed() {
-        let Some(etcd_process) = &member.seen.process else {
+        let Some(etcd_process) = &member.observed.process else {
             continue;
         };
         let config = &etcd_process.config;
@@ -79,8 +79,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                         member.subject(),
                         format!("its container has the restart policy {policy:?}"),
                     )
-                    .shown_by(
-                        process::source(etcd_process),
+                    .with_evidence(
+                        process::evidence_source(etcd_process),
                         format!("restart policy {policy}"),
                     )
                     .with_command(view.commands().restart_always_command(etcd_process)),
@@ -94,7 +94,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     Subject::Cluster,
                     "a member with inconsistent data would start and serve it",
                 )
-                .shown_by("flags of the processes", members_without_check.join(", ")),
+                .with_evidence("flags of the processes", members_without_check.join(", ")),
         );
     }
 }

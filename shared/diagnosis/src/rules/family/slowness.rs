@@ -4,9 +4,9 @@
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
 use crate::model::{Finding, Severity};
-use crate::rules::earlier::EARLIER;
-use crate::rules::histogram::{lifetime, timing};
-use crate::rules::latency::{ELECTIONS, Latency, ROUND_TRIP, duration};
+use crate::rules::earlier::SLOW_EARLIER;
+use crate::rules::histogram::{since_process_start, timing};
+use crate::rules::latency::{ELECTIONS_METRIC, Latency, ROUND_TRIP_METRIC, format_duration};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 /// This family replaces findings of other families, so it runs last.
@@ -23,7 +23,7 @@ pub(crate) const FAMILY: Family = Family {
         links::MTU,
         links::LOSS,
         UNDETERMINED,
-        EARLIER,
+        SLOW_EARLIER,
     ],
     check,
 };
@@ -45,23 +45,26 @@ const UNDETERMINED: Rule = Rule {
 const OWN_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
 /// The findings that a measured cause explains on every member.
 const SYMPTOMS: &[&str] = &[
-    EARLIER.id,
+    SLOW_EARLIER.id,
     load::SLOW_APPLIES.id,
-    load::HEARTBEATS.id,
+    load::HEARTBEATS_MISSED.id,
     load::LEADER_CHANGES.id,
-    load::PENDING.id,
-    load::FAILED.id,
+    load::PROPOSALS_PENDING.id,
+    load::PROPOSALS_FAILED.id,
     load::PEER_SLOW.id,
 ];
 /// The additional findings that a faulty link explains.
 const LINK_SYMPTOMS: &[&str] = &[
-    load::PEER_CUT.id,
-    consistency::LEADERS.id,
-    consistency::TERMS.id,
+    load::PEER_DISCONNECTED.id,
+    consistency::LEADERS_DIFFER.id,
+    consistency::TERMS_DIFFER.id,
 ];
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let latencies = Vec::from_iter(view.listed().filter_map(|(_, member)| Latency::of(member)));
+    let latencies = Vec::from_iter(
+        view.listed()
+            .filter_map(|(_, member)| Latency::from_member(member)),
+    );
     let mut causes = links::findings(view);
     let has_link_fault = !causes.is_empty();
     if !view.quorum_is_lost() {
@@ -91,7 +94,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         set_rank(cause, own.member, clients_time_out);
         // A second cause on one member must not be merged into the first.
         if subjects[..index].contains(&cause.subject) {
-            cause.rank = rank::OWN + 9;
+            cause.rank = rank::INDEPENDENT + 9;
         }
         let symptoms = findings.extract_if(.., |finding| {
             let id = finding.id.as_str();
@@ -103,12 +106,12 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         cause.echoes.extend(
             symptoms
                 .map(|finding| finding.id)
-                .filter(|id| *id != EARLIER.id),
+                .filter(|id| *id != SLOW_EARLIER.id),
         );
         // The followers of a slow leader wait too, so only a cause of their own counts against them.
         let is_fast = |member: &MemberView<'_>| {
             !subjects.contains(&member.subject())
-                && Latency::of(member).is_some_and(|latency| latency.metrics.is_some())
+                && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
         };
         if is_leader(view, own.member)
             && cause.id != bottlenecks::EXPENSIVE.id
@@ -142,13 +145,14 @@ fn member_causes(
                 Some(with_member_comparison(view, latencies, cause(latency)?))
             }))
         };
-    let causes = find(&|latency| bottlenecks::own_cause(view, latency));
+    let causes = find(&|latency| bottlenecks::local_cause(view, latency));
     // Otherwise, a member that only waits for another would be blamed for its busy node.
     if has_link_fault || !causes.is_empty() {
         return causes;
     }
-    let causes =
-        find(&|latency| slow_round_trip(view, latency).or_else(|| bottlenecks::starved(latency)));
+    let causes = find(&|latency| {
+        slow_round_trip(view, latency).or_else(|| bottlenecks::cpu_starvation(latency))
+    });
     if causes.is_empty() {
         find(&|latency| undetermined(view, latency))
     } else {
@@ -158,7 +162,9 @@ fn member_causes(
 
 /// Ranks a cause above the symptoms of its member, and below a crash.
 fn set_rank(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
-    if member.is_voter() && (clients_time_out || !member.health.is_healthy() || member.is_late()) {
+    if member.is_voter()
+        && (clients_time_out || !member.health.is_healthy() || member.responds_slowly())
+    {
         (cause.severity, cause.rank) = (Severity::Degraded, rank::CAUSE + 12);
     } else {
         cause.rank = rank::SYMPTOM + 9;
@@ -184,9 +190,9 @@ fn with_member_comparison(
         } else {
             ""
         };
-        finding.shown_by(
+        finding.with_evidence(
             format!("{}{role}", latency.member.label()),
-            latency.figures(),
+            latency.summary_line(),
         )
     })
 }
@@ -195,12 +201,12 @@ fn with_member_comparison(
 fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     let (leader, metrics) = (view.leader()?, latency.metrics?);
     let to = format!("To=\"{}\"", leader.id());
-    let seconds = timing(metrics, ROUND_TRIP, &to)
-        .or_else(|| timing(&lifetime(metrics), ROUND_TRIP, &to))?
+    let seconds = timing(metrics, ROUND_TRIP_METRIC, &to)
+        .or_else(|| timing(&since_process_start(metrics), ROUND_TRIP_METRIC, &to))?
         .mean();
     let cause = format!(
         "reads wait, and etcd measures a round trip of {} to {}",
-        duration(seconds),
+        format_duration(seconds),
         leader.label()
     );
     (seconds > load::SLOW_ROUND_TRIP_SECONDS
@@ -213,7 +219,7 @@ fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Fin
     // Reads wait during any election.
     if !latency.is_slow()
         || latency.member.leader().is_none()
-        || latency.grown(ELECTIONS) == Some(1.0)
+        || latency.counter_increase(ELECTIONS_METRIC) == Some(1.0)
     {
         return None;
     }
@@ -233,10 +239,10 @@ fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Fin
     };
     let finding = UNDETERMINED.finding(
         latency.member.subject(),
-        format!("{what}{}", bottlenecks::exclusions(&checks)),
+        format!("{what}{}", bottlenecks::describe_exclusions(&checks)),
     );
     Some(match latency.node {
         Some(_) => finding,
-        None => finding.remedied("Add `--ssh USER@HOST`, so that the check can read the nodes and test the links between them."),
+        None => finding.with_remedy("Add `--ssh USER@HOST`, so that the check can read the nodes and test the links between them."),
     })
 }

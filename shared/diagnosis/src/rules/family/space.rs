@@ -21,7 +21,7 @@ pub(crate) const QUOTA: Rule = Rule {
     id: "db-near-quota",
     title: "the database is close to its quota",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the database has reached 80 % (warning) or 95 % (critical) of its quota; if the \
                 quota cannot be read, it is between 80 % and 100 % of etcd's default (warning)",
     authority: "etcd-diagnosis (80 %), OpenShift runbook (85 %), etcd mixin (95 %)",
@@ -35,7 +35,7 @@ pub(crate) const FRAGMENTED: Rule = Rule {
     id: "db-fragmented",
     title: "much of the database file is free space",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "more than 45 % of a file of at least 100 MB is free, or more than half is free \
                 and over 100 MiB is in use",
     authority: "cluster-etcd-operator (45 %, 100 MB), etcd mixin (0.5, 100 MiB)",
@@ -45,8 +45,8 @@ pub(crate) const FRAGMENTED: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    for member in view.own() {
-        if let Some(status) = member.seen.status.value() {
+    for member in view.responding_members() {
+        if let Some(status) = member.observed.status.value() {
             findings.extend(near_quota_finding(view, member, status));
             findings.extend(fragmentation(view, member, status));
         }
@@ -75,8 +75,8 @@ fn near_quota_finding(
     let cause = format!("its database has reached {:.0} % of {limit}", share * 100.0);
     let finding = QUOTA
         .finding(member.subject(), cause)
-        .rated(severity)
-        .shown_by(
+        .with_severity(severity)
+        .with_evidence(
             format!("status of {}", member.label()),
             format!(
                 "size {}, quota {} ({quota_source}), {:.1} % full, {} in use",
@@ -86,7 +86,8 @@ fn near_quota_finding(
                 human_bytes(status.db_size_in_use_bytes)
             ),
         );
-    let top = (!may_shrink(status)).then(|| view.commands().ours("kubectl etcd-health top"));
+    let top =
+        (!may_shrink(status)).then(|| view.commands().with_access_flags("kubectl etcd-health top"));
     Some(advise_defrag(view, member, finding, may_shrink(status)).with_commands(top))
 }
 
@@ -100,17 +101,18 @@ fn advise_defrag(
 ) -> Finding {
     if view.quorum.healthy_voters < view.quorum.voters {
         return finding
-            .remedied("Wait until every member is healthy, then defragment one at a time.");
+            .with_remedy("Wait until every member is healthy, then defragment one at a time.");
     }
     if let Some(blocker) = view.defrag_blockers().into_iter().next() {
         let remedy = format!(
             "Do not defragment yet: {}. {}",
             blocker.sentence, blocker.remedy
         );
-        return finding.remedied(remedy).with_commands(blocker.commands);
+        return finding.with_remedy(remedy).with_commands(blocker.commands);
     }
-    if member.seen.is_learner() && would_free_space {
-        return finding.remedied("etcd cannot defragment a learner. Promote or remove it first.");
+    if member.observed.is_learner() && would_free_space {
+        return finding
+            .with_remedy("etcd cannot defragment a learner. Promote or remove it first.");
     }
     finding.with_commands(would_free_space.then(|| view.commands().defrag_command()))
 }
@@ -123,12 +125,16 @@ pub(crate) fn may_shrink(status: &Status) -> bool {
 
 /// Whether the default quota is assumed although the member's settings were not seen.
 pub(crate) fn is_quota_guessed(member: &MemberView<'_>) -> bool {
-    let config = member.seen.process.as_ref().map(|process| &process.config);
+    let config = member
+        .observed
+        .process
+        .as_ref()
+        .map(|process| &process.config);
     // `config-file` is still a flag if that file was not read.
     let has_settings =
         config.is_some_and(|c| !c.flags.is_empty() && c.get("config-file").is_none());
     let quota = member
-        .seen
+        .observed
         .status
         .value()
         .and_then(|status| quota_bytes(member, status));
@@ -137,7 +143,10 @@ pub(crate) fn is_quota_guessed(member: &MemberView<'_>) -> bool {
 
 /// The quota and its source. `None` if a negative value disables it.
 pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i64, &'static str)> {
-    let (metrics, process) = (member.seen.metrics.value(), member.seen.process.as_ref());
+    let (metrics, process) = (
+        member.observed.metrics.value(),
+        member.observed.process.as_ref(),
+    );
     let metric = metrics.and_then(|m| m.now.values.get("etcd_server_quota_backend_bytes"));
     let flag = process.and_then(|p| p.config.get("quota-backend-bytes")?.parse().ok());
     let sources = [
@@ -181,7 +190,7 @@ fn fragmentation(
             member.subject(),
             "deleted and compacted revisions left free pages in the file",
         )
-        .shown_by(
+        .with_evidence(
             format!("status of {}", member.label()),
             format!(
                 "{} of {} in use ({:.0} % free)",

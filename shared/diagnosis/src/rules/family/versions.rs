@@ -5,7 +5,7 @@
 use crate::model::{Finding, MemberObservation, Severity, Subject};
 use crate::releases::{self, Releases};
 use crate::rules::{ClusterView, Family, Rule, rank};
-use crate::view::group_by;
+use crate::view::group_labels_by;
 
 pub(crate) const FAMILY: Family = Family {
     name: "versions",
@@ -24,7 +24,7 @@ const SKEW: Rule = Rule {
     id: "version-skew",
     title: "the members run different versions",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the members' minor versions are one apart",
     authority: "etcd upgrade guides",
     meaning: "This is normal only during an upgrade.",
@@ -35,7 +35,7 @@ const WIDE_SKEW: Rule = Rule {
     id: "version-skew-wide",
     title: "the members' versions are more than one minor apart",
     severity: Severity::Degraded,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "the members' minor versions are two or more apart",
     authority: "etcd upgrade guides",
     meaning: "etcd supports a difference of only one minor version. Beyond that, a member cannot \
@@ -47,7 +47,7 @@ const STORAGE_SKEW: Rule = Rule {
     id: "storage-version-skew",
     title: "the members' storage versions differ",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "members report different storage versions (3.6 and later)",
     authority: "etcd-diagnosis",
     meaning: "The databases have different formats: an upgrade or downgrade stopped halfway.",
@@ -58,7 +58,7 @@ const INCONSISTENCY: Rule = Rule {
     id: "version-data-inconsistency",
     title: "this etcd version can corrupt data",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a member runs 3.5.0 to 3.5.5 (warning), up to 3.5.22, or 3.6.0 to 3.6.4 (info)",
     authority: "etcd#13766",
     meaning: "A crash or a defragmentation can silently make a member's data differ.",
@@ -69,7 +69,7 @@ const REMOVAL_PANIC: Rule = Rule {
     id: "version-removal-panic",
     title: "this etcd version can panic after a member is removed",
     severity: Severity::Warning,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a member runs 3.5.0, or 3.6.0 to 3.6.3 (etcd#20340)",
     authority: "etcd#13196; reproduced",
     meaning: "After a member is removed, the others can panic at their next restart.",
@@ -80,7 +80,7 @@ const END_OF_LIFE: Rule = Rule {
     id: "version-end-of-life",
     title: "this etcd version is no longer maintained",
     severity: Severity::Info,
-    rank: rank::OWN,
+    rank: rank::INDEPENDENT,
     condition: "a member runs 3.4 (last released in June 2026) or older",
     authority: "etcd releases",
     meaning: "It receives no security or data corruption fixes.",
@@ -130,7 +130,7 @@ const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (rule, releases, severity, cause) in DEFECTS {
-        let affected = group_by(view.own(), |m| {
+        let affected = group_labels_by(view.responding_members(), |m| {
             // The end of life already says to upgrade.
             let is_covered = |v| {
                 *severity == Severity::Info
@@ -141,20 +141,22 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .filter(|v| releases.contains(*v) && !is_covered(*v))
         });
         if !affected.is_empty() {
-            let finding = rule.finding(Subject::Cluster, *cause).rated(*severity);
-            findings.push(finding.shown_by_groups("status", affected));
+            let finding = rule
+                .finding(Subject::Cluster, *cause)
+                .with_severity(*severity);
+            findings.push(finding.with_grouped_evidence("status", affected));
         }
     }
     let unfinished =
         |rule: &Rule| rule.finding(Subject::Cluster, "an upgrade or downgrade is unfinished");
-    let mut storage = group_by(view.own(), |m| {
+    let mut storage = group_labels_by(view.responding_members(), |m| {
         Some(m.status.value()?.storage_version.as_str())
     });
     storage.remove("");
     if storage.len() > 1 {
-        findings.push(unfinished(&STORAGE_SKEW).shown_by_groups("status", storage));
+        findings.push(unfinished(&STORAGE_SKEW).with_grouped_evidence("status", storage));
     }
-    let versions = group_by(view.own(), MemberObservation::version);
+    let versions = group_labels_by(view.responding_members(), MemberObservation::version);
     if let Some((low, high)) = versions.keys().min().zip(versions.keys().max())
         && low.minor_pair() != high.minor_pair()
     {
@@ -163,6 +165,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         } else {
             &SKEW
         };
-        findings.push(unfinished(rule).shown_by_groups("status", versions));
+        findings.push(unfinished(rule).with_grouped_evidence("status", versions));
     }
 }

@@ -11,7 +11,7 @@ use crate::testing::*;
 
 fn with_certificate(index: usize, change: impl Fn(&mut CertificateFacts)) -> Observation {
     let mut observation = cluster(3);
-    let member = at(&mut observation, index);
+    let member = member_mut(&mut observation, index);
     for port in [&mut member.client_tls, &mut member.peer_tls] {
         if let Probe::Answered { value, .. } = port {
             change(&mut value.chain[0]);
@@ -56,14 +56,14 @@ fn certificate_dates_decide_the_finding_and_severity() {
     let early = with_certificate(2, |c| {
         c.not_before = "2026-11-22T08:00:01Z".parse().unwrap()
     });
-    assert_eq!(top(early), "cert-not-yet-valid");
+    assert_eq!(top_finding_id(early), "cert-not-yet-valid");
 }
 
 #[test]
 fn a_certificate_of_another_ca() {
     let mut observation = with_certificate(2, |c| c.issuer = "CN=other-ca".to_owned());
     for port in ["client", "peer"] {
-        let member = at(&mut observation, 2);
+        let member = member_mut(&mut observation, 2);
         let probe = if port == "client" {
             &mut member.client_tls
         } else {
@@ -73,7 +73,7 @@ fn a_certificate_of_another_ca() {
             value.verified = Err("not signed by the CA in use".to_owned());
         }
     }
-    let member = at(&mut observation, 2);
+    let member = member_mut(&mut observation, 2);
     for probe in [&mut member.linearizable_read, &mut member.serializable_read] {
         *probe = Probe::failed(ProbeErrorKind::UnknownCa, "not signed by the CA in use");
     }
@@ -93,10 +93,10 @@ fn an_intermediate_of_the_same_ca_is_accepted() {
 #[test]
 fn another_ca_with_the_same_name_is_reported() {
     let mut observation = cluster(3);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).peer_tls {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).peer_tls {
         value.verified = Err("the certificate was not signed by the CA given".to_owned());
     }
-    assert_eq!(top(observation), "cert-foreign");
+    assert_eq!(top_finding_id(observation), "cert-foreign");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn missing_certificate_addresses_and_usages_are_reported() {
     assert_eq!(finding.id, "cert-address");
     assert!(finding.cause.contains("10.0.0.2"));
     assert_eq!(
-        top(with_certificate(2, |c| c.client_auth = Some(false))),
+        top_finding_id(with_certificate(2, |c| c.client_auth = Some(false))),
         "cert-usage"
     );
     // No extension at all allows every usage.
@@ -120,7 +120,7 @@ fn missing_certificate_addresses_and_usages_are_reported() {
         c.ip_addresses = vec!["2001:db8:0:0:0:0:0:2".to_owned()];
         c.dns_names = vec!["*.etcd.example.org".to_owned()];
     });
-    let listed = at(&mut observation, 2).listed.as_mut().unwrap();
+    let listed = member_mut(&mut observation, 2).listed.as_mut().unwrap();
     listed.client_urls = vec!["https://[2001:db8::2]:2379".to_owned()];
     listed.peer_urls = vec!["https://n2.etcd.example.org:2380".to_owned()];
     let found = findings(observation);
@@ -130,7 +130,7 @@ fn missing_certificate_addresses_and_usages_are_reported() {
 fn with_versions(versions: [&str; 3]) -> Observation {
     let mut observation = cluster(3);
     for (index, version) in versions.iter().enumerate() {
-        if let Probe::Answered { value, .. } = &mut at(&mut observation, index + 1).status {
+        if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, index + 1).status {
             value.version = (*version).to_owned();
         }
     }
@@ -160,14 +160,14 @@ fn version_skew_and_defective_releases_are_reported() {
         (["3.4.23", "3.4.23", "3.4.23"], vec!["version-end-of-life"]),
     ] {
         let assessment = assess(with_versions(versions));
-        assert_eq!(ids(&assessment), expected, "{versions:?}");
+        assert_eq!(finding_ids(&assessment), expected, "{versions:?}");
     }
 }
 
 #[test]
 fn on_3_5_0_no_removal_is_advised() {
     let mut observation = with_versions(["3.5.0", "3.5.0", "3.5.0"]);
-    let member = at(&mut observation, 2);
+    let member = member_mut(&mut observation, 2);
     if let Probe::Answered { value, .. } = &mut member.linearizable_read {
         value.header.cluster_id = crate::model::ClusterId(0xbad);
     }
@@ -186,7 +186,7 @@ fn clocks_are_compared_with_each_other() {
     ] {
         let mut observation = cluster(3);
         for (index, offset) in offsets.iter().enumerate() {
-            at(&mut observation, index + 1).clock_offset_seconds = Some(*offset);
+            member_mut(&mut observation, index + 1).clock_offset_seconds = Some(*offset);
         }
         let found = findings(observation);
         assert_eq!(
@@ -213,7 +213,7 @@ const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 
 fn with_fsync(bound: &str, sampled: bool) -> Observation {
     let mut observation = cluster(3);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).metrics {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).metrics {
         fill_histogram(&mut value.now, FSYNC, 2000.0, bound);
         match (&mut value.before, sampled) {
             (Some(before), true) => fill_histogram(before, FSYNC, 1000.0, bound),
@@ -255,18 +255,18 @@ fn a_slightly_slow_disk_does_not_hide_leader_changes() {
         ("0.128", vec!["disk-slow"]),
     ] {
         let mut observation = with_fsync(bound, true);
-        if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).metrics {
+        if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).metrics {
             let changes = "etcd_server_leader_changes_seen_total".to_owned();
             value.now.values.insert(changes, 9.0);
         }
-        assert_eq!(ids(&assess(observation)), expected, "{bound}");
+        assert_eq!(finding_ids(&assess(observation)), expected, "{bound}");
     }
 }
 
 #[test]
 fn rates_are_not_taken_across_a_restart() {
     let mut observation = with_fsync("2.048", true);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).metrics
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).metrics
         && let Some(before) = &mut value.before
     {
         before.process_start_seconds -= 500.0;
@@ -320,7 +320,7 @@ fn metrics_are_reported_only_beyond_their_thresholds() {
         ("process_open_fds", 0.0, 820.0, Some("file-descriptors")),
     ] {
         let mut observation = cluster(3);
-        if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).metrics {
+        if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).metrics {
             value.now.values.insert(series.to_owned(), now);
             if let Some(earlier) = &mut value.before {
                 earlier.values.insert(series.to_owned(), before);
@@ -338,7 +338,7 @@ fn metrics_are_reported_only_beyond_their_thresholds() {
 #[test]
 fn a_slow_round_trip_names_the_peer() {
     let mut observation = cluster(3);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).metrics {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).metrics {
         for (le, count) in [("0.1024", 0.0), ("0.2048", 2.0), ("+Inf", 2.0)] {
             value.now.values.insert(
                 format!(
@@ -371,12 +371,12 @@ fn an_error_on_every_endpoint_is_an_access_finding() {
         observation.list_source = ListSource::None;
         observation.cluster_id = None;
         for member in &mut observation.members {
-            silence(member, kind);
+            fail_all_probes(member, kind);
             member.listed = None;
             member.process = None;
         }
         let assessment = assess(observation);
-        assert_eq!(ids(&assessment), [expected]);
+        assert_eq!(finding_ids(&assessment), [expected]);
         assert_eq!(assessment.verdict, Verdict::Unknown, "{kind:?}");
         assert_eq!(assessment.findings[0].evidence.len(), 3);
     }
@@ -394,9 +394,9 @@ fn a_protocol_error_on_one_member_is_a_member_finding() {
         (ProbeErrorKind::CertificateName, "cert-address"),
     ] {
         let mut observation = cluster(3);
-        silence(at(&mut observation, 2), kind);
+        fail_all_probes(member_mut(&mut observation, 2), kind);
         let assessment = assess(observation);
-        assert_eq!(ids(&assessment), [expected], "{kind:?}");
+        assert_eq!(finding_ids(&assessment), [expected], "{kind:?}");
         assert_eq!(assessment.verdict, Verdict::Degraded);
     }
 }
@@ -429,13 +429,13 @@ fn etcdctl_commands_carry_the_flags_that_etcdctl_knows() {
 #[test]
 fn a_failing_readyz_is_reported_but_a_missing_one_is_not() {
     let mut observation = cluster(3);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).http_readyz {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).http_readyz {
         value.healthy = false;
         value.status_code = 503;
         value.reason = "[-]data_corruption failed".to_owned();
     }
-    assert_eq!(top(observation.clone()), "readyz-page");
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).http_readyz {
+    assert_eq!(top_finding_id(observation.clone()), "readyz-page");
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).http_readyz {
         value.status_code = 404;
     }
     assert_eq!(findings(observation), []);
@@ -444,12 +444,12 @@ fn a_failing_readyz_is_reported_but_a_missing_one_is_not() {
 #[test]
 fn processes_that_ran_out_of_memory_or_restart_often() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     let process = member.process.as_mut().unwrap();
     process.state = ProcessState::Exited;
     process.oom_killed = true;
-    assert_eq!(top(observation), "process-oom");
+    assert_eq!(top_finding_id(observation), "process-oom");
 
     for (restarts, minutes, expected) in [
         (4, 1, None),
@@ -457,7 +457,7 @@ fn processes_that_ran_out_of_memory_or_restart_often() {
         (500, 61, None),
     ] {
         let mut observation = cluster(3);
-        let process = at(&mut observation, 2).process.as_mut().unwrap();
+        let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
         process.restart_count = Some(restarts);
         process.started_at = jiff::Timestamp::from_second(now().as_second() - minutes * 60).ok();
         let found = findings(observation);
@@ -475,12 +475,12 @@ fn an_unlisted_process_is_reported() {
     let mut stray = member(4, &[]);
     stray.listed = None;
     stray.label = "etcd-old".to_owned();
-    silence(&mut stray, ProbeErrorKind::Refused);
+    fail_all_probes(&mut stray, ProbeErrorKind::Refused);
     observation.members.push(stray);
-    assert_eq!(top(observation.clone()), "process-not-a-member");
+    assert_eq!(top_finding_id(observation.clone()), "process-not-a-member");
     let stray = observation.members.last_mut().unwrap();
     stray.process.as_mut().unwrap().state = ProcessState::Exited;
-    assert_eq!(top(observation), "address-not-listed");
+    assert_eq!(top_finding_id(observation), "address-not-listed");
 }
 
 #[test]
@@ -492,7 +492,7 @@ fn two_healthy_members_without_a_connection() {
         (9, 0.0, None),
     ] {
         let mut observation = cluster(3);
-        if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).metrics {
+        if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).metrics {
             let series = format!(
                 "etcd_network_active_peers{{Local=\"{}\",Remote=\"{}\"}}",
                 id(1),
@@ -508,7 +508,7 @@ fn two_healthy_members_without_a_connection() {
 #[test]
 fn a_disk_that_keeps_a_member_from_answering_is_the_cause() {
     let mut observation = with_fsync("2.048", true);
-    at(&mut observation, 2).linearizable_read =
+    member_mut(&mut observation, 2).linearizable_read =
         Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
     let found = findings(observation);
     assert_eq!(found[0].id, "disk-slow");
@@ -518,10 +518,10 @@ fn a_disk_that_keeps_a_member_from_answering_is_the_cause() {
 #[test]
 fn a_dropped_connection_is_reported() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Other);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Other);
     member.process = None;
-    assert_eq!(top(observation), "member-connection-breaks");
+    assert_eq!(top_finding_id(observation), "member-connection-breaks");
 }
 
 #[test]
@@ -536,8 +536,8 @@ fn a_crash_loop_is_recognized_during_one_of_its_starts() {
         (ProbeErrorKind::DialTimeout, &[start, panic], false),
     ] {
         let mut observation = cluster(3);
-        let member = at(&mut observation, 2);
-        silence(member, kind);
+        let member = member_mut(&mut observation, 2);
+        fail_all_probes(member, kind);
         set_log(member, log);
         let commands = findings(observation).remove(0).remedy.commands.join("\n");
         assert_eq!(
@@ -552,12 +552,12 @@ fn a_crash_loop_is_recognized_during_one_of_its_starts() {
 fn storage_versions() {
     let mut observation = cluster(3);
     for (index, version) in [(1, "3.6.0"), (2, "3.6.0"), (3, "3.5.0")] {
-        if let Probe::Answered { value, .. } = &mut at(&mut observation, index).status {
+        if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, index).status {
             value.storage_version = version.to_owned();
         }
     }
-    assert_eq!(top(observation.clone()), "storage-version-skew");
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).status {
+    assert_eq!(top_finding_id(observation.clone()), "storage-version-skew");
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).status {
         // etcd 3.5 reports no storage version.
         value.storage_version = String::new();
     }
@@ -567,7 +567,7 @@ fn storage_versions() {
 #[test]
 fn safeguards_that_are_off() {
     let mut observation = cluster(3);
-    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
     process.restart_policy = Some("on-failure".to_owned());
     process
         .config
@@ -575,7 +575,7 @@ fn safeguards_that_are_off() {
         .remove("experimental-initial-corrupt-check");
     let assessment = assess(observation.clone());
     assert_eq!(
-        ids(&assessment),
+        finding_ids(&assessment),
         ["corruption-checks-off", "restart-policy"]
     );
     assert_eq!(assessment.verdict, Verdict::Healthy);
@@ -584,7 +584,7 @@ fn safeguards_that_are_off() {
         ["docker -H ssh://root@10.0.0.2 update --restart=always etcd"]
     );
     // What a configuration file says is not known.
-    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
     process.restart_policy = Some("unless-stopped".to_owned());
     process.config.config_file = Some("/etc/etcd.yaml".to_owned());
     assert_eq!(findings(observation), []);

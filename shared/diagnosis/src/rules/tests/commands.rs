@@ -3,8 +3,8 @@
 //! Tests that the commands in remedies carry the access flags and suit the member's runtime.
 
 use crate::model::{
-    Distribution, EtcdPlace, Finding, KubernetesObservation, Observation, ProbeErrorKind,
-    ProcessKind, ProcessState, Via,
+    Distribution, EtcdDeploymentSummary, Finding, KubernetesObservation, Observation,
+    ProbeErrorKind, ProcessKind, ProcessState, Via,
 };
 use crate::rules::Commands;
 use crate::testing::*;
@@ -23,10 +23,10 @@ fn in_pods(observation: &mut Observation, source: Distribution) {
         process.name = format!("kube-system/{}", member.label);
     }
     observation.kubernetes = Some(KubernetesObservation {
-        etcd: Some(EtcdPlace {
+        etcd: Some(EtcdDeploymentSummary {
             distribution: Some(source),
             static_pods: true,
-            ..EtcdPlace::default()
+            ..EtcdDeploymentSummary::default()
         }),
         ..KubernetesObservation::default()
     });
@@ -54,7 +54,7 @@ const KUBECTL_PREFIX: &str =
 fn kubectl_commands_carry_the_kubeconfig_flags() {
     let mut observation = with_flags(KUBE_FLAGS);
     in_pods(&mut observation, Distribution::Kubeadm);
-    let flags = &mut at(&mut observation, 2)
+    let flags = &mut member_mut(&mut observation, 2)
         .process
         .as_mut()
         .unwrap()
@@ -74,8 +74,8 @@ fn kubectl_commands_carry_the_kubeconfig_flags() {
              --cert=/pki/server.crt --key=/pki/server.key alarm list"
         )
     );
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = ProcessState::Restarting;
     // For a stopped container, kubectl shows the last run. There may be no run before that.
     assert_eq!(
@@ -99,7 +99,7 @@ fn a_backup_uses_the_members_endpoint_even_without_a_visible_process() {
     let mut observation = with_flags(&[]);
     observation.access.via = Via::Local;
     for index in 1..=3 {
-        let member = at(&mut observation, index);
+        let member = member_mut(&mut observation, index);
         if index == 1 {
             let process = member.process.as_mut().unwrap();
             process.kind = ProcessKind::LocalProcess;
@@ -114,7 +114,7 @@ fn a_backup_uses_the_members_endpoint_even_without_a_visible_process() {
     let commands: Vec<_> = observation
         .members
         .iter()
-        .flat_map(|member| run.backup(member))
+        .flat_map(|member| run.backup_commands(member))
         .collect();
     for index in 1..=3 {
         assert_eq!(
@@ -131,13 +131,13 @@ fn a_backup_uses_the_members_endpoint_even_without_a_visible_process() {
 fn on_a_node_the_certificate_of_its_stopped_container_serves_for_the_others() {
     let mut observation = with_flags(&[]);
     observation.access.via = Via::Local;
-    let process = at(&mut observation, 1).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 1).process.as_mut().unwrap();
     process.name = "k8s_etcd_etcd-n1_kube-system_1_0".to_owned();
     process.state = ProcessState::Exited;
     process.seen_on = "unix:///var/run/docker.sock".to_owned();
     let flags = &mut process.config.flags;
     flags.insert("cert-file".to_owned(), "/pki/server.crt".to_owned());
-    let second = at(&mut observation, 2);
+    let second = member_mut(&mut observation, 2);
     second.process = None;
     let id = second.id();
     assert_eq!(
@@ -150,7 +150,7 @@ fn on_a_node_the_certificate_of_its_stopped_container_serves_for_the_others() {
 #[test]
 fn member_names_are_shell_quoted() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
+    let member = member_mut(&mut observation, 2);
     crash_loop(
         member,
         &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
@@ -170,7 +170,7 @@ fn corrupt_member_finding(source: Distribution) -> Finding {
     in_pods(&mut observation, source);
     observation.access.via = crate::model::Via::Endpoints;
     crash_loop(
-        at(&mut observation, 2),
+        member_mut(&mut observation, 2),
         &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
     );
     findings(observation).remove(0)
@@ -209,7 +209,7 @@ fn a_node_that_fails_with_its_member_is_reached_over_ssh() {
         serde_json::from_str(include_str!("kubeadm-not-ready.json")).unwrap();
     let commands =
         |o: &Observation| Vec::from_iter(findings(o.clone())[0].remedy.all_commands().cloned());
-    assert_eq!(top(observation.clone()), "node-down-with-member");
+    assert_eq!(top_finding_id(observation.clone()), "node-down-with-member");
     assert_eq!(
         commands(&observation),
         [
@@ -233,15 +233,15 @@ fn no_start_is_advised_with_force_new_cluster() {
     for down in [1, 2] {
         let mut observation = cluster(3);
         for index in 3 - down..3 {
-            let member = at(&mut observation, index + 1);
-            silence(member, ProbeErrorKind::Refused);
+            let member = member_mut(&mut observation, index + 1);
+            fail_all_probes(member, ProbeErrorKind::Refused);
             let process = member.process.as_mut().unwrap();
             process.state = ProcessState::Exited;
             let flags = &mut process.config.flags;
             flags.insert("force-new-cluster".to_owned(), "true".to_owned());
         }
         if down == 2 {
-            isolate(at(&mut observation, 1));
+            isolate(member_mut(&mut observation, 1));
         }
         let found = findings(observation);
         let all: Vec<&String> = found.iter().flat_map(|f| &f.remedy.commands).collect();
@@ -254,10 +254,14 @@ fn no_start_is_advised_with_force_new_cluster() {
 #[test]
 fn a_kubelet_s_container_gets_no_restart_policy_of_its_own() {
     let mut observation = cluster(3);
-    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
     process.restart_policy = Some("no".to_owned());
-    assert_eq!(top(observation.clone()), "restart-policy");
-    at(&mut observation, 2).process.as_mut().unwrap().name = "k8s_etcd_etcd-n2_x_0".to_owned();
+    assert_eq!(top_finding_id(observation.clone()), "restart-policy");
+    member_mut(&mut observation, 2)
+        .process
+        .as_mut()
+        .unwrap()
+        .name = "k8s_etcd_etcd-n2_x_0".to_owned();
     assert_eq!(findings(observation), []);
 }
 
@@ -268,7 +272,7 @@ fn a_snapshot_is_downloaded_and_its_remote_copy_is_cleared() {
         Commands(observation).snapshot(id, "/s/a.db".as_ref())
     };
     let mut observation = with_flags(&[]);
-    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
     process.seen_on = "unix:///a".to_owned();
     let in_container = [
         "mkdir -p -m 700 /s",
@@ -279,7 +283,7 @@ fn a_snapshot_is_downloaded_and_its_remote_copy_is_cleared() {
     ];
     assert_eq!(snapshot_commands(&observation), in_container);
 
-    let flags = &mut at(&mut observation, 2)
+    let flags = &mut member_mut(&mut observation, 2)
         .process
         .as_mut()
         .unwrap()

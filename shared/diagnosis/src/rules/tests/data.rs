@@ -12,7 +12,7 @@ use crate::testing::*;
 fn with_hashes(size: usize, hashes: &[(usize, u32)]) -> Observation {
     let mut observation = cluster(size);
     for (index, hash) in hashes {
-        if let Probe::Answered { value, .. } = &mut at(&mut observation, *index).hash_kv {
+        if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, *index).hash_kv {
             value.hash = *hash;
         }
     }
@@ -81,8 +81,8 @@ fn without_a_majority_nobody_is_blamed() {
     // Two members agree, one differs and two do not answer, so no three are known to agree.
     let mut observation = with_hashes(5, &[(3, 7)]);
     for index in [4, 5] {
-        silence(
-            at(&mut observation, index),
+        fail_all_probes(
+            member_mut(&mut observation, index),
             crate::model::ProbeErrorKind::DialTimeout,
         );
     }
@@ -94,12 +94,12 @@ fn without_a_majority_nobody_is_blamed() {
 #[test]
 fn hashes_of_other_compactions_or_revisions_are_not_compared() {
     let mut observation = with_hashes(3, &[(3, 7)]);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).hash_kv {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).hash_kv {
         value.compact_revision = 700;
     }
     let only = |observation| {
         let assessment = assess(observation);
-        assert_eq!(ids(&assessment), ["hash-not-compared"]);
+        assert_eq!(finding_ids(&assessment), ["hash-not-compared"]);
         assert_eq!(assessment.verdict, Verdict::Healthy);
         assessment.findings[0].evidence.clone()
     };
@@ -108,7 +108,7 @@ fn hashes_of_other_compactions_or_revisions_are_not_compared() {
     assert_eq!(evidence[0].source, "HashKV of etcd-n3");
     assert!(evidence[0].text.contains("compacted to 700"));
     let mut observation = with_hashes(3, &[(3, 7)]);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).hash_kv {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).hash_kv {
         value.revision = 991;
     }
     assert!(only(observation)[0].text.contains("revision 991"));
@@ -118,11 +118,12 @@ fn hashes_of_other_compactions_or_revisions_are_not_compared() {
 fn a_failed_hash_request_blocks_the_replacement() {
     let mut observation = cluster(3);
     crash_loop(
-        at(&mut observation, 2),
+        member_mut(&mut observation, 2),
         &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
     );
 
-    at(&mut observation, 3).hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no answer in 5 s");
+    member_mut(&mut observation, 3).hash_kv =
+        Probe::failed(ProbeErrorKind::NoAnswer, "no answer in 5 s");
     let all = findings(observation);
     let finding = all.iter().find(|f| f.id == "hash-not-compared").unwrap();
     assert_eq!(finding.evidence[0].text, "no answer in 5 s");
@@ -133,7 +134,7 @@ fn a_failed_hash_request_blocks_the_replacement() {
 fn with_alarm(member_id: MemberId, kind: AlarmKind) -> Observation {
     let mut observation = cluster(3);
     for index in 1..=3 {
-        at(&mut observation, index).alarms = answered(vec![Alarm { member_id, kind }]);
+        member_mut(&mut observation, index).alarms = answered(vec![Alarm { member_id, kind }]);
     }
     observation
 }
@@ -153,13 +154,13 @@ fn nospace_advises_defrag() {
 fn quota_and_health_page_findings_merge_into_the_alarm() {
     let mut observation = with_alarm(id(2), AlarmKind::NoSpace);
     set_size(&mut observation, 2, 2040, 2030, 0);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).http_health {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).http_health {
         value.healthy = false;
         value.status_code = 503;
         value.reason = "ALARM NOSPACE".to_owned();
     }
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment), ["alarm-nospace"]);
+    assert_eq!(finding_ids(&assessment), ["alarm-nospace"]);
     assert_eq!(
         assessment.findings[0].echoes,
         ["db-near-quota", "health-page"]
@@ -173,11 +174,11 @@ fn an_alarm_of_a_removed_member_may_be_disarmed_only_where_hashes_agree() {
     assert_eq!(finding.id, "alarm-of-removed-member");
     assert_eq!(finding.remedy.commands, [etcdctl(1, "alarm disarm")]);
     let mut unknown = observation.clone();
-    at(&mut unknown, 2).hash_kv = Probe::NotTried;
+    member_mut(&mut unknown, 2).hash_kv = Probe::NotTried;
     assert!(findings(unknown)[0].remedy.commands.is_empty());
     // A member that does not answer may hold different data.
     let mut silent = observation;
-    silence(at(&mut silent, 2), ProbeErrorKind::DialTimeout);
+    fail_all_probes(member_mut(&mut silent, 2), ProbeErrorKind::DialTimeout);
     assert!(!disarms(&findings(silent)));
 }
 
@@ -197,15 +198,16 @@ fn no_alarm_is_disarmed_while_data_differ_or_may() {
         let equal = with_alarm(member, AlarmKind::Corrupt);
         assert!(disarms(&findings(equal.clone())), "{member}");
         let mut different = equal.clone();
-        if let Probe::Answered { value, .. } = &mut at(&mut different, 3).hash_kv {
+        if let Probe::Answered { value, .. } = &mut member_mut(&mut different, 3).hash_kv {
             value.hash = 7;
         }
         let mut unknown = equal;
-        at(&mut unknown, 3).hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no answer in 5 s");
+        member_mut(&mut unknown, 3).hash_kv =
+            Probe::failed(ProbeErrorKind::NoAnswer, "no answer in 5 s");
         for mut observation in [different, unknown] {
             assert!(!disarms(&findings(observation.clone())), "{member}");
             // `alarm disarm` ends every alarm, whatever it was meant for.
-            if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).alarms {
+            if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).alarms {
                 value.push(Alarm {
                     member_id: id(2),
                     kind: AlarmKind::NoSpace,
@@ -222,26 +224,26 @@ fn no_alarm_is_disarmed_while_data_differ_or_may() {
 fn an_alarm_is_not_hidden_by_what_else_is_wrong_with_its_member() {
     let mut observation = with_alarm(id(2), AlarmKind::NoSpace);
     crash_loop(
-        at(&mut observation, 2),
+        member_mut(&mut observation, 2),
         &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],
     );
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment), ["alarm-nospace", "db-multiref"]);
+    assert_eq!(finding_ids(&assessment), ["alarm-nospace", "db-multiref"]);
 }
 
 #[test]
 fn a_corrupt_alarm_merges_into_the_hash_mismatch() {
     assert_eq!(
-        top(with_alarm(MemberId(0), AlarmKind::Corrupt)),
+        top_finding_id(with_alarm(MemberId(0), AlarmKind::Corrupt)),
         "alarm-corrupt"
     );
     let mut observation = with_alarm(id(3), AlarmKind::Corrupt);
-    assert_eq!(top(observation.clone()), "alarm-corrupt");
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).hash_kv {
+    assert_eq!(top_finding_id(observation.clone()), "alarm-corrupt");
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).hash_kv {
         value.hash = 7;
     }
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment), ["hash-mismatch"]);
+    assert_eq!(finding_ids(&assessment), ["hash-mismatch"]);
 }
 
 fn set_size(observation: &mut Observation, index: usize, mib: i64, in_use: i64, quota: i64) {
@@ -253,7 +255,7 @@ fn set_size(observation: &mut Observation, index: usize, mib: i64, in_use: i64, 
 }
 
 fn set_status(observation: &mut Observation, index: usize, change: impl Fn(&mut Status)) {
-    if let Probe::Answered { value, .. } = &mut at(observation, index).status {
+    if let Probe::Answered { value, .. } = &mut member_mut(observation, index).status {
         change(value);
     }
 }
@@ -289,7 +291,7 @@ fn a_guessed_quota_is_never_critical() {
         for (mib, expected) in [(2040, vec![Severity::Warning]), (3072, vec![])] {
             let mut observation = cluster(3);
             set_size(&mut observation, 2, mib, mib, 0);
-            let member = at(&mut observation, 2);
+            let member = member_mut(&mut observation, 2);
             member.metrics = Probe::NotTried;
             match (&mut member.process, config.clone()) {
                 (Some(process), Some(config)) => process.config = config,
@@ -311,7 +313,7 @@ fn a_guessed_quota_is_never_critical() {
 fn the_quota_flag_is_used_if_etcd_reports_no_quota() {
     let mut observation = cluster(3);
     set_size(&mut observation, 2, 1950, 1950, 0);
-    let flags = &mut at(&mut observation, 2)
+    let flags = &mut member_mut(&mut observation, 2)
         .process
         .as_mut()
         .unwrap()
@@ -376,7 +378,7 @@ fn lag_leader_and_term() {
 fn nothing_is_defragmented_while_a_member_is_missing() {
     let mut observation = cluster(3);
     set_size(&mut observation, 2, 1000, 100, 0);
-    silence(at(&mut observation, 3), ProbeErrorKind::DialTimeout);
+    fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::DialTimeout);
     let findings = findings(observation);
     let fragmented = findings.iter().find(|f| f.id == "db-fragmented").unwrap();
     assert_eq!(fragmented.remedy.commands, [""; 0]);
@@ -386,7 +388,7 @@ fn nothing_is_defragmented_while_a_member_is_missing() {
 #[test]
 fn etcdctl_gets_the_endpoint_for_a_non_default_port() {
     let mut observation = cluster(3);
-    at(&mut observation, 2).endpoint = Some("https://10.0.0.2:22379".to_owned());
+    member_mut(&mut observation, 2).endpoint = Some("https://10.0.0.2:22379".to_owned());
     let command = Commands(&observation).etcdctl(Some(id(2)), "alarm list");
     assert!(
         command.contains(" --env ETCDCTL_ENDPOINTS=https://10.0.0.2:22379 "),

@@ -6,12 +6,12 @@ use crate::model::{
     Alarm, AlarmKind, Contents, Distribution, Observation, Probe, ProbeErrorKind, ProcessKind,
     RefusalId, Status,
 };
-use crate::quota::{Room, parse_size};
+use crate::quota::{NodeCapacity, parse_size};
 use crate::testing::*;
 use crate::view::ClusterView;
 
 fn edit_status(observation: &mut Observation, index: usize, edit: impl Fn(&mut Status)) {
-    if let Probe::Answered { value, .. } = &mut at(observation, index).status {
+    if let Probe::Answered { value, .. } = &mut member_mut(observation, index).status {
         edit(value);
     }
 }
@@ -35,7 +35,7 @@ fn every_voter_must_be_healthy_apart_from_nospace() {
     let mut observation = cluster(3);
     raise_alarm(&mut observation, AlarmKind::NoSpace);
     assert_eq!(blockers(&observation), []);
-    silence(at(&mut observation, 3), ProbeErrorKind::Refused);
+    fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::Refused);
     assert_eq!(blockers(&observation), [RefusalId::MemberUnhealthy]);
     let found = findings(observation.clone());
     let alarm = found.iter().find(|finding| finding.id == "alarm-nospace");
@@ -46,8 +46,8 @@ fn every_voter_must_be_healthy_apart_from_nospace() {
             .text
             .starts_with("Do not defragment yet")
     );
-    silence(at(&mut observation, 2), ProbeErrorKind::Refused);
-    isolate(at(&mut observation, 1));
+    fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::Refused);
+    isolate(member_mut(&mut observation, 1));
     assert_eq!(blockers(&observation), [RefusalId::QuorumLost]);
 }
 
@@ -73,7 +73,11 @@ fn a_defect_blocks_only_where_it_applies() {
         ("3.5.6", 0, 4, false),
     ] {
         let mut observation = cluster(3);
-        at(&mut observation, 2).process.as_mut().unwrap().kind = ProcessKind::Pod;
+        member_mut(&mut observation, 2)
+            .process
+            .as_mut()
+            .unwrap()
+            .kind = ProcessKind::Pod;
         edit_status(&mut observation, 2, |status| {
             status.version = version.to_owned();
             status.raft_applied_index -= lag;
@@ -122,12 +126,15 @@ fn advice(observation: &Observation) -> Vec<String> {
 #[test]
 fn the_alarm_stays_while_any_member_is_nearly_full() {
     let mut observation = cluster(3);
-    assert_eq!(ClusterView::new(&observation).over_quota(None, None), None);
+    assert_eq!(
+        ClusterView::new(&observation).over_quota_refusal(None, None),
+        None
+    );
     edit_status(&mut observation, 3, |it| it.db_size_bytes = 1900 << 20);
     let view = ClusterView::new(&observation);
-    assert!(view.over_quota(None, None).unwrap().commands[0].contains("--quota 4GiB"));
+    assert!(view.over_quota_refusal(None, None).unwrap().commands[0].contains("--quota 4GiB"));
     assert_eq!(
-        view.over_quota(Some(id(1)), None).unwrap().remedy,
+        view.over_quota_refusal(Some(id(1)), None).unwrap().remedy,
         "Defragment them too."
     );
 }
@@ -140,7 +147,7 @@ fn a_larger_quota_is_advised_only_for_live_data() {
     );
     let (mut observation, raise) = (full_cluster(2), "kubectl etcd-replace defrag --quota 4GiB");
     assert_eq!(advice(&observation), [defrag]);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).hash_kv {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).hash_kv {
         value.compact_revision = header(1).revision - 1;
     }
     assert_eq!(advice(&observation), [raise, "kubectl etcd-health top"]);
@@ -162,7 +169,7 @@ fn the_advised_quota_is_accepted() {
     for (gib, advised) in [(2, "4GiB"), (6, "8GiB"), (8, "11GiB")] {
         let observation = full_cluster(gib);
         let view = ClusterView::new(&observation);
-        assert!(view.over_quota(None, None).unwrap().commands[0].contains(advised));
+        assert!(view.over_quota_refusal(None, None).unwrap().commands[0].contains(advised));
         assert_eq!(view.quota_blocker(parse_size(advised).unwrap()), None);
     }
 }
@@ -181,7 +188,7 @@ fn a_quota_that_cannot_work_is_refused() {
     }
     edit_status(&mut observation, 3, |it| it.db_size_quota_bytes = -1);
     assert_eq!(blocker(&observation, "4G"), RefusalId::CannotRaiseQuota);
-    at(&mut observation, 2).process = None;
+    member_mut(&mut observation, 2).process = None;
     assert_eq!(blocker(&observation, "4G"), RefusalId::NodeUnreachable);
     for text in [
         "",
@@ -208,12 +215,12 @@ fn the_growth_must_fit_the_disk_and_the_memory() {
         (3, Some(9), Some(3), Some(RefusalId::NoMemory)),
     ] {
         let bytes = |gib: u64| gib << 30;
-        let room = Room {
+        let room = NodeCapacity {
             disk_free_bytes: bytes(disk),
             memory_available_bytes: available.map(bytes),
             memory_limit_bytes: limit.map(bytes),
         };
-        let found = ClusterView::new(&observation).members[0].room_blockers(bytes(4), room);
+        let found = ClusterView::new(&observation).members[0].capacity_blockers(bytes(4), room);
         assert_eq!(found.first().map(|it| it.id), expected);
     }
 }
@@ -223,19 +230,19 @@ fn a_member_that_the_quorum_may_need_is_not_restarted() {
     let may_restart = |it: &Observation| ClusterView::new(it).restart_blocker(id(2)).is_none();
     let mut observation = cluster(3);
     assert!(may_restart(&observation));
-    silence(at(&mut observation, 3), ProbeErrorKind::Refused);
+    fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::Refused);
     assert!(!may_restart(&observation));
     // The first member still confirms reads, so the second one must be running.
-    silence(at(&mut observation, 2), ProbeErrorKind::DialTimeout);
+    fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::DialTimeout);
     assert!(!may_restart(&observation));
-    isolate(at(&mut observation, 1));
+    isolate(member_mut(&mut observation, 1));
     assert!(may_restart(&observation));
 }
 
 #[test]
 fn an_unreadable_size_blocks() {
     let mut observation = cluster(3);
-    at(&mut observation, 2).status = Probe::failed(ProbeErrorKind::NoAnswer, "timed out");
+    member_mut(&mut observation, 2).status = Probe::failed(ProbeErrorKind::NoAnswer, "timed out");
     assert_eq!(blockers(&observation), [RefusalId::MemberUnhealthy]);
 }
 
@@ -258,7 +265,7 @@ fn only_k3s_may_exit_during_a_pause_of_ten_seconds() {
 #[test]
 fn different_data_blocks_unless_the_alarm_blocks_its_repair() {
     let mut observation = cluster(3);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 2).hash_kv {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).hash_kv {
         value.hash ^= 1;
     }
     assert_eq!(blockers(&observation), [RefusalId::HashUnequal]);

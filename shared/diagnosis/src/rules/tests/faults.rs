@@ -44,10 +44,10 @@ fn cluster_with_fault(version: &str, fault: &str, apply_symptoms: ApplySymptoms)
     }
     // A member without a container has no log.
     if fault != "member-added-never-started" {
-        with_log(at(&mut observation, 3), &recorded(version, fault));
+        with_log(member_mut(&mut observation, 3), &recorded(version, fault));
     }
     let peer = recorded(version, &format!("{fault}.peer"));
-    with_log(at(&mut observation, 1), &peer);
+    with_log(member_mut(&mut observation, 1), &peer);
     apply_symptoms(&mut observation);
     observation
 }
@@ -56,8 +56,8 @@ type ApplySymptoms = fn(&mut Observation);
 
 /// The container is started over and over, or has just been started.
 fn crash_loops(observation: &mut Observation) {
-    let member = at(observation, 3);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(observation, 3);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     let process = member.process.as_mut().unwrap();
     process.state = ProcessState::Restarting;
     process.state_text = "Restarting (2) 3 seconds ago".to_owned();
@@ -71,7 +71,7 @@ fn crash_loops_unstarted(observation: &mut Observation) {
 }
 
 fn unstarted(observation: &mut Observation) {
-    let member = at(observation, 3);
+    let member = member_mut(observation, 3);
     let listed = member.listed.as_mut().unwrap();
     listed.name = String::new();
     listed.client_urls = Vec::new();
@@ -81,25 +81,25 @@ fn unstarted(observation: &mut Observation) {
         .filter_map(|m| m.listed.clone())
         .collect();
     for index in [1, 2] {
-        at(observation, index).member_list = answered(list.clone());
+        member_mut(observation, index).member_list = answered(list.clone());
     }
 }
 
 fn removed(observation: &mut Observation) {
     crash_loops(observation);
-    at(observation, 3).listed = None;
+    member_mut(observation, 3).listed = None;
     for index in [1, 2] {
-        at(observation, index).member_list = answered(vec![listed(1), listed(2)]);
+        member_mut(observation, index).member_list = answered(vec![listed(1), listed(2)]);
     }
 }
 
 fn hangs(observation: &mut Observation) {
-    silence(at(observation, 3), ProbeErrorKind::NoAnswer);
+    fail_all_probes(member_mut(observation, 3), ProbeErrorKind::NoAnswer);
 }
 
 /// etcd-n3 responds as a member of another cluster.
 fn in_other_cluster(observation: &mut Observation) {
-    let member = at(observation, 3);
+    let member = member_mut(observation, 3);
     let own = MemberId(0xbad3);
     if let Probe::Answered { value, .. } = &mut member.status {
         value.header.cluster_id = ClusterId(0xbad);
@@ -117,12 +117,12 @@ fn in_other_cluster(observation: &mut Observation) {
 
 fn mismatched(observation: &mut Observation) {
     in_other_cluster(observation);
-    isolate(at(observation, 3));
+    isolate(member_mut(observation, 3));
     unstarted(observation);
 }
 
 fn set_force_new_cluster(observation: &mut Observation) {
-    let process = at(observation, 3).process.as_mut().unwrap();
+    let process = member_mut(observation, 3).process.as_mut().unwrap();
     process
         .config
         .flags
@@ -132,27 +132,32 @@ fn set_force_new_cluster(observation: &mut Observation) {
 /// etcd-n3 has become a single-member cluster, which removed the other two members.
 fn restarted_with_force_new_cluster(observation: &mut Observation) {
     set_force_new_cluster(observation);
-    at(observation, 3).member_list = answered(vec![listed(3)]);
+    member_mut(observation, 3).member_list = answered(vec![listed(3)]);
     for index in [1, 2] {
-        let member = at(observation, index);
-        silence(member, ProbeErrorKind::Refused);
+        let member = member_mut(observation, index);
+        fail_all_probes(member, ProbeErrorKind::Refused);
         member.listed = None;
         let process = member.process.as_mut().unwrap();
         process.state = ProcessState::Restarting;
         process.state_text = "Restarting (0) 3 seconds ago".to_owned();
     }
-    let peer = at(observation, 1).process.as_ref().unwrap().log.clone();
-    at(observation, 2).process.as_mut().unwrap().log = peer;
+    let peer = member_mut(observation, 1)
+        .process
+        .as_ref()
+        .unwrap()
+        .log
+        .clone();
+    member_mut(observation, 2).process.as_mut().unwrap().log = peer;
 }
 
 fn never_started(observation: &mut Observation) {
-    silence(at(observation, 3), ProbeErrorKind::Refused);
-    at(observation, 3).process = None;
+    fail_all_probes(member_mut(observation, 3), ProbeErrorKind::Refused);
+    member_mut(observation, 3).process = None;
     unstarted(observation);
 }
 
 fn learner_stuck(observation: &mut Observation) {
-    let member = at(observation, 3);
+    let member = member_mut(observation, 3);
     member.listed.as_mut().unwrap().is_learner = true;
     member.linearizable_read = Probe::Skipped {
         reason: "a learner does not serve linearizable reads".to_owned(),
@@ -185,15 +190,15 @@ fn nospace(observation: &mut Observation) {
 }
 
 fn diverged(observation: &mut Observation) {
-    if let Probe::Answered { value, .. } = &mut at(observation, 3).hash_kv {
+    if let Probe::Answered { value, .. } = &mut member_mut(observation, 3).hash_kv {
         value.hash = 7;
     }
 }
 
 fn break_certificate(observation: &mut Observation, kind: ProbeErrorKind) {
-    let member = at(observation, 3);
+    let member = member_mut(observation, 3);
     let (client, peer) = (member.client_tls.clone(), member.peer_tls.clone());
-    silence(member, kind);
+    fail_all_probes(member, kind);
     member.client_tls = client;
     member.peer_tls = peer;
     for port in [&mut member.client_tls, &mut member.peer_tls] {
@@ -212,25 +217,30 @@ fn break_certificate(observation: &mut Observation, kind: ProbeErrorKind) {
 }
 
 fn unreachable(observation: &mut Observation) {
-    silence(at(observation, 3), ProbeErrorKind::DialTimeout);
+    fail_all_probes(member_mut(observation, 3), ProbeErrorKind::DialTimeout);
 }
 
 fn paused(observation: &mut Observation) {
     hangs(observation);
-    at(observation, 3).process.as_mut().unwrap().state = ProcessState::Paused;
+    member_mut(observation, 3).process.as_mut().unwrap().state = ProcessState::Paused;
 }
 
 fn stop(observation: &mut Observation, count: usize) {
-    let log = at(observation, 3).process.as_ref().unwrap().log.clone();
+    let log = member_mut(observation, 3)
+        .process
+        .as_ref()
+        .unwrap()
+        .log
+        .clone();
     for index in (1..=3).rev().take(count) {
-        let member = at(observation, index);
-        silence(member, ProbeErrorKind::Refused);
+        let member = member_mut(observation, index);
+        fail_all_probes(member, ProbeErrorKind::Refused);
         let process = member.process.as_mut().unwrap();
         process.state = ProcessState::Exited;
         process.log = log.clone();
     }
     if count == 2 {
-        isolate(at(observation, 1));
+        isolate(member_mut(observation, 1));
     }
 }
 
@@ -314,7 +324,10 @@ fn every_fault_of_the_lab_has_its_cause_on_top() {
     for (fault, apply_symptoms, expected_ids) in FAULTS {
         for (version, expected) in VERSIONS.iter().zip(expected_ids) {
             let assessment = assess(cluster_with_fault(version, fault, *apply_symptoms));
-            let got = ids(&assessment).first().copied().unwrap_or("nothing");
+            let got = finding_ids(&assessment)
+                .first()
+                .copied()
+                .unwrap_or("nothing");
             if got != *expected {
                 wrong.push(format!("{fault} on {version}: {got}, not {expected}"));
             }
@@ -330,7 +343,7 @@ fn the_consequences_of_a_fault_merge_into_one_finding() {
     for (fault, apply_symptoms, _) in FAULTS {
         for version in VERSIONS {
             let assessment = assess(cluster_with_fault(version, fault, *apply_symptoms));
-            let also: Vec<_> = ids(&assessment)
+            let also: Vec<_> = finding_ids(&assessment)
                 .into_iter()
                 .skip(1)
                 .zip(assessment.findings.iter().skip(1))
@@ -377,7 +390,7 @@ fn a_healthy_lab_is_healthy() {
             assessment.verdict,
             Verdict::Healthy,
             "{version}: {:?}",
-            ids(&assessment)
+            finding_ids(&assessment)
         );
     }
 }

@@ -11,7 +11,7 @@ use crate::testing::*;
 use crate::view::{ClusterView, Target};
 
 fn set_header(observation: &mut Observation, index: usize, change: impl Fn(&mut ResponseHeader)) {
-    let member = at(observation, index);
+    let member = member_mut(observation, index);
     for read in [&mut member.linearizable_read, &mut member.serializable_read] {
         if let Probe::Answered { value, .. } = read {
             change(&mut value.header);
@@ -30,7 +30,7 @@ fn with_revisions(revisions: [i64; 3]) -> Observation {
     let mut observation = cluster(3);
     for (index, own) in (1..).zip(revisions) {
         set_header(&mut observation, index, |header| header.revision = own);
-        let member = at(&mut observation, index);
+        let member = member_mut(&mut observation, index);
         let hash = *member.hash_kv.value().unwrap();
         let reached = revisions.into_iter().filter(|revision| *revision <= own);
         member.history_hashes = reached
@@ -47,7 +47,7 @@ fn first_restored_at(url: &str) -> Observation {
     });
     let mut entry = listed(1);
     entry.peer_urls = vec![url.to_owned()];
-    at(&mut observation, 1).member_list = answered(vec![entry]);
+    member_mut(&mut observation, 1).member_list = answered(vec![entry]);
     observation
 }
 
@@ -67,7 +67,7 @@ fn choices(remedy: &Remedy) -> Vec<String> {
 fn blockers(observation: &Observation, index: usize) -> Vec<RefusalId> {
     let candidate = Candidate::new(
         ClusterView::new(observation),
-        Target::of(Some(&listed(index)), None),
+        Target::new(Some(&listed(index)), None),
     );
     candidate.blockers().iter().map(|it| it.id).collect()
 }
@@ -94,7 +94,7 @@ fn a_choice_is_called_lossless_only_with_equal_hashes_of_the_current_data() {
     ];
     for change in changes {
         let mut observation = first_restored_at("http://localhost:2380");
-        change(&mut at(&mut observation, 1).history_hashes[0]);
+        change(&mut member_mut(&mut observation, 1).history_hashes[0]);
         let remedy = findings(observation).remove(0).remedy;
         assert!(!remedy.text.contains("every write"));
         assert_eq!(
@@ -134,7 +134,7 @@ fn equal_hashes_at_an_old_revision_make_no_majority() {
     );
 
     // A write changes the hash at the lowest revision only on the first member.
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 1).hash_kv {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).hash_kv {
         value.hash += 1;
     }
     assert!(
@@ -143,7 +143,7 @@ fn equal_hashes_at_an_old_revision_make_no_majority() {
             .starts_with("no majority")
     );
 
-    silence(at(&mut observation, 3), ProbeErrorKind::Refused);
+    fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::Refused);
     let remedy = findings(observation).remove(0).remedy;
     assert!(remedy.choices.is_empty() && remedy.commands[0].contains("recover --dry-run"));
 }
@@ -166,8 +166,8 @@ fn members_that_agree_are_asked_for_no_further_hash() {
 #[test]
 fn a_member_that_was_restored_with_another_token_is_recognized_by_its_log() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Other);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Other);
     let line = format!(
         "2026-11-22 07:59:58.000000 E | rafthttp: request cluster ID mismatch (got {CLUSTER} want 377139b5dd260e8e)"
     );
@@ -180,8 +180,8 @@ fn a_member_that_was_restored_with_another_token_is_recognized_by_its_log() {
 #[test]
 fn slow_requests_before_a_kill_do_not_hide_the_start_command() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
     let line = r#"2026-11-22 07:59:58.000000 W | etcdserver: request "put" with result "size:5" took too long (104.8ms) to execute"#;
     set_log(member, &[line; 10]);

@@ -17,7 +17,7 @@ fn finding(error: &str, storage: &StorageFacts, down: usize) -> Finding {
     );
     let mut observation = cluster(3);
     for index in 4 - down..=3 {
-        let member = at(&mut observation, index);
+        let member = member_mut(&mut observation, index);
         crash_loop(member, &[&line]);
         member.process.as_mut().unwrap().host = Some(HostFacts {
             storage: Some(storage.clone()),
@@ -98,9 +98,13 @@ fn the_largest_files_are_listed_but_not_deleted() {
 fn a_wrong_owner_is_corrected_first_even_without_a_logged_error() {
     let mut observation = cluster(3);
     for index in 1..=3 {
-        crash_loop(at(&mut observation, index), &[]);
+        crash_loop(member_mut(&mut observation, index), &[]);
     }
-    at(&mut observation, 3).process.as_mut().unwrap().host = Some(HostFacts {
+    member_mut(&mut observation, 3)
+        .process
+        .as_mut()
+        .unwrap()
+        .host = Some(HostFacts {
         storage: Some(owned_by_root("/d")),
         ..HostFacts::default()
     });
@@ -125,7 +129,7 @@ fn an_old_log_does_not_block_a_recovery_after_the_owner_was_corrected() {
             .unwrap()
             .obstacle
             .take_if(|_| is_corrected);
-        let member = at(&mut observation, 3);
+        let member = member_mut(&mut observation, 3);
         crash_loop(member, &[line]);
         let process = member.process.as_mut().unwrap();
         process.state = state;
@@ -144,7 +148,7 @@ fn no_recovery_is_advised_while_members_restart_without_access() {
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: permission denied";
     let mut observation = cluster(3);
     for index in 1..=3 {
-        crash_loop(at(&mut observation, index), &[line]);
+        crash_loop(member_mut(&mut observation, index), &[line]);
     }
     let first = findings(observation).remove(0);
     assert_eq!(first.id, "quorum-lost");

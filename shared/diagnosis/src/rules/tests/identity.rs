@@ -77,11 +77,11 @@ fn set_response_ids(member: &mut MemberObservation, cluster: ClusterId, own: Mem
 #[test]
 fn a_cluster_of_one_at_the_members_address_is_not_healthy() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
+    let member = member_mut(&mut observation, 2);
     set_response_ids(member, ClusterId(0xbad), MemberId(0xbad2));
     member.member_list = answered(vec![listed(2)]);
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment), ["foreign-cluster"]);
+    assert_eq!(finding_ids(&assessment), ["foreign-cluster"]);
     let finding = &assessment.findings[0];
     assert!(finding.cause.contains("a cluster of one member"));
     assert_eq!(
@@ -98,11 +98,11 @@ fn a_cluster_of_one_at_the_members_address_is_not_healthy() {
 #[test]
 fn a_member_with_more_data_needs_a_choice_and_a_namesake_is_not_replaced() {
     let mut foreign = cluster(3);
-    let member = at(&mut foreign, 2);
+    let member = member_mut(&mut foreign, 2);
     set_response_ids(member, ClusterId(0xbad), MemberId(0xbad2));
     let mut namesakes = foreign.clone();
-    at(&mut namesakes, 3).listed.as_mut().unwrap().name = "etcd-n2".to_owned();
-    if let Probe::Answered { value, .. } = &mut at(&mut foreign, 2).linearizable_read {
+    member_mut(&mut namesakes, 3).listed.as_mut().unwrap().name = "etcd-n2".to_owned();
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut foreign, 2).linearizable_read {
         value.header.revision = 5000;
     }
     let choices = findings(foreign).remove(0).remedy.choices;
@@ -133,7 +133,7 @@ fn a_mismatch_is_explained_by_the_processs_own_flags() {
         ),
     ];
     let derived = bootstrap_ids(&config(&flags)).unwrap();
-    let member = at(&mut observation, 2);
+    let member = member_mut(&mut observation, 2);
     set_response_ids(member, derived.cluster, derived.member.unwrap());
     isolate(member);
     member.process.as_mut().unwrap().config = config(&flags);
@@ -153,16 +153,19 @@ fn a_mismatch_is_explained_by_the_processs_own_flags() {
 #[test]
 fn another_member_at_the_address_is_reported() {
     let mut observation = cluster(3);
-    set_response_ids(at(&mut observation, 3), CLUSTER, id(2));
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).status {
+    set_response_ids(member_mut(&mut observation, 3), CLUSTER, id(2));
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).status {
         value.leader = LEADER;
     }
-    assert_eq!(top(observation), "wrong-member");
+    assert_eq!(top_finding_id(observation), "wrong-member");
 }
 
 fn with_flag(index: usize, flag: &str, value: &str) -> crate::model::Observation {
     let mut observation = cluster(3);
-    let process = at(&mut observation, index).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, index)
+        .process
+        .as_mut()
+        .unwrap();
     process
         .config
         .flags
@@ -182,7 +185,7 @@ fn a_left_over_force_new_cluster_is_critical_on_a_survivor() {
 #[test]
 fn force_new_cluster_on_a_broken_member_is_degraded() {
     let mut observation = with_flag(2, "force-new-cluster", "true");
-    crash_loop(at(&mut observation, 2), &[]);
+    crash_loop(member_mut(&mut observation, 2), &[]);
     let findings = findings(observation);
     let left = findings
         .iter()
@@ -195,12 +198,12 @@ fn force_new_cluster_on_a_broken_member_is_degraded() {
 fn force_new_cluster_that_removed_the_others_is_reported() {
     let mut observation = with_flag(1, "force-new-cluster", "true");
     for index in [2, 3] {
-        let member = at(&mut observation, index);
+        let member = member_mut(&mut observation, index);
         member.listed = None;
-        silence(member, crate::model::ProbeErrorKind::Refused);
+        fail_all_probes(member, crate::model::ProbeErrorKind::Refused);
         member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
     }
-    at(&mut observation, 1).member_list = answered(vec![listed(1)]);
+    member_mut(&mut observation, 1).member_list = answered(vec![listed(1)]);
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "force-new-cluster-left");
     assert_eq!(finding.severity, Severity::Critical);
@@ -230,7 +233,7 @@ fn an_endpoint_of_another_cluster_is_reported() {
     set_response_ids(&mut foreign, ClusterId(0xbad), MemberId(0xbad4));
     observation.members.push(foreign);
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment), ["several-clusters"]);
+    assert_eq!(finding_ids(&assessment), ["several-clusters"]);
     assert!(
         assessment.findings[0].evidence[0]
             .text
@@ -247,7 +250,7 @@ fn a_cluster_that_was_split_is_not_healthy() {
     other.process = None;
     observation.members.push(other);
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment)[0], "several-clusters");
+    assert_eq!(finding_ids(&assessment)[0], "several-clusters");
     assert!(assessment.findings[0].cause.contains("was split"));
     assert_eq!(assessment.verdict, Verdict::Degraded);
 }
@@ -255,10 +258,10 @@ fn a_cluster_that_was_split_is_not_healthy() {
 #[test]
 fn a_smaller_cluster_in_the_place_of_a_larger_one_is_not_healthy() {
     let mut observation = cluster(1);
-    let note = format!("{}, of 3 members", AccessReport::SEEN_BEFORE);
+    let note = format!("{}, of 3 members", AccessReport::REPLACED_CLUSTER_PREFIX);
     observation.access.notes.push(note);
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment)[0], "cluster-started-anew");
+    assert_eq!(finding_ids(&assessment)[0], "cluster-started-anew");
     assert_eq!(assessment.verdict, Verdict::Degraded);
 }
 
@@ -267,27 +270,27 @@ fn a_lone_first_member_beside_a_silent_former_member_may_have_started_over() {
     let mut observation = cluster(2);
     let founded = crate::view::cluster_id([id(1)]);
     observation.cluster_id = Some(founded);
-    set_response_ids(at(&mut observation, 1), founded, id(1));
-    at(&mut observation, 2).listed = None;
-    silence(
-        at(&mut observation, 2),
+    set_response_ids(member_mut(&mut observation, 1), founded, id(1));
+    member_mut(&mut observation, 2).listed = None;
+    fail_all_probes(
+        member_mut(&mut observation, 2),
         crate::model::ProbeErrorKind::NoAnswer,
     );
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment)[0], "split-cluster");
+    assert_eq!(finding_ids(&assessment)[0], "split-cluster");
     assert!(assessment.summary.ends_with("the data is on etcd-n2"));
 }
 
 #[test]
 fn a_member_that_the_majority_may_have_left_behind_is_neither_started_nor_replaced() {
     let mut never_joined = cluster(3);
-    let member = at(&mut never_joined, 3);
+    let member = member_mut(&mut never_joined, 3);
     member.listed.as_mut().unwrap().client_urls.clear();
-    silence(member, crate::model::ProbeErrorKind::Refused);
+    fail_all_probes(member, crate::model::ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
 
     let mut ahead = cluster(3);
-    let member = at(&mut ahead, 3);
+    let member = member_mut(&mut ahead, 3);
     let mut far = status(3);
     far.header.revision += 5000;
     member.linearizable_read = answered(crate::model::ReadProbe { header: far.header });

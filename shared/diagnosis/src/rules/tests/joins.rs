@@ -16,7 +16,7 @@ fn over_ssh(size: usize) -> Observation {
 }
 
 fn set_flag(observation: &mut Observation, index: usize, flag: &str, value: &str) {
-    let process = at(observation, index).process.as_mut().unwrap();
+    let process = member_mut(observation, index).process.as_mut().unwrap();
     process
         .config
         .flags
@@ -38,8 +38,8 @@ fn with_stopped_member(is_empty: bool) -> Observation {
         "initial-advertise-peer-urls",
         "https://10.0.0.3:2380",
     );
-    let member = at(&mut observation, 3);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 3);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     let process = member.process.as_mut().unwrap();
     process.state = ProcessState::Exited;
     process.host = Some(HostFacts {
@@ -66,7 +66,11 @@ fn a_missing_voter_is_reached_like_the_member_that_names_it() {
         ("ssh://me@[fd00::1]", "me@10.0.0.3"),
     ] {
         let mut observation = over_ssh(2);
-        at(&mut observation, 1).process.as_mut().unwrap().seen_on = login.to_owned();
+        member_mut(&mut observation, 1)
+            .process
+            .as_mut()
+            .unwrap()
+            .seen_on = login.to_owned();
         assert_eq!(
             advice(observation),
             [format!("kubectl etcd-health --ssh first --ssh {expected}")]
@@ -100,14 +104,14 @@ fn a_cluster_that_was_made_smaller_gets_no_new_warning() {
         );
         assert_eq!(assess(observation).verdict, Verdict::Healthy);
     }
-    assert_eq!(ids(&assess(over_ssh(2))), ["even-voters"]);
+    assert_eq!(finding_ids(&assess(over_ssh(2))), ["even-voters"]);
 }
 
 #[test]
 fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() {
     for (index, expected) in [(50_000, &[REPLACE_COMMAND][..]), (100, &[])] {
         let mut observation = over_ssh(3);
-        let member = at(&mut observation, 3);
+        let member = member_mut(&mut observation, 3);
         member.listed.as_mut().unwrap().is_learner = true;
         member.process.as_mut().unwrap().started_at = Some(now());
         if let Probe::Answered { value, .. } = &mut member.status {
@@ -133,7 +137,7 @@ fn a_wiped_member_is_replaced_and_not_started() {
 #[test]
 fn an_unstarted_entry_is_finished_or_cancelled() {
     let mut observation = with_stopped_member(true);
-    let entry = at(&mut observation, 3).listed.as_mut().unwrap();
+    let entry = member_mut(&mut observation, 3).listed.as_mut().unwrap();
     (entry.name, entry.client_urls) = Default::default();
     let choices = findings(observation.clone()).remove(0).remedy.choices;
     assert_eq!(choices[0].commands, [REPLACE_COMMAND]);
@@ -152,7 +156,7 @@ fn an_unstarted_entry_is_finished_or_cancelled() {
 fn an_unlisted_node_with_unknown_data_is_not_joined() {
     for (is_empty, expected) in [(true, &[REPLACE_COMMAND][..]), (false, &[])] {
         let mut observation = with_stopped_member(is_empty);
-        at(&mut observation, 3).listed = None;
+        member_mut(&mut observation, 3).listed = None;
         assert_eq!(advice(observation), expected);
     }
 }

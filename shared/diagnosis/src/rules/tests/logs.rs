@@ -28,9 +28,9 @@ const SURVIVOR: &[&str] = &[
 
 fn with_corrupt_member() -> Observation {
     let mut observation = cluster(3);
-    crash_loop(at(&mut observation, 2), MULTIREF);
+    crash_loop(member_mut(&mut observation, 2), MULTIREF);
     for index in [1, 3] {
-        let member = at(&mut observation, index);
+        let member = member_mut(&mut observation, index);
         set_log(member, SURVIVOR);
         if let Probe::Answered { value, .. } = &mut member.status {
             value.version = "3.4.23".to_owned();
@@ -42,7 +42,10 @@ fn with_corrupt_member() -> Observation {
 #[test]
 fn a_corrupt_database_is_one_finding_with_all_its_evidence() {
     let assessment = assess(with_corrupt_member());
-    assert_eq!(ids(&assessment), ["db-multiref", "version-end-of-life"]);
+    assert_eq!(
+        finding_ids(&assessment),
+        ["db-multiref", "version-end-of-life"]
+    );
     let finding = &assessment.findings[0];
     assert_eq!(finding.severity, Severity::Degraded);
     assert_eq!(
@@ -78,9 +81,9 @@ fn a_corrupt_database_is_one_finding_with_all_its_evidence() {
 #[test]
 fn a_second_broken_member_forbids_the_replacement() {
     let mut observation = with_corrupt_member();
-    isolate(at(&mut observation, 1));
-    let member = at(&mut observation, 3);
-    silence(member, ProbeErrorKind::Refused);
+    isolate(member_mut(&mut observation, 1));
+    let member = member_mut(&mut observation, 3);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = ProcessState::Exited;
     let found = findings(observation);
     assert_eq!(found[0].id, "quorum-lost");
@@ -104,7 +107,7 @@ fn a_second_broken_member_forbids_the_replacement() {
 
 fn crash_loop_findings(log: &[&str]) -> Vec<Finding> {
     let mut observation = cluster(3);
-    crash_loop(at(&mut observation, 2), log);
+    crash_loop(member_mut(&mut observation, 2), log);
     findings(observation)
 }
 
@@ -148,8 +151,8 @@ fn an_unknown_fatal_message_is_quoted() {
 #[test]
 fn a_locked_database_is_detected_from_the_log() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::NoAnswer);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::NoAnswer);
     set_log(
         member,
         &[
@@ -166,7 +169,7 @@ fn a_locked_database_is_detected_from_the_log() {
 #[test]
 fn an_old_panic_is_ignored_once_the_member_responds() {
     let mut observation = cluster(3);
-    set_log(at(&mut observation, 2), MULTIREF);
+    set_log(member_mut(&mut observation, 2), MULTIREF);
     assert_eq!(findings(observation), []);
 }
 
@@ -175,25 +178,25 @@ fn an_old_panic_is_ignored_once_the_member_responds() {
 fn an_old_hash_mismatch_in_the_log_yields_to_live_answers() {
     let mut observation = cluster(3);
     let line = r#"{"level":"warn","ts":"2026-11-22T07:59:01.500Z","caller":"etcdserver/corrupt.go:1","msg":"found different hash values from remote peer"}"#;
-    set_log(at(&mut observation, 2), &[line]);
+    set_log(member_mut(&mut observation, 2), &[line]);
     assert_eq!(findings(observation.clone()), []);
-    let member = at(&mut observation, 2);
+    let member = member_mut(&mut observation, 2);
     (member.alarms, member.hash_kv) = (Probe::NotTried, Probe::NotTried);
-    assert_eq!(top(observation), "hash-mismatch");
+    assert_eq!(top_finding_id(observation), "hash-mismatch");
 }
 
 #[test]
 fn logged_errors_about_a_healthy_peer_are_ignored() {
     let mut observation = cluster(3);
-    set_log(at(&mut observation, 1), SURVIVOR);
+    set_log(member_mut(&mut observation, 1), SURVIVOR);
     assert_eq!(findings(observation), []);
 }
 
 #[test]
 fn a_silent_member_is_not_blamed_for_its_complaints() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::DialTimeout);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::DialTimeout);
     set_log(
         member,
         &[
@@ -208,11 +211,11 @@ fn a_silent_member_is_not_blamed_for_its_complaints() {
 #[test]
 fn a_peer_error_is_attached_only_to_the_member_that_it_names() {
     let mut observation = cluster(5);
-    crash_loop(at(&mut observation, 2), MULTIREF);
-    let other = at(&mut observation, 3);
-    silence(other, ProbeErrorKind::DialTimeout);
+    crash_loop(member_mut(&mut observation, 2), MULTIREF);
+    let other = member_mut(&mut observation, 3);
+    fail_all_probes(other, ProbeErrorKind::DialTimeout);
     other.process = None;
-    set_log(at(&mut observation, 1), SURVIVOR);
+    set_log(member_mut(&mut observation, 1), SURVIVOR);
     let found = findings(observation);
     let lines = |id: &str| {
         let finding = found.iter().find(|f| f.id == id).unwrap();
@@ -230,7 +233,7 @@ fn a_peer_error_is_attached_only_to_the_member_that_it_names() {
 fn a_certificate_complaint_is_the_members_own_only_if_its_certificate_is_bad() {
     let line = "2026-11-22 07:41:44.012345 I | embed: rejected connection from \"10.0.0.2:41234\" (error \"tls: failed to verify client's certificate: x509: certificate has expired or is not yet valid\", ServerName \"\")";
     let mut sound = cluster(3);
-    let member = at(&mut sound, 3);
+    let member = member_mut(&mut sound, 3);
     member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
     set_log(member, &[line; 5]);
     let found = findings(sound);
@@ -241,7 +244,7 @@ fn a_certificate_complaint_is_the_members_own_only_if_its_certificate_is_bad() {
 fn slow_fsyncs_in_the_log_of_a_healthy_member_are_a_warning() {
     let mut observation = cluster(3);
     set_log(
-        at(&mut observation, 2),
+        member_mut(&mut observation, 2),
         &[r#"{"level":"warn","ts":"2026-11-22T07:59:41.500Z","caller":"wal/wal.go:805","msg":"slow fdatasync","took":"2.1s","expected-duration":"1s"}"#;
             3],
     );
@@ -257,7 +260,7 @@ fn slow_fsyncs_in_the_log_of_a_healthy_member_are_a_warning() {
 fn a_mismatch_in_the_log_is_explained_by_the_flags() {
     let mut observation = cluster(3);
     let derived_id = {
-        let process = at(&mut observation, 2).process.as_ref().unwrap();
+        let process = member_mut(&mut observation, 2).process.as_ref().unwrap();
         crate::rules::bootstrap_ids(&process.config)
             .unwrap()
             .cluster
@@ -265,8 +268,8 @@ fn a_mismatch_in_the_log_is_explained_by_the_flags() {
     let line = format!(
         "2026-11-22 07:41:44.012345 E | rafthttp: request cluster ID mismatch (got {CLUSTER} want {derived_id})"
     );
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::NoAnswer);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::NoAnswer);
     set_log(member, &[&line, &line, &line]);
     let found = findings(observation);
     assert_eq!(found[0].id, "cluster-id-mismatch");
@@ -292,9 +295,9 @@ fn removed() -> Observation {
     let mut observation = cluster(3);
     let list = vec![listed(1), listed(2)];
     for index in [1, 2] {
-        at(&mut observation, index).member_list = answered(list.clone());
+        member_mut(&mut observation, index).member_list = answered(list.clone());
     }
-    let member = at(&mut observation, 3);
+    let member = member_mut(&mut observation, 3);
     crash_loop(member, REMOVED);
     member.listed = None;
     observation
@@ -303,7 +306,7 @@ fn removed() -> Observation {
 #[test]
 fn a_removed_member_that_still_starts_is_on_top() {
     let assessment = assess(removed());
-    assert_eq!(ids(&assessment), ["member-removed"]);
+    assert_eq!(finding_ids(&assessment), ["member-removed"]);
     assert_eq!(assessment.findings[0].echoes, ["even-voters"]);
     assert_eq!(
         Vec::from_iter(
@@ -323,7 +326,7 @@ fn a_removed_member_that_still_starts_is_on_top() {
 #[test]
 fn a_survivor_with_force_new_cluster_forbids_the_replacement() {
     let mut observation = removed();
-    let process = at(&mut observation, 1).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 1).process.as_mut().unwrap();
     process
         .config
         .flags
@@ -337,7 +340,7 @@ fn a_survivor_with_force_new_cluster_forbids_the_replacement() {
 #[test]
 fn a_process_of_another_cluster_is_not_to_be_replaced() {
     let mut observation = removed();
-    let process = at(&mut observation, 3).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
     process.config.flags.insert(
         "initial-cluster".to_owned(),
         "x=https://192.0.2.1:2380".to_owned(),
@@ -348,7 +351,7 @@ fn a_process_of_another_cluster_is_not_to_be_replaced() {
 #[test]
 fn a_peer_url_mismatch_explains_an_unstarted_member() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 3);
+    let member = member_mut(&mut observation, 3);
     crash_loop(
         member,
         &[
@@ -367,8 +370,8 @@ fn a_peer_url_mismatch_explains_an_unstarted_member() {
 #[test]
 fn warnings_before_a_clean_stop_are_not_its_cause() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = ProcessState::Exited;
     set_log(
         member,
@@ -383,7 +386,7 @@ fn warnings_before_a_clean_stop_are_not_its_cause() {
 #[test]
 fn a_member_that_waits_for_its_disk_is_not_explained_by_foreign_files() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
+    let member = member_mut(&mut observation, 2);
     member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
     set_log(
         member,
@@ -406,13 +409,13 @@ fn a_member_that_waits_for_its_disk_is_not_explained_by_foreign_files() {
 #[test]
 fn slow_reads_do_not_explain_a_network_that_is_down() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::DialTimeout);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::DialTimeout);
     for line in [
         r#"{"level":"warn","ts":"2026-11-22T07:59:01.500Z","caller":"etcdserver/util.go:166","msg":"apply request took too long","took":"2.1s","expected-duration":"100ms","prefix":"read-only range ","request":"key:\"health\" ","response":"","error":"context deadline exceeded"}"#,
         r#"{"level":"warn","ts":"2026-11-22T07:59:01.500Z","caller":"wal/wal.go:805","msg":"slow fdatasync","took":"2.1s","expected-duration":"1s"}"#,
     ] {
-        set_log(at(&mut observation, 2), &[line; 8]);
+        set_log(member_mut(&mut observation, 2), &[line; 8]);
         let found = findings(observation.clone());
         assert_eq!(found[0].id, "member-unreachable", "{found:?}");
     }
@@ -422,11 +425,11 @@ fn slow_reads_do_not_explain_a_network_that_is_down() {
 fn requests_that_time_out_without_a_quorum_do_not_blame_the_survivor() {
     let slow = r#"{"level":"warn","ts":"2026-11-22T07:41:46.012345Z","caller":"etcdserver/util.go:170","msg":"apply request took too long","took":"15.7s","error":"etcdserver: request timed out"}"#;
     let mut observation = with_corrupt_member();
-    crash_loop(at(&mut observation, 3), MULTIREF);
-    isolate(at(&mut observation, 1));
-    set_log(at(&mut observation, 1), &[slow; 50]);
+    crash_loop(member_mut(&mut observation, 3), MULTIREF);
+    isolate(member_mut(&mut observation, 1));
+    set_log(member_mut(&mut observation, 1), &[slow; 50]);
     let assessment = assess(observation);
-    assert!(!ids(&assessment).contains(&"slow-applies"));
+    assert!(!finding_ids(&assessment).contains(&"slow-applies"));
     assert!(
         assessment.findings[0]
             .echoes
@@ -451,8 +454,8 @@ fn a_restart_loop_is_reported_only_for_the_member_that_fails() {
     let starts: Vec<&str> = starts.iter().map(String::as_str).collect();
     let is_reported = |looping: usize| {
         let mut observation = cluster(3);
-        silence(at(&mut observation, 2), ProbeErrorKind::Refused);
-        set_log(at(&mut observation, looping), &starts);
+        fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::Refused);
+        set_log(member_mut(&mut observation, looping), &starts);
         let found = findings(observation);
         let mut ids = found.iter().flat_map(|f| f.echoes.iter().chain([&f.id]));
         ids.any(|id| *id == "restart-loop")

@@ -29,7 +29,7 @@ fn an_added_member_that_never_started_counts_against_the_quorum() {
     let mut observation = cluster(3);
     add_unstarted(&mut observation, false);
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment), ["member-unstarted"]);
+    assert_eq!(finding_ids(&assessment), ["member-unstarted"]);
     assert_eq!(assessment.findings[0].echoes, ["even-voters"]);
     assert_eq!(assessment.quorum.voters, 4);
     assert_eq!(assessment.quorum.tolerance, 0);
@@ -40,7 +40,7 @@ fn an_unstarted_learner_is_a_warning() {
     let mut observation = cluster(3);
     add_unstarted(&mut observation, true);
     let assessment = assess(observation);
-    assert_eq!(ids(&assessment), ["member-unstarted"]);
+    assert_eq!(finding_ids(&assessment), ["member-unstarted"]);
     assert_eq!(assessment.findings[0].severity, Severity::Warning);
     assert_eq!(assessment.quorum.voters, 3);
 }
@@ -57,7 +57,11 @@ fn the_number_of_voters() {
         (9, Some("too-many-voters")),
     ] {
         let assessment = assess(cluster(size));
-        assert_eq!(ids(&assessment).first().copied(), expected, "{size}");
+        assert_eq!(
+            finding_ids(&assessment).first().copied(),
+            expected,
+            "{size}"
+        );
     }
 }
 
@@ -65,18 +69,25 @@ fn the_number_of_voters() {
 fn voters_are_not_counted_from_the_flags() {
     let mut observation = cluster(2);
     observation.list_source = ListSource::Configuration;
-    assert!(!ids(&assess(observation)).contains(&"even-voters"));
+    assert!(!finding_ids(&assess(observation)).contains(&"even-voters"));
 }
 
 #[test]
 fn duplicates_are_found_and_loopback_urls_are_not() {
     let mut observation = cluster(3);
-    at(&mut observation, 3).listed.as_mut().unwrap().name = "etcd-n1".to_owned();
-    assert_eq!(top(observation), "duplicate-name");
+    member_mut(&mut observation, 3)
+        .listed
+        .as_mut()
+        .unwrap()
+        .name = "etcd-n1".to_owned();
+    assert_eq!(top_finding_id(observation), "duplicate-name");
 
     let mut observation = cluster(3);
-    at(&mut observation, 3).listed.as_mut().unwrap().peer_urls =
-        vec!["https://10.0.0.1:2380".to_owned()];
+    member_mut(&mut observation, 3)
+        .listed
+        .as_mut()
+        .unwrap()
+        .peer_urls = vec!["https://10.0.0.1:2380".to_owned()];
     assert!(
         findings(observation)
             .iter()
@@ -87,7 +98,7 @@ fn duplicates_are_found_and_loopback_urls_are_not() {
     let service = "https://etcd.databases.svc:2379".to_owned();
     let mut observation = cluster(3);
     for index in 1..=3 {
-        let listed = at(&mut observation, index).listed.as_mut().unwrap();
+        let listed = member_mut(&mut observation, index).listed.as_mut().unwrap();
         listed.client_urls.push(service.clone());
     }
     assert!(
@@ -95,13 +106,17 @@ fn duplicates_are_found_and_loopback_urls_are_not() {
             .iter()
             .all(|f| f.id != "duplicate-url")
     );
-    at(&mut observation, 3).listed.as_mut().unwrap().client_urls = vec![service];
-    assert_eq!(top(observation), "duplicate-url");
+    member_mut(&mut observation, 3)
+        .listed
+        .as_mut()
+        .unwrap()
+        .client_urls = vec![service];
+    assert_eq!(top_finding_id(observation), "duplicate-url");
 
     // k0s advertises a loopback client URL at each member.
     let mut observation = cluster(3);
     for index in 1..=3 {
-        at(&mut observation, index)
+        member_mut(&mut observation, index)
             .listed
             .as_mut()
             .unwrap()
@@ -113,14 +128,14 @@ fn duplicates_are_found_and_loopback_urls_are_not() {
 #[test]
 fn a_process_with_an_ambiguous_name_is_reported() {
     let mut observation = cluster(3);
-    let mut stray = at(&mut observation, 3).clone();
+    let mut stray = member_mut(&mut observation, 3).clone();
     for index in [2, 3] {
-        let member = at(&mut observation, index);
+        let member = member_mut(&mut observation, index);
         member.listed.as_mut().unwrap().name = "twin".to_owned();
         member.process = None;
     }
     stray.listed = None;
-    silence(&mut stray, ProbeErrorKind::Refused);
+    fail_all_probes(&mut stray, ProbeErrorKind::Refused);
     let process = stray.process.as_mut().unwrap();
     process.state = crate::model::ProcessState::Exited;
     let flags = &mut process.config.flags;
@@ -135,18 +150,18 @@ fn a_process_with_an_ambiguous_name_is_reported() {
 #[test]
 fn lists_that_differ_are_found_and_their_order_is_not() {
     let mut observation = cluster(3);
-    at(&mut observation, 2).member_list = answered(vec![listed(3), listed(1), listed(2)]);
+    member_mut(&mut observation, 2).member_list = answered(vec![listed(3), listed(1), listed(2)]);
     assert_eq!(findings(observation), []);
 
     let mut observation = cluster(3);
-    at(&mut observation, 2).member_list = answered(vec![listed(1), listed(2)]);
+    member_mut(&mut observation, 2).member_list = answered(vec![listed(1), listed(2)]);
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "member-lists-differ");
     assert_eq!(finding.evidence.len(), 2);
 }
 
 fn make_third_a_learner(observation: &mut Observation, raft_index: u64, uptime_minutes: i64) {
-    let member = at(observation, 3);
+    let member = member_mut(observation, 3);
     member.listed.as_mut().unwrap().is_learner = true;
     member.linearizable_read = Probe::Skipped {
         reason: "a learner".to_owned(),
@@ -187,7 +202,7 @@ fn a_learner_is_judged_by_its_progress_and_uptime() {
 fn a_learner_without_a_leader_is_stalled_at_once() {
     let mut observation = cluster(3);
     make_third_a_learner(&mut observation, 49_000, 1);
-    if let Probe::Answered { value, .. } = &mut at(&mut observation, 3).status {
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).status {
         value.leader = crate::model::MemberId(0);
     }
     let finding = &findings(observation)[0];
@@ -199,7 +214,7 @@ fn a_learner_without_a_leader_is_stalled_at_once() {
 fn an_unreachable_learner_is_reported_as_stalled() {
     let mut observation = cluster(3);
     make_third_a_learner(&mut observation, 1, 1);
-    silence(at(&mut observation, 3), ProbeErrorKind::DialTimeout);
+    fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::DialTimeout);
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "learner-stalled");
     assert_eq!(finding.echoes, ["even-voters", "member-unreachable"]);
@@ -218,7 +233,7 @@ fn node(index: usize) -> NodeObservation {
 fn with_nodes(nodes: &[usize]) -> Observation {
     let mut observation = cluster(3);
     for index in 1..=3 {
-        at(&mut observation, index).node = nodes.contains(&index).then(|| node(index));
+        member_mut(&mut observation, index).node = nodes.contains(&index).then(|| node(index));
     }
     observation.kubernetes = Some(KubernetesObservation {
         server: "https://10.0.0.1:6443".to_owned(),
@@ -232,8 +247,11 @@ fn with_nodes(nodes: &[usize]) -> Observation {
 #[test]
 fn members_and_nodes_are_matched() {
     assert_eq!(findings(with_nodes(&[1, 2, 3])), []);
-    assert_eq!(top(with_nodes(&[1, 2])), "member-without-node");
-    assert_eq!(top(with_nodes(&[1, 2, 3, 4])), "node-without-member");
+    assert_eq!(top_finding_id(with_nodes(&[1, 2])), "member-without-node");
+    assert_eq!(
+        top_finding_id(with_nodes(&[1, 2, 3, 4])),
+        "node-without-member"
+    );
     // If no member matches a node, etcd is external, which is not a fault.
     assert_eq!(findings(with_nodes(&[])), []);
 }
@@ -254,8 +272,8 @@ fn a_node_finding_is_merged_only_if_its_member_is_unhealthy() {
         healthy.iter().map(|f| f.id.as_str()).collect::<Vec<_>>(),
         ["node-not-ready", "node-pressure"]
     );
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::DialTimeout);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::DialTimeout);
     member.process = None;
     let broken = findings(observation);
     assert_eq!(broken[0].id, "member-unreachable");
@@ -274,11 +292,11 @@ fn an_api_server_outage_merges_into_the_lost_quorum() {
     if let Some(kubernetes) = &mut observation.kubernetes {
         kubernetes.reachable = Some(Err("connection refused".to_owned()));
     }
-    assert_eq!(top(observation.clone()), "api-server-down");
+    assert_eq!(top_finding_id(observation.clone()), "api-server-down");
     for index in 2..=3 {
-        crash_loop(at(&mut observation, index), &[]);
+        crash_loop(member_mut(&mut observation, index), &[]);
     }
-    isolate(at(&mut observation, 1));
+    isolate(member_mut(&mut observation, 1));
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "quorum-lost");
     assert!(finding.echoes.iter().any(|id| *id == "api-server-down"));
@@ -311,11 +329,11 @@ fn an_address_that_matches_no_member_is_never_healthy() {
         assert!(commands.all(|command| command.starts_with("kubectl etcd-health")));
     };
     for kind in [Refused, DialTimeout, Dns, UnknownCa] {
-        check(1, &|m| silence(m, kind), Verdict::Degraded);
-        check(3, &|m| silence(m, kind), Verdict::Warning);
+        check(1, &|m| fail_all_probes(m, kind), Verdict::Degraded);
+        check(3, &|m| fail_all_probes(m, kind), Verdict::Warning);
     }
     for kind in [NoAnswer, HandshakeTimeout] {
-        check(3, &|m| silence(m, kind), Verdict::Degraded);
+        check(3, &|m| fail_all_probes(m, kind), Verdict::Degraded);
     }
     check(3, &isolate, Verdict::Warning);
     let unreachable_node = |node: &mut MemberObservation| {
@@ -326,7 +344,7 @@ fn an_address_that_matches_no_member_is_never_healthy() {
     };
     check(1, &unreachable_node, Verdict::Degraded);
     let stopped = |node: &mut MemberObservation| {
-        silence(node, Refused);
+        fail_all_probes(node, Refused);
         node.process = Some(ProcessObservation {
             state: ProcessState::Exited,
             config: Default::default(),
@@ -338,10 +356,13 @@ fn an_address_that_matches_no_member_is_never_healthy() {
 
 #[test]
 fn a_silent_address_may_belong_to_a_member_that_is_down() {
-    let mut observation = with_unlisted(3, |m| silence(m, ProbeErrorKind::NoAnswer));
-    silence(at(&mut observation, 2), ProbeErrorKind::NoAnswer);
+    let mut observation = with_unlisted(3, |m| fail_all_probes(m, ProbeErrorKind::NoAnswer));
+    fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::NoAnswer);
     let report = assess(observation);
-    assert_eq!(ids(&report), ["member-no-answer", "address-not-listed"]);
+    assert_eq!(
+        finding_ids(&report),
+        ["member-no-answer", "address-not-listed"]
+    );
     let finding = &report.findings[1];
     assert_eq!(finding.severity, Severity::Warning);
     assert!(finding.cause.ends_with("another address of etcd-n2"));

@@ -3,18 +3,18 @@
 //! Tests the rules for etcd pods and their manifests.
 
 use crate::model::{
-    Distribution, EtcdPlace, KubernetesObservation, ManifestFile, ManifestFolder,
+    Distribution, EtcdDeploymentSummary, KubernetesObservation, ManifestFile, ManifestFolder,
     MemberObservation, NodeObservation, Observation, PodEvent, PodFacts, ProbeErrorKind,
     ProcessKind, ProcessState, Severity, Termination,
 };
 
-use crate::testing::{at, cluster, findings, silence, top};
+use crate::testing::{cluster, fail_all_probes, findings, member_mut, top_finding_id};
 
 /// A healthy cluster in static pods, etcd-nI on node nI.
 fn in_pods() -> Observation {
     let mut observation = cluster(3);
     for index in 1..=3 {
-        let member = at(&mut observation, index);
+        let member = member_mut(&mut observation, index);
         member.node = Some(node(index));
         let process = member.process.as_mut().unwrap();
         process.kind = ProcessKind::Pod;
@@ -31,7 +31,7 @@ fn in_pods() -> Observation {
     observation.kubernetes = Some(KubernetesObservation {
         server: "https://10.0.0.1:6443".to_owned(),
         reachable: Some(Ok(())),
-        etcd: Some(EtcdPlace {
+        etcd: Some(EtcdDeploymentSummary {
             source: "kubeadm".to_owned(),
             distribution: Some(Distribution::Kubeadm),
             what: "kubeadm static pods".to_owned(),
@@ -74,8 +74,8 @@ fn healthy_pods_show_nothing() {
 #[test]
 fn a_rejected_pod_is_the_cause() {
     let mut observation = in_pods();
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = ProcessState::Exited;
     let pod = facts(member);
     pod.phase = "Failed".to_owned();
@@ -89,29 +89,33 @@ fn a_rejected_pod_is_the_cause() {
 
     // A reason on a running pod is not a rejection.
     let mut observation = in_pods();
-    facts(at(&mut observation, 2)).reason = Some("NodeAffinity".to_owned());
+    facts(member_mut(&mut observation, 2)).reason = Some("NodeAffinity".to_owned());
     assert_eq!(findings(observation), []);
 }
 
 #[test]
 fn a_failed_image_pull_is_reported() {
     let mut observation = in_pods();
-    let member = at(&mut observation, 3);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 3);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     let process = member.process.as_mut().unwrap();
     process.state = ProcessState::Created;
     process.state_text = "ImagePullBackOff".to_owned();
     process.error = Some("Back-off pulling image".to_owned());
-    assert_eq!(top(observation.clone()), "pod-image");
-    at(&mut observation, 3).process.as_mut().unwrap().state_text = "ContainerCreating".to_owned();
-    assert_eq!(top(observation), "process-created");
+    assert_eq!(top_finding_id(observation.clone()), "pod-image");
+    member_mut(&mut observation, 3)
+        .process
+        .as_mut()
+        .unwrap()
+        .state_text = "ContainerCreating".to_owned();
+    assert_eq!(top_finding_id(observation), "process-created");
 }
 
 #[test]
 fn a_recent_failed_mount_is_reported() {
     let mut observation = in_pods();
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     let process = member.process.as_mut().unwrap();
     process.state = ProcessState::Created;
     process.state_text = "ContainerCreating".to_owned();
@@ -128,9 +132,9 @@ fn a_recent_failed_mount_is_reported() {
             .contains("/etc/kubernetes/pki/etcd")
     );
     // An old event is ignored.
-    let events = &mut facts(at(&mut observation, 2)).events;
+    let events = &mut facts(member_mut(&mut observation, 2)).events;
     events[0].last_at = Some("2026-11-22T07:30:00Z".parse().unwrap());
-    assert_eq!(top(observation), "process-created");
+    assert_eq!(top_finding_id(observation), "process-created");
 }
 
 /// kubeadm labels no node for etcd.
@@ -139,7 +143,7 @@ fn a_control_plane_node_needs_a_member_only_with_static_pods() {
     let mut observation = in_pods();
     let kubernetes = observation.kubernetes.as_mut().unwrap();
     kubernetes.nodes.push(node(4));
-    assert_eq!(top(observation.clone()), "node-without-member");
+    assert_eq!(top_finding_id(observation.clone()), "node-without-member");
     // Without static pods, a control-plane node need not run etcd.
     let kubernetes = observation.kubernetes.as_mut().unwrap();
     kubernetes.etcd.as_mut().unwrap().static_pods = false;
@@ -155,7 +159,7 @@ fn failing_probes_count_when_they_are_many_and_fresh() {
         (9, "2026-11-22T07:30:00Z", false),
     ] {
         let mut observation = in_pods();
-        facts(at(&mut observation, 1)).events = vec![event("Unhealthy", count, last_at)];
+        facts(member_mut(&mut observation, 1)).events = vec![event("Unhealthy", count, last_at)];
         let found = findings(observation);
         let fired = found.iter().any(|f| f.id == "pod-probes-fail");
         assert_eq!(fired, fires, "{count} at {last_at}");
@@ -163,7 +167,7 @@ fn failing_probes_count_when_they_are_many_and_fresh() {
     }
     // Failed probes of the previous run are ignored.
     let mut observation = in_pods();
-    let member = at(&mut observation, 1);
+    let member = member_mut(&mut observation, 1);
     facts(member).events = vec![event("Unhealthy", 9, "2026-11-22T07:50:00Z")];
     member.process.as_mut().unwrap().started_at = Some("2026-11-22T07:55:00Z".parse().unwrap());
     assert_eq!(findings(observation), []);
@@ -172,8 +176,8 @@ fn failing_probes_count_when_they_are_many_and_fresh() {
 #[test]
 fn the_termination_message_explains_a_crashed_container() {
     let mut observation = in_pods();
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     member.process.as_mut().unwrap().state = ProcessState::Restarting;
     facts(member).last_termination = Some(Termination {
         exit_code: 127,
@@ -181,16 +185,19 @@ fn the_termination_message_explains_a_crashed_container() {
         message: Some("exec: \"etcdd\": executable file not found".to_owned()),
         ..Termination::default()
     });
-    assert_eq!(top(observation.clone()), "pod-termination-message");
-    facts(at(&mut observation, 2)).last_termination = None;
-    assert_eq!(top(observation), "process-restarting");
+    assert_eq!(
+        top_finding_id(observation.clone()),
+        "pod-termination-message"
+    );
+    facts(member_mut(&mut observation, 2)).last_termination = None;
+    assert_eq!(top_finding_id(observation), "process-restarting");
 }
 
 /// A kubelet reports some seconds late.
 #[test]
 fn a_stale_crash_loop_status_is_only_informational() {
     let mut observation = in_pods();
-    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
     process.state = ProcessState::Restarting;
     process.state_text = "CrashLoopBackOff".to_owned();
     let found = findings(observation);
@@ -206,7 +213,7 @@ fn a_reboot_is_not_reported_as_repeated_restarts() {
         ("2026-11-22T06:30:00Z", true),
     ] {
         let mut observation = in_pods();
-        let member = at(&mut observation, 1);
+        let member = member_mut(&mut observation, 1);
         let process = member.process.as_mut().unwrap();
         process.restart_count = Some(9);
         process.started_at = Some("2026-11-22T07:55:00Z".parse().unwrap());
@@ -225,10 +232,10 @@ fn a_reboot_is_not_reported_as_repeated_restarts() {
 #[test]
 fn a_missing_mirror_pod_is_reported() {
     let mut observation = in_pods();
-    let member = at(&mut observation, 3);
-    silence(member, ProbeErrorKind::Refused);
+    let member = member_mut(&mut observation, 3);
+    fail_all_probes(member, ProbeErrorKind::Refused);
     member.process = None;
-    assert_eq!(top(observation.clone()), "static-pod-missing");
+    assert_eq!(top_finding_id(observation.clone()), "static-pod-missing");
     // Only access through the Kubernetes API reads the pods.
     let mut unseen = observation.clone();
     for member in &mut unseen.members {
@@ -236,11 +243,11 @@ fn a_missing_mirror_pod_is_reported() {
             process.pod = None;
         }
     }
-    assert_eq!(top(unseen), "member-refused");
+    assert_eq!(top_finding_id(unseen), "member-refused");
     // Where etcd is no static pod, its absence from the pods says nothing.
     let kubernetes = observation.kubernetes.as_mut().unwrap();
     kubernetes.etcd.as_mut().unwrap().static_pods = false;
-    assert_eq!(top(observation), "member-refused");
+    assert_eq!(top_finding_id(observation), "member-refused");
 }
 
 fn with_folder(files: Vec<ManifestFile>) -> Observation {
@@ -254,7 +261,11 @@ fn with_folder(files: Vec<ManifestFile>) -> Observation {
 }
 
 fn manifest(name: &str) -> ManifestFile {
-    let config = at(&mut in_pods(), 2).process.clone().unwrap().config;
+    let config = member_mut(&mut in_pods(), 2)
+        .process
+        .clone()
+        .unwrap()
+        .config;
     ManifestFile {
         name: name.to_owned(),
         config: Some(config),
@@ -309,10 +320,13 @@ fn an_invalid_or_unapplied_manifest_is_reported() {
         config: None,
         problem: Some("did not find expected key".to_owned()),
     };
-    assert_eq!(top(with_folder(vec![broken])), "manifest-unreadable");
+    assert_eq!(
+        top_finding_id(with_folder(vec![broken])),
+        "manifest-unreadable"
+    );
     // The variables that the kubelet adds for a Service called etcd are not settings.
     let mut with_service = with_folder(vec![manifest("etcd.yaml")]);
-    let runs = &mut at(&mut with_service, 2)
+    let runs = &mut member_mut(&mut with_service, 2)
         .process
         .as_mut()
         .unwrap()

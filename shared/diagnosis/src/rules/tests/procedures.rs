@@ -8,9 +8,13 @@ use crate::model::{
 };
 use crate::rules::{assess, grouped};
 use crate::testing::nodes::{
-    DAMAGE, all_expired, configure, expire, host, moved, on_nodes, process, set_addresses, stopped,
+    CORRUPT_DB_PANIC, all_expired, cluster_over_ssh, expire, host, process, set_addresses,
+    set_urls, stopped_by_kubelet, with_moved_members,
 };
-use crate::testing::{answered, at, cluster, crash_loop, findings, ids, listed, silence, top};
+use crate::testing::{
+    answered, cluster, crash_loop, fail_all_probes, finding_ids, findings, listed, member_mut,
+    top_finding_id,
+};
 
 /// Returns the steps of a procedure, after checking that only the final check is outside the chain.
 fn steps_of(commands: &[String]) -> Vec<&str> {
@@ -32,7 +36,7 @@ fn expired_certificates_are_one_finding_with_only_this_distribution_s_tool() {
     for (distribution, _) in tools {
         let assessment = assess(all_expired(distribution));
         assert_eq!(assessment.verdict, Verdict::Degraded);
-        assert_eq!(ids(&assessment), ["cert-expired"; 3]);
+        assert_eq!(finding_ids(&assessment), ["cert-expired"; 3]);
         let groups = grouped(&assessment.findings);
         assert_eq!(groups.len(), 1);
         assert_eq!(groups[0].subject(), "members etcd-n1, etcd-n2, etcd-n3");
@@ -74,42 +78,45 @@ fn kubeadm_renews_every_node_before_it_restarts_any() {
 
 #[test]
 fn empty_certificates_explain_an_outage() {
-    let mut observation = on_nodes(3, None);
+    let mut observation = cluster_over_ssh(3, None);
     for index in 1..=3 {
         host(&mut observation, index).empty_certificates = vec!["/pki/member.crt".to_owned()];
-        silence(
-            at(&mut observation, index),
+        fail_all_probes(
+            member_mut(&mut observation, index),
             ProbeErrorKind::ClientCertificate,
         );
     }
-    assert_eq!(ids(&assess(observation)), ["cert-empty"; 3]);
+    assert_eq!(finding_ids(&assess(observation)), ["cert-empty"; 3]);
 }
 
 #[test]
 fn a_file_that_no_port_shows_is_checked() {
     for (days, expected) in [(31, ""), (29, "cert-expiring"), (-1, "cert-expired")] {
-        let mut observation = on_nodes(3, None);
+        let mut observation = cluster_over_ssh(3, None);
         expire(&mut observation, 2, days);
         host(&mut observation, 2).certificates[0].role = CertificateRole::Client;
-        assert_eq!(top(observation), expected);
+        assert_eq!(top_finding_id(observation), expected);
     }
 }
 
 #[test]
 fn expiry_or_a_move_does_not_hide_damaged_data() {
-    let mut expired = on_nodes(3, None);
+    let mut expired = cluster_over_ssh(3, None);
     expire(&mut expired, 2, -3);
-    for (mut observation, other) in [(expired, "cert-expired"), (moved(3, &[2]), "member-moved")] {
-        crash_loop(at(&mut observation, 2), &[DAMAGE]);
-        assert_eq!(ids(&assess(observation)), ["db-multiref", other]);
+    for (mut observation, other) in [
+        (expired, "cert-expired"),
+        (with_moved_members(3, &[2]), "member-moved"),
+    ] {
+        crash_loop(member_mut(&mut observation, 2), &[CORRUPT_DB_PANIC]);
+        assert_eq!(finding_ids(&assess(observation)), ["db-multiref", other]);
     }
 }
 
 #[test]
 fn a_moved_member_gets_certificates_then_the_list_then_its_settings() {
-    let mut half_done = moved(3, &[2]);
-    configure(&mut half_done, 2, "10.0.0.2", "192.168.0.2");
-    for observation in [moved(3, &[2]), half_done] {
+    let mut half_done = with_moved_members(3, &[2]);
+    set_urls(&mut half_done, 2, "10.0.0.2", "192.168.0.2");
+    for observation in [with_moved_members(3, &[2]), half_done] {
         let found = findings(observation);
         assert_eq!(found.len(), 1, "{found:?}");
         let steps = [
@@ -128,9 +135,9 @@ fn a_moved_member_gets_certificates_then_the_list_then_its_settings() {
 
 #[test]
 fn a_cluster_that_has_moved_as_a_whole_is_recovered() {
-    let assessment = assess(moved(3, &[1, 2, 3]));
+    let assessment = assess(with_moved_members(3, &[1, 2, 3]));
     assert_eq!(assessment.verdict, Verdict::Degraded);
-    assert_eq!(ids(&assessment), ["member-moved"; 3]);
+    assert_eq!(finding_ids(&assessment), ["member-moved"; 3]);
     let commands = &assessment.findings[0].remedy.commands;
     assert!(commands[0].ends_with(" &&\nkubectl etcd-replace recover --ssh n1"));
     assert!(!commands.concat().contains("member update"));
@@ -138,9 +145,9 @@ fn a_cluster_that_has_moved_as_a_whole_is_recovered() {
 
 #[test]
 fn no_address_is_guessed_and_no_certificate_is_assumed() {
-    let mut several = moved(3, &[2]);
+    let mut several = with_moved_members(3, &[2]);
     set_addresses(&mut several, 2, &["192.168.0.2", "192.168.1.2"]);
-    let mut without_key = moved(3, &[2]);
+    let mut without_key = with_moved_members(3, &[2]);
     for file in &mut host(&mut without_key, 2).certificates {
         file.signing = None;
     }
@@ -154,8 +161,8 @@ fn no_address_is_guessed_and_no_certificate_is_assumed() {
 
 #[test]
 fn a_healthy_member_that_is_listed_at_localhost_is_a_warning() {
-    let mut observation = on_nodes(1, None);
-    let entry = at(&mut observation, 1).listed.as_mut().unwrap();
+    let mut observation = cluster_over_ssh(1, None);
+    let entry = member_mut(&mut observation, 1).listed.as_mut().unwrap();
     entry.peer_urls = vec!["http://localhost:2380".to_owned()];
     let finding = findings(observation).remove(0);
     assert_eq!(
@@ -167,7 +174,7 @@ fn a_healthy_member_that_is_listed_at_localhost_is_a_warning() {
 
 #[test]
 fn a_node_without_ip_is_listed_as_not_checked() {
-    let mut observation = moved(3, &[2]);
+    let mut observation = with_moved_members(3, &[2]);
     set_addresses(&mut observation, 2, &[]);
     let skipped = assess(observation).skipped_checks.remove(0);
     assert_eq!(
@@ -178,7 +185,7 @@ fn a_node_without_ip_is_listed_as_not_checked() {
 
 #[test]
 fn rke1_sets_no_data_aside_unless_the_other_members_have_a_quorum() {
-    let mut observation = moved(3, &[1, 2, 3]);
+    let mut observation = with_moved_members(3, &[1, 2, 3]);
     observation.access.distribution = Some(Distribution::Rke1);
     let remedy = findings(observation).remove(0).remedy;
     assert!(remedy.text.contains("restoring a snapshot") && remedy.commands.is_empty());
@@ -186,16 +193,16 @@ fn rke1_sets_no_data_aside_unless_the_other_members_have_a_quorum() {
 
 #[test]
 fn a_node_that_was_not_visited_gets_the_login_of_the_others() {
-    let mut observation = on_nodes(2, None);
+    let mut observation = cluster_over_ssh(2, None);
     "ssh://ubuntu@n1:2222".clone_into(&mut process(&mut observation, 1).seen_on);
-    at(&mut observation, 2).process = None;
+    member_mut(&mut observation, 2).process = None;
     let command = crate::commands::Commands(&observation).on_member(&observation.members[1], "id");
     assert_eq!(command, "ssh ssh://ubuntu@10.0.0.2:2222 sudo id");
 }
 
 #[test]
 fn etcdctl_gets_a_terminal_to_ask_for_the_password() {
-    let mut observation = moved(3, &[2]);
+    let mut observation = with_moved_members(3, &[2]);
     observation.access.flags.push("--user root".to_owned());
     let commands = findings(observation).remove(0).remedy.commands;
     assert!(
@@ -206,7 +213,7 @@ fn etcdctl_gets_a_terminal_to_ask_for_the_password() {
 
 #[test]
 fn a_log_file_is_read_by_its_path_alone() {
-    let mut observation = on_nodes(1, Some(Distribution::Kubeadm));
+    let mut observation = cluster_over_ssh(1, Some(Distribution::Kubeadm));
     let mut pod = process(&mut observation, 1).clone();
     pod.log = answered(crate::model::LogTail {
         source: "/0.log on ssh://root@10.0.0.1".to_owned(),
@@ -218,38 +225,44 @@ fn a_log_file_is_read_by_its_path_alone() {
 
 #[test]
 fn nat_and_an_outdated_setting_are_not_moves() {
-    let mut nat = on_nodes(3, None);
+    let mut nat = cluster_over_ssh(3, None);
     for index in 1..=3 {
         let private = format!("192.168.0.{index}");
         set_addresses(&mut nat, index, &[&private]);
-        configure(&mut nat, index, &format!("10.0.0.{index}"), &private);
+        set_urls(&mut nat, index, &format!("10.0.0.{index}"), &private);
     }
-    assert_eq!(top(nat.clone()), "");
+    assert_eq!(top_finding_id(nat.clone()), "");
     let mut updated = nat.clone();
-    configure(&mut updated, 2, "192.168.0.2", "192.168.0.2");
-    assert!(!ids(&assess(updated)).contains(&"member-moved"));
-    silence(at(&mut nat, 2), ProbeErrorKind::DialTimeout);
-    assert_eq!(top(nat), "member-unreachable");
+    set_urls(&mut updated, 2, "192.168.0.2", "192.168.0.2");
+    assert!(!finding_ids(&assess(updated)).contains(&"member-moved"));
+    fail_all_probes(member_mut(&mut nat, 2), ProbeErrorKind::DialTimeout);
+    assert_eq!(top_finding_id(nat), "member-unreachable");
 
-    let mut outdated = on_nodes(3, None);
-    configure(&mut outdated, 2, "10.9.9.9", "10.0.0.2");
-    assert_eq!(top(outdated), "");
+    let mut outdated = cluster_over_ssh(3, None);
+    set_urls(&mut outdated, 2, "10.9.9.9", "10.0.0.2");
+    assert_eq!(top_finding_id(outdated), "");
 }
 
 #[test]
 fn the_reasons_for_which_the_kubelet_stops_etcd_are_told_apart() {
     let cases = [
         (
-            stopped(|it| it.runtime_driver = Some(CgroupDriver::Cgroupfs)),
+            stopped_by_kubelet(|it| it.runtime_driver = Some(CgroupDriver::Cgroupfs)),
             "kubelet-cgroup-driver",
         ),
-        (stopped(|it| it.probe_ports = vec![2381]), "kubelet-probe"),
-        (stopped(|it| it.has_kept_sandbox = true), "kubelet-probe"),
-        (stopped(|_| {}), "kubelet-stops-etcd"),
+        (
+            stopped_by_kubelet(|it| it.probe_ports = vec![2381]),
+            "kubelet-probe",
+        ),
+        (
+            stopped_by_kubelet(|it| it.has_kept_sandbox = true),
+            "kubelet-probe",
+        ),
+        (stopped_by_kubelet(|_| {}), "kubelet-stops-etcd"),
     ];
     for (observation, id) in cases {
         let assessment = assess(observation);
-        assert_eq!(ids(&assessment), [id, "single-voter"]);
+        assert_eq!(finding_ids(&assessment), [id, "single-voter"]);
         assert!(
             assessment.findings[0]
                 .remedy
@@ -257,12 +270,15 @@ fn the_reasons_for_which_the_kubelet_stops_etcd_are_told_apart() {
                 .contains("leave the data intact")
         );
     }
-    let mut killed = stopped(|it| it.last_termination.as_mut().unwrap().exit_code = 137);
+    let mut killed = stopped_by_kubelet(|it| it.last_termination.as_mut().unwrap().exit_code = 137);
     process(&mut killed, 1).oom_killed = true;
-    assert_eq!(ids(&assess(killed)), ["process-oom", "single-voter"]);
+    assert_eq!(
+        finding_ids(&assess(killed)),
+        ["process-oom", "single-voter"]
+    );
 
-    let mut damaged = stopped(|it| it.has_kept_sandbox = true);
-    crash_loop(at(&mut damaged, 1), &[DAMAGE]);
+    let mut damaged = stopped_by_kubelet(|it| it.has_kept_sandbox = true);
+    crash_loop(member_mut(&mut damaged, 1), &[CORRUPT_DB_PANIC]);
     assert!(
         findings(damaged)
             .iter()
@@ -272,9 +288,9 @@ fn the_reasons_for_which_the_kubelet_stops_etcd_are_told_apart() {
 
 #[test]
 fn separately_restored_members_are_recovered_from_the_newest() {
-    let mut observation = on_nodes(3, None);
+    let mut observation = cluster_over_ssh(3, None);
     for index in 1..=3 {
-        let member: &mut MemberObservation = at(&mut observation, index);
+        let member: &mut MemberObservation = member_mut(&mut observation, index);
         member.member_list = answered(vec![listed(index)]);
         member.listed.take_if(|_| index > 1);
         if let Probe::Answered { value, .. } = &mut member.linearizable_read {
@@ -282,11 +298,11 @@ fn separately_restored_members_are_recovered_from_the_newest() {
         }
     }
     let assessment = assess(observation.clone());
-    assert_eq!(ids(&assessment), ["restored-separately"]);
+    assert_eq!(finding_ids(&assessment), ["restored-separately"]);
     let recovery = "kubectl etcd-replace recover --source etcd-n2 --ssh n1";
     assert_eq!(assessment.findings[0].remedy.commands, [recovery]);
 
-    silence(at(&mut observation, 3), ProbeErrorKind::DialTimeout);
+    fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::DialTimeout);
     let dry_run = "kubectl etcd-replace recover --dry-run --ssh n1";
     assert_eq!(findings(observation)[0].remedy.commands, [dry_run]);
 }
@@ -294,7 +310,7 @@ fn separately_restored_members_are_recovered_from_the_newest() {
 #[test]
 fn advice_offers_no_branch_that_the_report_rules_out() {
     let mut observation = cluster(3);
-    crash_loop(at(&mut observation, 2), &[DAMAGE]);
+    crash_loop(member_mut(&mut observation, 2), &[CORRUPT_DB_PANIC]);
     let text = findings(observation).remove(0).remedy.text;
     assert!(
         text.starts_with("Replace") && !text.contains("no quorum"),

@@ -4,7 +4,7 @@
 
 use proptest::prelude::*;
 
-use crate::blockers::quorum::needed_for_add;
+use crate::blockers::quorum::voters_needed_for_add;
 use crate::model::{MemberHealth, Probe, ProbeErrorKind, ProcessState, Severity, Verdict};
 use crate::rules::assess;
 use crate::testing::*;
@@ -48,7 +48,7 @@ fn a_healthy_cluster_yields_no_finding() {
 #[test]
 fn one_member_is_down() {
     let mut observation = cluster(3);
-    crash_loop(at(&mut observation, 2), &[]);
+    crash_loop(member_mut(&mut observation, 2), &[]);
     let assessment = assess(observation);
     assert_eq!(assessment.verdict, Verdict::Degraded);
     assert_eq!(assessment.quorum.tolerance, 0);
@@ -62,10 +62,10 @@ fn one_member_is_down() {
 #[test]
 fn two_members_stopped_is_quorum_lost_and_no_replacement_is_advised() {
     let mut observation = cluster(3);
-    isolate(at(&mut observation, 1));
+    isolate(member_mut(&mut observation, 1));
     for index in [2, 3] {
-        let member = at(&mut observation, index);
-        silence(member, ProbeErrorKind::Refused);
+        let member = member_mut(&mut observation, index);
+        fail_all_probes(member, ProbeErrorKind::Refused);
         member.process.as_mut().unwrap().state = ProcessState::Exited;
     }
     let assessment = assess(observation);
@@ -86,8 +86,8 @@ fn two_members_stopped_is_quorum_lost_and_no_replacement_is_advised() {
 fn all_three_stopped_is_quorum_lost() {
     let mut observation = cluster(3);
     for index in 1..=3 {
-        let member = at(&mut observation, index);
-        silence(member, ProbeErrorKind::Refused);
+        let member = member_mut(&mut observation, index);
+        fail_all_probes(member, ProbeErrorKind::Refused);
         member.process.as_mut().unwrap().state = ProcessState::Exited;
     }
     assert_eq!(assess(observation).verdict, Verdict::QuorumLost);
@@ -97,12 +97,12 @@ fn all_three_stopped_is_quorum_lost() {
 fn nothing_answering_and_no_process_seen_is_unknown_not_lost() {
     let mut observation = cluster(3);
     for member in &mut observation.members {
-        silence(member, ProbeErrorKind::DialTimeout);
+        fail_all_probes(member, ProbeErrorKind::DialTimeout);
         member.process = None;
     }
     let assessment = assess(observation);
     assert_eq!(assessment.verdict, Verdict::Unknown);
-    assert_eq!(ids(&assessment)[0], "access-nothing-answers");
+    assert_eq!(finding_ids(&assessment)[0], "access-nothing-answers");
     assert!(assessment.members.iter().all(|m| m.health.is_unknown()));
 }
 
@@ -110,8 +110,8 @@ fn nothing_answering_and_no_process_seen_is_unknown_not_lost() {
 fn a_linearizable_read_proves_a_quorum_despite_unreachable_voters() {
     let mut observation = cluster(5);
     for index in [3, 4, 5] {
-        let member = at(&mut observation, index);
-        silence(member, ProbeErrorKind::DialTimeout);
+        let member = member_mut(&mut observation, index);
+        fail_all_probes(member, ProbeErrorKind::DialTimeout);
         member.process = None;
     }
     let assessment = assess(observation);
@@ -122,10 +122,10 @@ fn a_linearizable_read_proves_a_quorum_despite_unreachable_voters() {
 #[test]
 fn one_survivor_without_a_leader_means_quorum_lost_from_here() {
     let mut observation = cluster(3);
-    isolate(at(&mut observation, 1));
+    isolate(member_mut(&mut observation, 1));
     for index in [2, 3] {
-        let member = at(&mut observation, index);
-        silence(member, ProbeErrorKind::DialTimeout);
+        let member = member_mut(&mut observation, index);
+        fail_all_probes(member, ProbeErrorKind::DialTimeout);
         member.process = None;
     }
     let assessment = assess(observation);
@@ -152,18 +152,18 @@ fn a_cluster_that_answers_late_has_not_lost_its_quorum() {
     }
     let assessment = assess(slow.clone());
     assert_eq!(assessment.verdict, Verdict::Degraded);
-    assert_eq!(ids(&assessment), ["cluster-slow"]);
+    assert_eq!(finding_ids(&assessment), ["cluster-slow"]);
     assert_eq!(assessment.quorum.tolerance, 0);
     assert!(assessment.summary.contains("too slow"));
     // etcd's request timeout expires before the client's.
     let message = "etcdserver: request timed out";
-    at(&mut slow, 1).linearizable_read = Probe::failed(ProbeErrorKind::NoLeader, message);
+    member_mut(&mut slow, 1).linearizable_read = Probe::failed(ProbeErrorKind::NoLeader, message);
     assert_eq!(assess(slow.clone()).verdict, Verdict::Degraded);
 
     // A leader does not count if only a minority follows it, or if the term keeps changing.
     let mut leaderless = slow.clone();
     for index in [2, 3] {
-        isolate(at(&mut leaderless, index));
+        isolate(member_mut(&mut leaderless, index));
     }
     let mut electing = slow;
     for member in &mut electing.members {
@@ -187,7 +187,7 @@ fn a_healthy_member_must_respond_with_its_listed_id() {
             .all(|m| m.health == MemberHealth::Healthy)
     );
     if let crate::model::Probe::Answered { value, .. } =
-        &mut at(&mut observation, 3).linearizable_read
+        &mut member_mut(&mut observation, 3).linearizable_read
     {
         value.header.member_id = id(2);
     }
@@ -203,7 +203,8 @@ fn connected_voters_needed_for_an_add() {
         (["3.5.30", "3.6.11", "3.7.0"], [1, 2, 3, 3, 4]),
     ] {
         for version in versions {
-            let needed = [1, 2, 3, 4, 5].map(|n| needed_for_add(version.parse().unwrap(), n));
+            let needed =
+                [1, 2, 3, 4, 5].map(|n| voters_needed_for_add(version.parse().unwrap(), n));
             assert_eq!(needed, expected, "{version}");
         }
     }
@@ -217,7 +218,7 @@ fn two_corrupt_members_and_a_restarted_survivor_need_a_restore() {
         MemberCondition::CrashLoop,
     ]);
     let slow = "2026-11-22 07:59:43.251403 W | wal: sync duration of 2.1s, expected less than 1s";
-    set_log(at(&mut observation, 1), &[slow; 3]);
+    set_log(member_mut(&mut observation, 1), &[slow; 3]);
     let found = findings(observation);
     assert!(
         found[0]
@@ -266,7 +267,7 @@ fn cluster_with(conditions: &[MemberCondition]) -> crate::model::Observation {
         .count();
     let quorum = healthy_count >= quorum_size(conditions.len());
     for (index, condition) in conditions.iter().enumerate() {
-        let member = at(&mut observation, index + 1);
+        let member = member_mut(&mut observation, index + 1);
         match condition {
             MemberCondition::Healthy if quorum => {}
             MemberCondition::Healthy => isolate(member),
@@ -277,22 +278,22 @@ fn cluster_with(conditions: &[MemberCondition]) -> crate::model::Observation {
                 ],
             ),
             MemberCondition::Stopped => {
-                silence(member, ProbeErrorKind::Refused);
+                fail_all_probes(member, ProbeErrorKind::Refused);
                 member.process.as_mut().unwrap().state = ProcessState::Exited;
             }
             MemberCondition::Paused => {
-                silence(member, ProbeErrorKind::NoAnswer);
+                fail_all_probes(member, ProbeErrorKind::NoAnswer);
                 member.process.as_mut().unwrap().state = ProcessState::Paused;
             }
             MemberCondition::Refused => {
-                silence(member, ProbeErrorKind::Refused);
+                fail_all_probes(member, ProbeErrorKind::Refused);
                 member.process = None;
             }
             MemberCondition::Unreachable => {
-                silence(member, ProbeErrorKind::DialTimeout);
+                fail_all_probes(member, ProbeErrorKind::DialTimeout);
                 member.process = None;
             }
-            MemberCondition::Hangs => silence(member, ProbeErrorKind::NoAnswer),
+            MemberCondition::Hangs => fail_all_probes(member, ProbeErrorKind::NoAnswer),
         }
     }
     observation
@@ -347,10 +348,13 @@ fn with_only_a_kubeconfig_the_next_check_uses_ssh_and_the_running_member_is_left
     observation.access.via = crate::model::Via::Api;
     observation.access.flags.clear();
     for member in &mut observation.members {
-        silence(member, ProbeErrorKind::Refused);
+        fail_all_probes(member, ProbeErrorKind::Refused);
         member.process = None;
     }
-    silence(at(&mut observation, 1), ProbeErrorKind::ClientCertificate);
+    fail_all_probes(
+        member_mut(&mut observation, 1),
+        ProbeErrorKind::ClientCertificate,
+    );
     let remedy = findings(observation).remove(0).remedy;
     assert!(
         remedy.text.contains("files of etcd-n2, etcd-n3 before"),

@@ -18,8 +18,8 @@ fn each_connection_error_has_its_finding() {
         (ProbeErrorKind::Server, "member-error"),
     ] {
         let mut observation = cluster(3);
-        let member = at(&mut observation, 2);
-        silence(member, kind);
+        let member = member_mut(&mut observation, 2);
+        fail_all_probes(member, kind);
         member.process = None;
         let findings = findings(observation);
         assert_eq!(findings.len(), 1, "{kind:?}: {findings:?}");
@@ -33,8 +33,8 @@ fn with_only_endpoints_the_remedy_says_how_to_include_the_log() {
     for (via, told) in [(Via::Endpoints, true), (Via::Docker, false)] {
         let mut observation = cluster(3);
         observation.access.via = via;
-        let member = at(&mut observation, 2);
-        silence(member, ProbeErrorKind::Refused);
+        let member = member_mut(&mut observation, 2);
+        fail_all_probes(member, ProbeErrorKind::Refused);
         member.process = None;
         let remedy = findings(observation).remove(0).remedy.text;
         let names_both = remedy.contains("--ssh") && remedy.contains("logs -");
@@ -45,8 +45,8 @@ fn with_only_endpoints_the_remedy_says_how_to_include_the_log() {
 #[test]
 fn unreachable_is_not_dead_so_no_replacement_is_advised() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::DialTimeout);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::DialTimeout);
     member.process = None;
     let assessment = assess(observation);
     assert!(assessment.members[1].health.is_unknown());
@@ -58,9 +58,9 @@ fn unreachable_is_not_dead_so_no_replacement_is_advised() {
 #[test]
 fn a_running_member_that_fails_linearizable_reads_is_reported() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 3);
+    let member = member_mut(&mut observation, 3);
     member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
-    assert_eq!(top(observation), "no-quorum-read");
+    assert_eq!(top_finding_id(observation), "no-quorum-read");
 }
 
 #[test]
@@ -88,8 +88,8 @@ fn the_process_explains_the_silence() {
         ),
     ] {
         let mut observation = cluster(3);
-        let member = at(&mut observation, 2);
-        silence(member, kind);
+        let member = member_mut(&mut observation, 2);
+        fail_all_probes(member, kind);
         member.process.as_mut().unwrap().state = state;
         let findings = findings(observation);
         assert_eq!(findings.len(), 1, "{state:?}: {findings:?}");
@@ -101,8 +101,8 @@ fn the_process_explains_the_silence() {
 #[test]
 fn a_paused_member_is_to_be_unpaused() {
     let mut observation = cluster(3);
-    let member = at(&mut observation, 2);
-    silence(member, ProbeErrorKind::NoAnswer);
+    let member = member_mut(&mut observation, 2);
+    fail_all_probes(member, ProbeErrorKind::NoAnswer);
     member.process.as_mut().unwrap().state = ProcessState::Paused;
     let findings = findings(observation);
     assert!(
@@ -118,12 +118,12 @@ fn a_paused_member_is_to_be_unpaused() {
 fn the_verdict_is_unknown_if_every_member_refuses_connections() {
     let mut observation = cluster(3);
     for member in &mut observation.members {
-        silence(member, ProbeErrorKind::Refused);
+        fail_all_probes(member, ProbeErrorKind::Refused);
     }
     assert_eq!(assess(observation.clone()).verdict, Verdict::Unknown);
     // A member that accepts connections and waits for a quorum rules out such a firewall.
-    let waiting = at(&mut observation, 1);
-    silence(waiting, ProbeErrorKind::NoAnswer);
+    let waiting = member_mut(&mut observation, 1);
+    fail_all_probes(waiting, ProbeErrorKind::NoAnswer);
     assert_eq!(assess(observation).verdict, Verdict::QuorumLost);
 }
 
@@ -131,20 +131,20 @@ fn the_verdict_is_unknown_if_every_member_refuses_connections() {
 fn a_member_that_listens_only_on_loopback_is_unknown() {
     let mut observation = cluster(3);
     for index in [2, 3] {
-        let member = at(&mut observation, index);
-        silence(member, ProbeErrorKind::Refused);
+        let member = member_mut(&mut observation, index);
+        fail_all_probes(member, ProbeErrorKind::Refused);
         member.listed.as_mut().unwrap().client_urls = vec!["https://127.0.0.1:2379".to_owned()];
         member.process = None;
     }
     let assessment = assess(observation);
     assert_eq!(assessment.quorum.unknown_voters, 2);
-    assert!(!ids(&assessment).contains(&"member-refused"));
+    assert!(!finding_ids(&assessment).contains(&"member-refused"));
 }
 
 #[test]
 fn a_left_over_container_says_nothing_of_a_healthy_member() {
     let mut observation = cluster(3);
-    let process = at(&mut observation, 2).process.as_mut().unwrap();
+    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
     process.state = ProcessState::Exited;
     assert_eq!(findings(observation), []);
 }

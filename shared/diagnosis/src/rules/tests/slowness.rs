@@ -40,14 +40,14 @@ fn warnings(observation: Observation) -> Vec<Finding> {
 }
 
 fn metrics(observation: &mut Observation) -> &mut Metrics {
-    match &mut at(observation, 2).metrics {
+    match &mut member_mut(observation, 2).metrics {
         Probe::Answered { value, .. } => value,
         other => panic!("{other:?}"),
     }
 }
 
 fn needs_measurement(observation: &Observation) -> bool {
-    signs::needs_window(&ClusterView::new(observation))
+    signs::needs_measurement(&ClusterView::new(observation))
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn the_leader_stays_if_every_disk_is_slow() {
 #[test]
 fn node_load_is_reported_only_if_etcd_is_slow() {
     let check = |id: &str, change: fn(&mut NodeLoad)| {
-        assert_eq!(top(with_node("slow-sync", change)), id);
+        assert_eq!(top_finding_id(with_node("slow-sync", change)), id);
         assert_eq!(warnings(with_node("busy", change)), []);
     };
     check("cpu-starved", |it| it.cpu_wait_share = Some(4.0));
@@ -124,7 +124,7 @@ fn a_writer_is_not_blamed_for_a_disk_that_it_may_not_use() {
     let elsewhere = with_node("writer", |it| {
         it.device.as_mut().unwrap().written_bytes_per_second = 50e3
     });
-    assert_eq!(top(elsewhere), "disk-slow");
+    assert_eq!(top_finding_id(elsewhere), "disk-slow");
     let unknown = &warnings(with_node("writer", |it| it.device = None))[0];
     assert!(
         unknown.id == "disk-slow" && unknown.cause.contains("possibly"),
@@ -190,7 +190,7 @@ fn only_unexplained_trouble_is_measured() {
         .insert("etcd_server_proposals_pending".to_owned(), 4.0);
     assert!(needs_measurement(&observation));
     assert!(!signs::needs_link_test(&ClusterView::new(&observation)));
-    isolate(at(&mut observation, 3));
+    isolate(member_mut(&mut observation, 3));
     assert!(
         !needs_measurement(&observation),
         "only the nodes can show why"
@@ -198,7 +198,7 @@ fn only_unexplained_trouble_is_measured() {
     observation.access.via = Via::Ssh;
     assert!(signs::needs_link_test(&ClusterView::new(&observation)));
     for kind in [ProbeErrorKind::Refused, ProbeErrorKind::DialTimeout] {
-        silence(at(&mut observation, 2), kind);
+        fail_all_probes(member_mut(&mut observation, 2), kind);
         assert!(!needs_measurement(&observation));
     }
 }
@@ -211,7 +211,7 @@ fn slowness_in_the_log_a_minute_ago_is_in_the_past() {
             r#"{{"level":"warn","ts":"2026-11-22T07:59:00.000Z","caller":"a/b.go:1","msg":"{message}","took":"2s"}}"#
         );
         let mut observation = cluster(3);
-        set_log(at(&mut observation, 2), &[line.as_str(); 5]);
+        set_log(member_mut(&mut observation, 2), &[line.as_str(); 5]);
         assert!(!needs_measurement(&observation));
         let found = &findings(observation)[0];
         assert_eq!(
@@ -233,7 +233,7 @@ fn slowness_since_the_cached_sample_is_in_the_past_if_the_measurement_has_none()
     let metrics = metrics(&mut observation);
     metrics.earlier = metrics.before.replace(metrics.now.clone());
     metrics.now.taken_at = sample(63).taken_at;
-    at(&mut observation, 2).measurement = Some(Measurement {
+    member_mut(&mut observation, 2).measurement = Some(Measurement {
         seconds: 3.0,
         has_metrics: true,
         ..Measurement::default()
@@ -291,7 +291,7 @@ fn a_change_during_the_measurement_causes_a_recheck() {
     if let Probe::Answered { value, .. } = &mut restarted.members[0].metrics {
         value.now.process_start_seconds += 60.0;
     }
-    silence(&mut later.members[0], ProbeErrorKind::Refused);
+    fail_all_probes(&mut later.members[0], ProbeErrorKind::Refused);
     for later in [restarted, later] {
         assert_eq!(
             recheck::combine(&measured, later.clone()).members,

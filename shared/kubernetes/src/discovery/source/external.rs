@@ -5,7 +5,7 @@
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
 
-use super::node_service::control_plane;
+use super::node_service::control_plane_nodes;
 use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};
 
 /// Finds etcd in the API server's `--etcd-servers`, unless they are loopback addresses. This covers
@@ -21,7 +21,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if servers.is_empty() {
         return None;
     }
-    let node_addresses: Vec<String> = control_plane(objects)
+    let node_addresses: Vec<String> = control_plane_nodes(objects)
         .into_iter()
         .flat_map(host_addresses)
         .collect();

@@ -6,7 +6,7 @@ use diagnosis::model::EtcdConfig;
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
 
-use crate::model::pod::etcd_in;
+use crate::model::pod::etcd_pod_with_container;
 use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement};
 
 /// The client port of the cluster `main` (kops pkg/model/components/etcdmanager).
@@ -17,7 +17,7 @@ const OTHER_CLUSTERS: [(&str, u16); 2] = [("events", 4002), ("leases", 4004)];
 /// Finds the etcd-manager pods of kops, which run etcd as a child process.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut pods = Vec::new();
-    for pod in objects.labelled("kube-system", "k8s-app", "etcd-manager-main") {
+    for pod in objects.pods_with_label("kube-system", "k8s-app", "etcd-manager-main") {
         let Some(mut manager) = manager_pod(pod) else {
             continue;
         };
@@ -58,7 +58,11 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     }
     for (name, port) in OTHER_CLUSTERS {
         let label = format!("etcd-manager-{name}");
-        if objects.labelled("kube-system", "k8s-app", &label).count() > 0 {
+        if objects
+            .pods_with_label("kube-system", "k8s-app", &label)
+            .count()
+            > 0
+        {
             deployment = deployment.with_note(format!(
                 "kops runs a separate etcd for {name} on port {port}; check it with `--endpoints`"
             ));
@@ -69,5 +73,5 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 
 /// Interprets an etcd-manager pod, whose only container runs etcd.
 fn manager_pod(pod: &Pod) -> Option<EtcdPod> {
-    etcd_in(pod, pod.spec.as_ref()?.containers.first()?)
+    etcd_pod_with_container(pod, pod.spec.as_ref()?.containers.first()?)
 }

@@ -12,7 +12,7 @@ use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 /// configuration file, so it must be checked first.
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let etcd_pods: Vec<EtcdPod> = objects
-        .labelled("kube-system", "component", "etcd")
+        .pods_with_label("kube-system", "component", "etcd")
         .filter_map(etcd_pod)
         .collect();
     let pods: Vec<EtcdPod> = etcd_pods

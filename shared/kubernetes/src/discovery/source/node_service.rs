@@ -37,7 +37,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     };
     let mut deployment = EtcdDeployment::without_pods(what, Placement::Nodes);
     deployment.distribution = distribution;
-    deployment.endpoints = endpoints_on(&nodes);
+    deployment.endpoints = default_endpoints(&nodes);
     Some(deployment)
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn has_etcd_role(node: &Node) -> bool {
 }
 
 /// Returns the nodes with a control-plane role.
-pub(crate) fn control_plane(objects: &ApiObjects) -> Vec<&Node> {
+pub(crate) fn control_plane_nodes(objects: &ApiObjects) -> Vec<&Node> {
     const ROLES: [&str; 3] = ["control-plane", "master", "controlplane"];
     let has_role = |node: &&Node| {
         ROLES.iter().any(|role| {
@@ -62,7 +62,7 @@ pub(crate) fn control_plane(objects: &ApiObjects) -> Vec<&Node> {
 }
 
 /// Returns an endpoint with etcd's default client port for each node.
-pub(crate) fn endpoints_on(nodes: &[&Node]) -> Vec<Endpoint> {
+pub(crate) fn default_endpoints(nodes: &[&Node]) -> Vec<Endpoint> {
     nodes
         .iter()
         .filter_map(|node| host_addresses(node).into_iter().next())

@@ -2,7 +2,7 @@
 
 //! Handles clusters in which no other source finds etcd, such as those with a managed control plane.
 
-use super::node_service::{control_plane, endpoints_on};
+use super::node_service::{control_plane_nodes, default_endpoints};
 use crate::model::objects::{kubelet_version, node_label};
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
@@ -43,7 +43,7 @@ pub(crate) fn managed_by(objects: &ApiObjects) -> Option<&'static str> {
             .iter()
             .any(|node| node_label(node, label).is_some()),
     })?;
-    control_plane(objects).is_empty().then_some(provider)
+    control_plane_nodes(objects).is_empty().then_some(provider)
 }
 
 /// The fallback. Explains why no etcd is visible, or else assumes that it runs on the default port of
@@ -82,7 +82,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
                 .to_owned(),
         );
     }
-    if objects.any_version_contains("+k0s") && control_plane(objects).is_empty() {
+    if objects.any_version_contains("+k0s") && control_plane_nodes(objects).is_empty() {
         return no_etcd(
             "on k0s controllers".to_owned(),
             "this is k0s, whose controllers run etcd and are not Kubernetes nodes: run this tool on a \
@@ -90,7 +90,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
                 .to_owned(),
         );
     }
-    let nodes = control_plane(objects);
+    let nodes = control_plane_nodes(objects);
     if nodes.is_empty() {
         let kubelets: Vec<&str> = objects.nodes.iter().map(kubelet_version).collect();
         let note = if kubelets.is_empty() {
@@ -107,6 +107,6 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         "assumed to be a service on the control plane nodes",
         Placement::Nodes,
     );
-    deployment.endpoints = endpoints_on(&nodes);
+    deployment.endpoints = default_endpoints(&nodes);
     Some(deployment)
 }

@@ -8,7 +8,7 @@ use crate::model::{ApiObjects, EtcdDeployment, Placement, etcd_pod};
 /// (rancher/rke2 pkg/podexecutor; annotation `etcd.k3s.io/initial`).
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let pods: Vec<_> = objects
-        .labelled("kube-system", "component", "etcd")
+        .pods_with_label("kube-system", "component", "etcd")
         .filter(|pod| {
             let annotations = pod.metadata.annotations.as_ref();
             annotations.is_some_and(|a| a.contains_key("etcd.k3s.io/initial"))

@@ -2,7 +2,7 @@
 
 //! Recognises the etcd of a Talos cluster.
 
-use super::node_service::{control_plane, endpoints_on};
+use super::node_service::{control_plane_nodes, default_endpoints};
 use crate::model::objects::os_image;
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
@@ -17,7 +17,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     }
     let mut deployment =
         EtcdDeployment::without_pods("a service on the Talos machines", Placement::Nodes);
-    deployment.endpoints = endpoints_on(&control_plane(objects));
+    deployment.endpoints = default_endpoints(&control_plane_nodes(objects));
     Some(deployment.with_note(
         "Talos keeps etcd's certificates on its machines; check etcd with `talosctl etcd status`, \
          and list the members with `talosctl etcd members`",

@@ -6,12 +6,12 @@
 pub const LABEL: &str = "io.kubectl-etcd.run";
 
 /// The container that holds the lock on the database.
-pub fn holder(container: &str) -> String {
+pub fn lock_holder_name(container: &str) -> String {
     format!("{container}-kubectl-etcd-lock")
 }
 
 /// A unique name, by which the container can be removed even if the response to its creation is lost.
-pub fn helper(container: &str) -> String {
+pub fn unique_helper_name(container: &str) -> String {
     let now = jiff::Timestamp::now().as_nanosecond() & 0xffff_ffff;
     format!("{container}-kubectl-etcd-{:x}-{now:x}", std::process::id())
 }

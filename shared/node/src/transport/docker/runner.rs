@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{cleanup, names};
 use crate::NodeError;
-use crate::transport::machine::{DEADLINE, REQUEST_AGENT};
+use crate::transport::machine::{DEADLINE, REQUEST_AGENT_ARGS};
 use crate::transport::{Connections, HelperRunner, MachineRunner};
 
 /// The path of the helper binary in its container.
@@ -35,23 +35,23 @@ pub struct HelperContainer {
 pub struct DockerRunner<'a> {
     pub engine: &'a Engine,
     pub connections: &'a Connections<HelperContainer>,
-    pub place: String,
+    pub description: String,
     /// Name of the member's container.
     pub container: &'a str,
     /// Image id (`sha256:…`).
     pub image: String,
     /// `PATH` in the member's container.
-    pub path: String,
-    pub run: &'a str,
-    pub program: Vec<u8>,
+    pub search_path: String,
+    pub run_id: &'a str,
+    pub helper_binary: Vec<u8>,
     /// `HostConfig.Mounts` entries.
     pub mounts: Vec<Value>,
 }
 
 #[async_trait(?Send)]
 impl HelperRunner for DockerRunner<'_> {
-    fn place(&self) -> &str {
-        &self.place
+    fn description(&self) -> &str {
+        &self.description
     }
 
     async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
@@ -64,13 +64,13 @@ impl HelperRunner for DockerRunner<'_> {
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
         let is_suitable = |helper: &HelperContainer| helper.image == self.image;
         self.request(is_suitable, async |runner| {
-            runner.version_in_image(program, &self.path).await
+            runner.version_in_image(program, &self.search_path).await
         })
         .await
     }
 
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        let holder = names::holder(self.container);
+        let holder = names::lock_holder_name(self.container);
         let id = match self.create(&holder, args, Lifetime::UntilRemoved).await {
             // An earlier lock holder has the name. It may be running or have exited.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {
@@ -87,7 +87,7 @@ impl HelperRunner for DockerRunner<'_> {
     }
 
     async fn has_lock_holder(&self) -> Result<bool, NodeError> {
-        let holder = names::holder(self.container);
+        let holder = names::lock_holder_name(self.container);
         match self.engine.inspect_container(&holder).await {
             Ok(inspect) => Ok(inspect["State"]["Running"].as_bool() == Some(true)),
             Err(EngineError::NotFound { .. }) => Ok(false),
@@ -96,7 +96,7 @@ impl HelperRunner for DockerRunner<'_> {
     }
 
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        let holder = names::holder(self.container);
+        let holder = names::lock_holder_name(self.container);
         Ok(cleanup::remove_and_wait(self.engine, &holder).await?)
     }
 }
@@ -109,13 +109,13 @@ enum Lifetime {
 
 impl DockerRunner<'_> {
     /// Starts a helper container for the caller alone. Dropping the machine stops everything in it.
-    pub async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
+    pub async fn start_dedicated_helper(&self) -> Result<Arc<dyn Machine>, NodeError> {
         Ok(self.start_agent(&["agent"]).await?.1)
     }
 
     /// Starts the container for the next request ahead of time.
     pub(crate) async fn prepare(&self) -> Result<(), NodeError> {
-        let (helper, machine) = self.start_agent(&REQUEST_AGENT).await?;
+        let (helper, machine) = self.start_agent(&REQUEST_AGENT_ARGS).await?;
         self.connections.put(helper, machine);
         Ok(())
     }
@@ -145,10 +145,13 @@ impl DockerRunner<'_> {
     ) -> Result<T, NodeError> {
         let (helper, machine) = match self.connections.take(is_suitable) {
             Some(connection) => connection,
-            None => self.start_agent(&REQUEST_AGENT).await?,
+            None => self.start_agent(&REQUEST_AGENT_ARGS).await?,
         };
-        let place = self.place.clone();
-        let runner = MachineRunner { place, machine };
+        let place = self.description.clone();
+        let runner = MachineRunner {
+            description: place,
+            machine,
+        };
         let result = request(&runner).await;
         match &result {
             Ok(_) => self.connections.put(helper, runner.machine),
@@ -163,7 +166,7 @@ impl DockerRunner<'_> {
         args: &[&str],
     ) -> Result<(HelperContainer, Arc<dyn Machine>), NodeError> {
         let helper = HelperContainer {
-            name: names::helper(self.container),
+            name: names::unique_helper_name(self.container),
             image: self.image.clone(),
             mounts: self.mounts.clone(),
         };
@@ -176,7 +179,7 @@ impl DockerRunner<'_> {
             let id = created?;
             let (stdout, stdin) = self.engine.attach(&id).await?;
             self.engine.start_container(&id).await?;
-            let connect = machine::over_agent(self.engine.host().to_owned(), stdout, stdin);
+            let connect = machine::connect_to_agent(self.engine.host().to_owned(), stdout, stdin);
             let connected = tokio::time::timeout(DEADLINE, connect).await;
             connected
                 .unwrap_or_else(|elapsed| Err(elapsed.into()))
@@ -208,7 +211,7 @@ impl DockerRunner<'_> {
             "StopSignal": "SIGKILL",
             "OpenStdin": is_attached,
             "StdinOnce": is_attached,
-            "Labels": { names::LABEL: self.run },
+            "Labels": { names::LABEL: self.run_id },
             "HostConfig": {
                 "NetworkMode": "none",
                 "Mounts": self.mounts,
@@ -221,7 +224,7 @@ impl DockerRunner<'_> {
             },
         });
         let created = self.engine.create_container(Some(name), &request).await?;
-        let uploaded = match tar_with_helper(&self.program) {
+        let uploaded = match tar_with_helper(&self.helper_binary) {
             Ok(tar) => self.engine.put_archive(&created.id, "/", tar).await,
             Err(error) => {
                 let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
@@ -237,7 +240,7 @@ impl DockerRunner<'_> {
 
     fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
         NodeError::Unexpected {
-            place: self.place.clone(),
+            place: self.description.clone(),
             why: why.to_string(),
         }
     }

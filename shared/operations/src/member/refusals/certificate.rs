@@ -19,7 +19,8 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
     let mut certificates = state.node.data.certificates.iter();
     let now = state.observation.taken_at;
     let why = certificates.find_map(|certificate| {
-        fault(certificate, &state.target, now).or_else(|| issuer_problem(certificate, state))
+        validity_problem(certificate, &state.target, now)
+            .or_else(|| issuer_problem(certificate, state))
     })?;
     Some(Refusal::new(
         RefusalId::CertificateAddress,
@@ -36,7 +37,7 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
     let settings = &state.node.settings;
     let has_peer_ca = certificate.setting == "peer-cert-file"
         && settings.get("peer-trusted-ca-file") != settings.get("trusted-ca-file");
-    let survivor = state.most_advanced()?.seen;
+    let survivor = state.most_advanced()?.observed;
     let tls = if has_peer_ca {
         &survivor.peer_tls
     } else {
@@ -51,7 +52,10 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
         .collect();
     let (leaf, rest) = chain.split_first()?;
     // The issuer is verified before the name, which `validity_problem` checks.
-    let (ca, name) = (state.ca.as_ref()?, ServerName::try_from("localhost").ok()?);
+    let (ca, name) = (
+        state.ca_verifier.as_ref()?,
+        ServerName::try_from("localhost").ok()?,
+    );
     match ca.verify_server_cert(leaf, rest, &name, &[], UnixTime::now()) {
         Err(rustls::Error::InvalidCertificate(
             UnknownIssuer | BadSignature | UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
@@ -64,7 +68,7 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
 }
 
 /// Describes why the certificate is not valid at `now` for the target's HTTPS URLs, if it is not.
-pub(crate) fn fault(
+pub(crate) fn validity_problem(
     certificate: &OwnCertificate,
     target: &Target,
     now: Timestamp,
@@ -97,7 +101,7 @@ pub(crate) fn fault(
     if facts.dns_names.is_empty() && facts.ip_addresses.is_empty() {
         return None;
     }
-    let missing = hosts.iter().find(|host| !facts.is_for(host))?;
+    let missing = hosts.iter().find(|host| !facts.is_valid_for_host(host))?;
     let names: Vec<&str> = facts
         .ip_addresses
         .iter()

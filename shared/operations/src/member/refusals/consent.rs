@@ -2,7 +2,7 @@
 
 //! Refusals that leave a decision to the operator, and the command for each answer.
 
-use base::human::counted;
+use base::human::pluralize;
 use base::shell::quote;
 use diagnosis::model::{Choice, Refusal, RefusalId};
 use diagnosis::recovery::supersedes;
@@ -13,13 +13,13 @@ use node::view::WalIdentity;
 use crate::member::state::ReplacementState;
 
 /// Refuses if the member's files hold writes that the cluster may lack.
-pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
+pub(super) fn check_unreplicated_writes(state: &ReplacementState) -> Option<Refusal> {
     let sentence = match state.unreplicated_writes {
         0 => describe_diverged_data(state)?,
         count => format!(
             "`--force-new-cluster` removed {}, and its log has {} that the running cluster lacks",
             state.target.name,
-            counted(count as u64, "write")
+            pluralize(count as u64, "write")
         ),
     };
     let remedy =
@@ -29,7 +29,7 @@ pub(super) fn own_writes(state: &ReplacementState) -> Option<Refusal> {
 
 /// Describes the data in the member's files that the cluster may lack, if there is any.
 fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
-    let (data, name) = (state.other_data.as_ref()?, &state.target.name);
+    let (data, name) = (state.file_summary.as_ref()?, &state.target.name);
     let WalIdentity { member, cluster } = state.node.data.identity?;
     let cluster_revision = state.view().revision()?;
     let is_same_cluster = Some(cluster) == state.observation.cluster_id;
@@ -56,11 +56,11 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
         return None;
     }
     let live_revision = state
-        .target_seen()
+        .target_observation()
         .and_then(|seen| Some(seen.header()?.revision));
     // An empty log says nothing about what a restored database holds.
     let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;
-    let is_covered = is_empty || (data.is_in_cluster && live_revision <= data.revision);
+    let is_covered = is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
     match data.writes {
         Some(0) if is_covered => None,
         // Its files could not be read, but it reported that it has never stored a key.
@@ -70,7 +70,7 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
         )),
         Some(count) => Some(format!(
             "the log of {name} has {} from a separate cluster ({cluster}), which the running cluster may lack",
-            counted(count as u64, "write")
+            pluralize(count as u64, "write")
         )),
     }
 }
@@ -93,22 +93,24 @@ pub(super) fn with_choices(
             "{} Or add a learner now, although etcd may not store its promotion:",
             refusal.remedy
         );
-        return Refusal { remedy, ..refusal }.with([consent_command]);
+        return Refusal { remedy, ..refusal }.with_commands([consent_command]);
     }
     if refusal.id == RefusalId::HeldByAService {
-        return refusal.with([consent_command]);
+        return refusal.with_commands([consent_command]);
     }
-    let recover = state.view().recover_with(&format!(" --source {name}"));
+    let recover = state
+        .view()
+        .recover_command_with(&format!(" --source {name}"));
     refusal.with_choices([
         Choice::new(
             format!("Keep the data of the running cluster, and set that of {name} aside."),
             [consent_command],
         )
-        .losing(format!("any writes that only {name} has")),
+        .with_loss(format!("any writes that only {name} has")),
         Choice::new(
             format!("Put the data of {name} on every member, which restarts them all."),
             [recover],
         )
-        .losing("any writes that only the running cluster has"),
+        .with_loss("any writes that only the running cluster has"),
     ])
 }

@@ -20,11 +20,11 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     let candidate = state.candidate(options);
     let mut found: Vec<_> = [
         target::check(state, &candidate),
-        consent::own_writes(state),
-        node::another_run(state, options),
-        node::version(state, &candidate),
-        node::unsupported_flags(state),
-        node::no_room(state),
+        consent::check_unreplicated_writes(state),
+        node::check_other_run(state, options),
+        node::check_version(state, &candidate),
+        node::check_flags(state),
+        node::check_disk_space(state),
         certificate::check(state),
     ]
     .into_iter()
@@ -66,17 +66,17 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
 
 /// Adds the refusals against stopping the member and renaming its data to `found`. `is_reached`
 /// tells whether its node was reached.
-pub(crate) fn before_stop(
+pub(crate) fn check_removal(
     state: &ReplacementState,
     options: &Options,
     mut found: Vec<Refusal>,
     is_reached: bool,
 ) -> Vec<Refusal> {
-    found.extend(node::another_run(state, options));
+    found.extend(node::check_other_run(state, options));
     if is_reached && state.process_state() != ProcessState::Absent {
         found.extend(target::check(state, &state.candidate(options)));
     }
-    if let Some(refusal) = consent::own_writes(state) {
+    if let Some(refusal) = consent::check_unreplicated_writes(state) {
         found.retain(|other| other.id != refusal.id);
         found.push(consent::with_choices(refusal, state, options, "remove"));
     }

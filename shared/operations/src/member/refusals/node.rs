@@ -15,7 +15,7 @@ const MB: u64 = 1_000_000;
 /// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).
 const WAL_BYTES: u64 = 2 * 64 * MB;
 
-pub(super) fn another_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
+pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Option<Refusal> {
     let (node, own_run) = (
         &state.node,
         state.unfinished_run.as_ref().map(|run| &run.run),
@@ -36,10 +36,13 @@ pub(super) fn another_run(state: &ReplacementState, options: &Options) -> Option
              again. That run has not stopped anything."
         );
     }
-    Some(refusal.with([options.command("status")]))
+    Some(refusal.with_commands([options.command("status")]))
 }
 
-pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<Refusal> {
+pub(super) fn check_version(
+    state: &ReplacementState,
+    candidate: &Candidate<'_>,
+) -> Option<Refusal> {
     let place = &state.node.place;
     let Some(installed) = state.node.etcd_version else {
         // A resumed run checked it at its start, and the pod may be gone since.
@@ -49,7 +52,7 @@ pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Op
         let remedy = "Check that its etcd version matches the cluster's.";
         return is_needed.then(|| Refusal::new(RefusalId::ImageVersionUnknown, sentence, remedy));
     };
-    let cluster = candidate.versions().min()?;
+    let cluster = candidate.survivor_versions().min()?;
     let mut sentence = format!("{place} has etcd {installed}, but the cluster runs {cluster}");
     let id = if installed.minor_pair() < cluster.minor_pair() {
         RefusalId::ImageTooOld
@@ -67,7 +70,7 @@ pub(super) fn version(state: &ReplacementState, candidate: &Candidate<'_>) -> Op
     Some(Refusal::new(id, sentence, remedy))
 }
 
-pub(super) fn unsupported_flags(state: &ReplacementState) -> Option<Refusal> {
+pub(super) fn check_flags(state: &ReplacementState) -> Option<Refusal> {
     let (node, version) = (&state.node, state.node.etcd_version?);
     let flags: Vec<_> = node
         .settings
@@ -85,7 +88,7 @@ pub(super) fn unsupported_flags(state: &ReplacementState) -> Option<Refusal> {
     (!flags.is_empty()).then(|| Refusal::new(RefusalId::UnsupportedFlags, sentence, remedy))
 }
 
-pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
+pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
     let (data, has_new_data) = (&state.node.data, state.has_successor_data());
     let refusal = |directory: &str, free: u64, needed: u64| {
         let (free, needed) = (free / MB, needed.div_ceil(MB));
@@ -117,7 +120,9 @@ pub(super) fn no_room(state: &ReplacementState) -> Option<Refusal> {
     {
         return None;
     }
-    let status = state.most_advanced().and_then(|m| m.seen.status.value());
+    let status = state
+        .most_advanced()
+        .and_then(|m| m.observed.status.value());
     let database = status.map_or(0, |status| status.db_size_bytes.unsigned_abs());
     // The database exists twice while it is received.
     let needed = database.saturating_mul(2).saturating_add(WAL_BYTES);

@@ -14,7 +14,7 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
     if state.process_state() == ProcessState::Absent {
         // A healthy member runs somewhere else and must not be removed.
         let member = candidate.member().filter(|m| !m.health.is_healthy());
-        let removal = member.and_then(|m| candidate.removal(m.listed()?.id));
+        let removal = member.and_then(|m| candidate.remove_command(m.listed()?.id));
         let sentence = format!(
             "the node of {} has no etcd {}",
             target.name, node.terms.process
@@ -23,7 +23,9 @@ pub(super) fn check(state: &ReplacementState, candidate: &Candidate<'_>) -> Opti
             "If it is permanently gone, remove the member and join the node again ({}).",
             node.terms.rejoin_advice
         );
-        return Some(Refusal::new(RefusalId::ProcessAbsent, sentence, remedy).with(removal));
+        return Some(
+            Refusal::new(RefusalId::ProcessAbsent, sentence, remedy).with_commands(removal),
+        );
     }
     if target.name.is_empty() || target.peer_urls.is_empty() {
         let sentence = format!(
@@ -68,7 +70,7 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
         .flat_map(|(e, _)| e.peer_urls.clone())
         .collect();
     if was_checked_by_this_run(state)
-        || state.target.is_at(&listed)
+        || state.target.has_any_peer_url(&listed)
         || node.data.identity.is_some_and(|id| id.cluster == cluster)
     {
         return None;
@@ -87,7 +89,9 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
         .settings
         .get("initial-cluster-token")
         .unwrap_or("etcd-cluster");
-    let processes = view.listed().filter_map(|(_, m)| m.seen.process.as_ref());
+    let processes = view
+        .listed()
+        .filter_map(|(_, m)| m.observed.process.as_ref());
     let tokens: Vec<_> = processes
         .filter_map(|p| Some(bootstrap_ids(&p.config)?.token))
         .collect();
@@ -104,30 +108,30 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
 /// Describes why the process or its data seems to belong to a member other than the target.
 fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>) -> Option<String> {
     let urls = state.node.settings.urls("initial-advertise-peer-urls");
-    if !urls.is_empty() && !state.target.is_at(&urls) {
+    if !urls.is_empty() && !state.target.has_any_peer_url(&urls) {
         return Some(format!("it now advertises {}", urls.join(",")));
     }
     let identity = state.node.data.identity?;
     if identity.cluster == state.observation.cluster_id? {
         let other = candidate
-            .others()
+            .remaining_members()
             .chain(candidate.also_removed())
             .find(|m| m.id() == identity.member)?;
         return Some(format!("its data belongs to member {}", other.label()));
     }
     // A restore or a mistaken start on this cluster's nodes gives the data another cluster id.
-    let live = state.target_seen().filter(|seen| {
+    let live = state.target_observation().filter(|seen| {
         seen.header()
             .is_some_and(|h| h.cluster_id == identity.cluster)
     });
     let list = (live.and_then(|seen| seen.member_list.value()))
-        .or(state.other_data.as_ref().map(|data| &data.members));
+        .or(state.file_summary.as_ref().map(|data| &data.members));
     if was_checked_by_this_run(state)
         || list.is_some_and(|list| candidate.view.is_list_of_these_nodes(list, &state.target))
     {
         return None;
     }
-    let is_self_bootstrapped = state.node.own_bootstrap_cluster() == Some(identity.cluster);
+    let is_self_bootstrapped = state.node.bootstrap_cluster_id() == Some(identity.cluster);
     let mut headers = state.observation.members.iter().filter_map(|m| m.header());
     let has_others =
         headers.any(|h| h.cluster_id == identity.cluster && h.member_id != identity.member);

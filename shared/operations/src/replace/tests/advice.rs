@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
-use super::fixtures::{incident, options};
+use super::fixtures::{crash_loop_state, options};
 use crate::member::refusals;
 use Fault::{
     Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
@@ -89,7 +89,7 @@ fn observe(members: &[Member], version: &str) -> Observation {
     let leader = members.iter().position(|m| *m == (Voter, Healthy));
     let mut observation = build::cluster(members.len());
     for (n, member @ &(role, fault)) in (1..).zip(members) {
-        let observed = build::at(&mut observation, n);
+        let observed = build::member_mut(&mut observation, n);
         observed.listed = entry((n, member));
         observed.member_list = answered(list.clone());
         let mut status = build::status(n);
@@ -133,11 +133,11 @@ fn observe(members: &[Member], version: &str) -> Observation {
             ReadOnly => build::crash_loop(observed, &[READ_ONLY]),
             CorruptAndMoved => {
                 build::crash_loop(observed, &[PANIC]);
-                build::silence(observed, ProbeErrorKind::NoRoute);
+                build::fail_all_probes(observed, ProbeErrorKind::NoRoute);
             }
-            Stopped | Unstarted => build::silence(observed, ProbeErrorKind::Refused),
-            Paused => build::silence(observed, ProbeErrorKind::NoAnswer),
-            Unreachable => build::silence(observed, ProbeErrorKind::DialTimeout),
+            Stopped | Unstarted => build::fail_all_probes(observed, ProbeErrorKind::Refused),
+            Paused => build::fail_all_probes(observed, ProbeErrorKind::NoAnswer),
+            Unreachable => build::fail_all_probes(observed, ProbeErrorKind::DialTimeout),
             Healthy | Diverged if role == Removed || !has_quorum(members) => {
                 build::isolate(observed)
             }
@@ -161,14 +161,15 @@ fn apply_command(command: &str, members: &mut [Member], (version, needs_all): (&
         [.., "member", "remove", id] => members[index(id)].0 = Removed,
 
         ["kubectl", "etcd-replace", "node", name, ..] => {
-            let (mut state, mut options, target_index) = (incident(), options(), index(name));
+            let (mut state, mut options, target_index) =
+                (crash_loop_state(), options(), index(name));
             let also = words.windows(2).filter(|pair| pair[0] == "--also-remove");
             options.choices.also_remove = also.map(|pair| pair[1].to_owned()).collect();
             state.observation = observe(members, version);
             let found = target::find(&state.observation, name, false).unwrap();
             (state.target, state.node.settings) = (found.target, found.process.unwrap().config);
-            if state.listing().awaits_promotion() {
-                assert_eq!(state.listing().promotion_blockers(), [], "{command}");
+            if state.base_candidate().awaits_promotion() {
+                assert_eq!(state.base_candidate().promotion_blockers(), [], "{command}");
                 members[target_index].0 = Voter;
                 return assert!(has_quorum(members), "after the promotion");
             }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tests the refusal of a member whose certificate file is invalid.
 
-use super::fixtures::{incident, options};
+use super::fixtures::{crash_loop_state, options};
 use crate::member::refusals;
 use diagnosis::model::CertificateFacts;
 use node::view::OwnCertificate;
@@ -23,7 +23,7 @@ fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
 
 /// Returns the text of the refusal, if any, for a crashed member that has this certificate.
 fn refusal_sentence(setting: &str, facts: CertificateFacts) -> Option<String> {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state.observation.taken_at = "2026-11-22T08:00:00Z".parse().unwrap();
     state.node.terms.certificates = "make it anew".to_owned();
     state.node.data.certificates = vec![OwnCertificate {

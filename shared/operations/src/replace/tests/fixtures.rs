@@ -14,7 +14,7 @@ use jiff::Timestamp;
 
 use crate::member::state::{ReplacementState, Target};
 use engine::Options;
-use node::view::{DataView, NodeTerms, NodeView, RuntimeState, WalIdentity};
+use node::view::{DataView, NodeView, NodeWording, RuntimeState, WalIdentity};
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 
@@ -121,7 +121,7 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
 }
 
 /// Member 2 of 3 crash-loops on its own data.
-pub fn incident() -> ReplacementState {
+pub fn crash_loop_state() -> ReplacementState {
     state(vec![healthy(1), dead(2), healthy(3)])
 }
 
@@ -137,7 +137,7 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
             client_urls: vec!["https://10.0.0.2:2379".to_owned()],
         },
         node: NodeView {
-            terms: NodeTerms::default(),
+            terms: NodeWording::default(),
             place: "container \"etcd\" on here".to_owned(),
             runtime: RuntimeState::CrashLooping,
             runtime_text: "Restarting (2)".to_owned(),
@@ -179,8 +179,8 @@ pub fn state(members: Vec<MemberObservation>) -> ReplacementState {
         },
         foreign_lock: None,
         unreplicated_writes: 0,
-        other_data: None,
-        ca: None,
+        file_summary: None,
+        ca_verifier: None,
         unfinished_run: None,
     }
 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, RefusalId};
 
-use super::fixtures::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
+use super::fixtures::{
+    CLUSTER, crash_loop_state, dead, header, healthy, id, listed, options, state,
+};
 
 use crate::member::refusals;
-use crate::member_files::forced::OtherData;
+use crate::member_files::forced::DivergedFileSummary;
 use crate::steps::is_temporary;
 use node::view::{RuntimeState, WalIdentity};
 
@@ -77,7 +79,7 @@ fn the_healthy_refusal_is_temporary_while_hashes_cannot_be_compared() {
         let all = refusals::check(&state, &options());
         let ids: Vec<_> = all.iter().map(|refusal| refusal.id).collect();
         assert_eq!(ids, [RefusalId::TargetHealthy]);
-        is_temporary(&all[0], &state.listing())
+        is_temporary(&all[0], &state.base_candidate())
     };
     assert!(is_retried(member_with_hash(2, 5, 9)));
     assert!(
@@ -92,7 +94,7 @@ fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
         [(1, true, true), (0, true, false), (1, false, false)]
     {
         let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
-        state.other_data = Some(OtherData {
+        state.file_summary = Some(DivergedFileSummary {
             revision: state
                 .view()
                 .revision()
@@ -111,9 +113,9 @@ fn a_stopped_member_whose_sound_database_is_ahead_needs_consent() {
 
 #[test]
 fn the_writes_of_a_wiped_member_that_ran_alone_need_consent() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     // The first member of a cluster gets the cluster's id again.
-    for cluster in [CLUSTER, state.node.own_bootstrap_cluster().unwrap()] {
+    for cluster in [CLUSTER, state.node.bootstrap_cluster_id().unwrap()] {
         for (writes, has_answered_empty, needs_consent) in [
             (Some(0), false, false),
             (Some(1), false, true),
@@ -124,12 +126,12 @@ fn the_writes_of_a_wiped_member_that_ran_alone_need_consent() {
                 member: id(2),
                 cluster,
             });
-            state.other_data = Some(OtherData {
+            state.file_summary = Some(DivergedFileSummary {
                 members: vec![listed(2)],
                 is_database_sound: true,
                 has_answered_empty,
                 writes,
-                ..OtherData::default()
+                ..DivergedFileSummary::default()
             });
             let found = refusals::check(&state, &options());
             let ids: Vec<_> = found.iter().map(|refusal| refusal.id).collect();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use diagnosis::model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
 
-use super::fixtures::{CLUSTER, dead, healthy, id, incident, options, state};
+use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, options, state};
 use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::replace::Replacement;
 use crate::simulation::{Simulator, World};
@@ -35,7 +35,7 @@ fn remaining_steps(state: &ReplacementState) -> Vec<StepId> {
         state.clone(),
         Some(definition),
     );
-    let steps = Plan::of(&replacement).steps.into_iter();
+    let steps = Plan::for_operation(&replacement).steps.into_iter();
     let left = steps.filter(|step| !step.is_done).map(|step| step.step);
     left.filter(|id| *id > StepId::Save && *id < StepId::Verify)
         .collect()
@@ -45,7 +45,7 @@ fn remaining_steps(state: &ReplacementState) -> Vec<StepId> {
 fn a_crash_looping_member_needs_every_step() {
     use StepId::{Add, Recreate, Remove, SetAside, Stop, Wait};
     assert_eq!(
-        remaining_steps(&incident()),
+        remaining_steps(&crash_loop_state()),
         [Stop, Remove, SetAside, Add, Recreate, Wait]
     );
 }
@@ -54,7 +54,7 @@ fn a_crash_looping_member_needs_every_step() {
 #[test]
 fn each_step_detects_that_it_is_done() {
     use StepId::{Add, Recreate, Remove, SetAside, Wait};
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(2)),
@@ -222,13 +222,13 @@ fn with_an_aside_dir_the_step_is_done_once_the_data_is_moved() {
 
 #[test]
 fn join_flags_from_an_earlier_replacement_do_not_skip_the_stop() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state
         .node
         .settings
         .flags
         .insert("initial-cluster-state".to_owned(), "existing".to_owned());
-    assert!(state.definition_is_new(), "the same list by name and URL");
+    assert!(state.has_join_settings(), "the same list by name and URL");
     assert!(
         remaining_steps(&state).contains(&StepId::Stop),
         "it runs the old member all the same"
@@ -239,7 +239,7 @@ fn join_flags_from_an_earlier_replacement_do_not_skip_the_stop() {
 fn the_initial_cluster_names_the_target_before_during_and_after() {
     let list =
         "etcd-n1=https://10.0.0.1:2380,etcd-n2=https://10.0.0.2:2380,etcd-n3=https://10.0.0.3:2380";
-    assert_eq!(incident().initial_cluster(&options()), list);
+    assert_eq!(crash_loop_state().initial_cluster(&options()), list);
     let removed = state(vec![healthy(1), healthy(3)]);
     assert_eq!(removed.initial_cluster(&options()), list);
 }
@@ -249,7 +249,7 @@ fn the_initial_cluster_names_the_target_before_during_and_after() {
 #[test]
 fn only_a_member_that_is_known_to_be_down_is_to_be_brought_back() {
     let labels = |state: &ReplacementState| -> Vec<String> {
-        let candidate = state.listing();
+        let candidate = state.base_candidate();
         candidate
             .voters_to_bring_back()
             .map(|peer| peer.label().to_owned())

@@ -9,7 +9,9 @@ use diagnosis::model::{
     ProbeErrorKind, ProcessObservation, RefusalId, Version,
 };
 
-use super::fixtures::{CLUSTER, dead, header, healthy, id, incident, listed, options, state};
+use super::fixtures::{
+    CLUSTER, crash_loop_state, dead, header, healthy, id, listed, options, state,
+};
 use crate::member::refusals::check;
 use crate::member::state::{ReplacementState, UnfinishedRun};
 use crate::steps::is_temporary;
@@ -40,13 +42,13 @@ fn with_hash(number: u64, hash: u32) -> MemberObservation {
 
 #[test]
 fn a_crash_looping_member_is_not_refused() {
-    assert_eq!(refusal_ids(&incident()), Vec::<RefusalId>::new());
+    assert_eq!(refusal_ids(&crash_loop_state()), Vec::<RefusalId>::new());
 }
 
 #[test]
 fn each_state_is_refused_for_its_own_reason() {
     let ids_after = |change: &dyn Fn(&mut ReplacementState)| {
-        let mut state = incident();
+        let mut state = crash_loop_state();
         change(&mut state);
         refusal_ids(&state)
     };
@@ -191,7 +193,7 @@ fn each_state_is_refused_for_its_own_reason() {
 /// A firewall between this machine and a follower that works is no reason to replace it.
 #[test]
 fn a_running_but_unreachable_member_is_refused() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state.node.runtime = RuntimeState::Running;
     let silent = |kind| Probe::failed(kind, "silent");
     state.observation.members[1].linearizable_read = silent(ProbeErrorKind::DialTimeout);
@@ -232,7 +234,7 @@ fn an_alarm_of_a_removed_member_is_no_refusal() {
 /// With a restart policy such as `on-failure:5`, a crashing member ends up stopped.
 #[test]
 fn a_new_member_that_stopped_after_a_panic_is_replaced_too() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state.unfinished_run = Some(UnfinishedRun {
         run: "r".to_owned(),
         old_id: Some(id(9)),
@@ -246,7 +248,7 @@ fn a_new_member_that_stopped_after_a_panic_is_replaced_too() {
 
 #[test]
 fn a_separate_wal_disk_needs_free_space() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state.node.data.wal_free_bytes = Some(100_000_000);
     assert_eq!(refusal_ids(&state), [RefusalId::NoRoom]);
     state.node.data.member_present = false;
@@ -263,7 +265,7 @@ fn a_separate_wal_disk_needs_free_space() {
 /// longer matters.
 #[test]
 fn space_that_the_aside_dir_frees_counts_as_available() {
-    let mut full = incident();
+    let mut full = crash_loop_state();
     full.node.data.free_bytes = 0;
     assert_eq!(refusal_ids(&full), [RefusalId::NoRoom]);
     full.node.data.aside = Some(AsideView {
@@ -304,7 +306,7 @@ fn set_flags(state: &mut ReplacementState, words: &[&str]) {
 /// follows from its own flags, like that of a member which was bootstrapped by mistake.
 #[test]
 fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
-    let mut foreign = incident();
+    let mut foreign = crash_loop_state();
     foreign.target.peer_urls = vec!["https://10.0.0.2:2382".to_owned()];
     let events = "--initial-cluster=etcd-n2=https://10.0.0.2:2382,etcd-n1=https://10.0.0.1:2382";
     set_flags(
@@ -316,7 +318,7 @@ fn a_member_of_another_cluster_on_the_same_nodes_is_not_joined_to_this_one() {
     );
     foreign.node.data.identity = Some(WalIdentity {
         member: id(2),
-        cluster: foreign.node.own_bootstrap_cluster().unwrap(),
+        cluster: foreign.node.bootstrap_cluster_id().unwrap(),
     });
     // The refusal applies whether or not this cluster has a member of the same name.
     let refusal = check(&foreign, &options()).remove(0);
@@ -428,7 +430,7 @@ fn a_second_voter_is_not_added_beside_a_single_one() {
     };
     assert!(check(&alone("3.5.16"), &overridden)[0].overridden);
     assert!(alone("3.5.16").candidate(&overridden).adds_learner());
-    let three = with_version(incident(), "3.5.16");
+    let three = with_version(crash_loop_state(), "3.5.16");
     assert_eq!(refusal_ids(&three), Vec::<RefusalId>::new());
     assert!(!three.candidate(&overridden).adds_learner());
 }
@@ -463,7 +465,7 @@ fn versions_and_flags_are_checked_against_the_release_table() {
         ("3.6.4", "3.6.4", "--enable-v2", Some(UnsupportedFlags)),
         ("3.7.1", "3.7.1", "--experimental-x", Some(UnsupportedFlags)),
     ] {
-        let mut state = with_version(incident(), cluster);
+        let mut state = with_version(crash_loop_state(), cluster);
         state.node.etcd_version = image.parse().ok();
         // As a variable, a removed setting causes only a warning.
         state.node.settings = EtcdConfig::from_command([flag], ["ETCD_PROXY=off"]);
@@ -474,7 +476,7 @@ fn versions_and_flags_are_checked_against_the_release_table() {
         );
     }
     assert!(
-        !with_version(incident(), "3.6.3")
+        !with_version(crash_loop_state(), "3.6.3")
             .candidate(&options())
             .adds_learner()
     );
@@ -535,7 +537,10 @@ fn refusals_caused_by_a_silent_voter_are_temporary() {
     let refusals = check(&state, &options());
     assert!(refusals.len() > 1, "{refusals:?}");
     for refusal in refusals {
-        assert!(is_temporary(&refusal, &state.listing()), "{refusal:?}");
+        assert!(
+            is_temporary(&refusal, &state.base_candidate()),
+            "{refusal:?}"
+        );
     }
 }
 
@@ -543,7 +548,7 @@ fn refusals_caused_by_a_silent_voter_are_temporary() {
 /// gone.
 #[test]
 fn deleting_the_lock_file_is_advised_only_without_a_run_record() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state.node.lock = Some(LockHolder::default());
     let remedy = |state: &ReplacementState| check(state, &options()).remove(0).remedy;
     let file = "\"/var/lib/etcd/.kubectl-etcd-replace.lock\"";
@@ -555,7 +560,7 @@ fn deleting_the_lock_file_is_advised_only_without_a_run_record() {
 /// `resume` and the joins of a recovery still see the old member's log after its removal.
 #[test]
 fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     let target = &mut state.observation.members[1];
     target.process = Some(diagnosis::testing::process(2));
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";

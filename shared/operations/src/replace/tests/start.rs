@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tests how a member's list entry and process are classified at the start of a replacement.
 
-use super::fixtures::{CLUSTER, dead, healthy, id, incident, listed, options, state};
+use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, listed, options, state};
 
 use crate::member::state::{EntryState, ProcessState};
 use crate::replace::start::{Start, start};
@@ -10,7 +10,7 @@ use node::view::{RuntimeState, WalIdentity};
 
 #[test]
 fn a_crash_looping_member_is_stopped_first() {
-    let state = incident();
+    let state = crash_loop_state();
     assert_eq!(state.entry_state(), EntryState::ListedStarted);
     assert_eq!(state.process_state(), ProcessState::CrashLooping);
     assert!(matches!(
@@ -40,7 +40,7 @@ fn a_running_process_is_classified_by_its_response() {
 
 #[test]
 fn a_container_that_was_set_aside_counts_as_stopped() {
-    let mut state = incident();
+    let mut state = crash_loop_state();
     state.node.runtime = RuntimeState::Absent;
     state.node.has_current_definition = false;
     assert_eq!(state.process_state(), ProcessState::Absent);

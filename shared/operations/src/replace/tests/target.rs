@@ -5,7 +5,7 @@ use cluster::access::process_from_inspect;
 use diagnosis::model::{EtcdConfig, MemberId, MemberObservation, Observation, ProcessObservation};
 
 use super::fixtures::{dead, healthy, id, state};
-use engine::target::{Located, find};
+use engine::target::{ResolvedTarget, find};
 
 /// A container of the member `name`, whose `--initial-cluster` also lists node 1 at `port`.
 fn process(container: &str, name: &str, peer_url: &str, port: u16) -> ProcessObservation {
@@ -23,7 +23,7 @@ fn process(container: &str, name: &str, peer_url: &str, port: u16) -> ProcessObs
     }
 }
 
-fn resolve(observation: &Observation, name: &str) -> Located {
+fn resolve(observation: &Observation, name: &str) -> ResolvedTarget {
     find(observation, name, false).unwrap()
 }
 

@@ -7,7 +7,7 @@ use diagnosis::model::{Alarm, AlarmKind, MemberId, Probe};
 
 use super::fixtures::{dead, healthy, id, options, state};
 use crate::member::state::ReplacementState;
-use crate::replace::{join::awaited, verify::fault};
+use crate::replace::{join::waiting_message, verify::verification_error};
 use crate::steps::stale_alarms;
 
 fn state_with_alarms(alarms: &[(MemberId, AlarmKind)]) -> ReplacementState {
@@ -50,11 +50,15 @@ fn an_alarm_fails_the_verification_but_another_broken_member_does_not() {
         (MemberId(0), AlarmKind::Corrupt),
         (id(1), AlarmKind::NoSpace),
     ] {
-        let fault = fault(&state_with_alarms(&[alarm]), &options()).unwrap();
+        let fault = verification_error(&state_with_alarms(&[alarm]), &options()).unwrap();
         assert!(fault.message().contains("rejects writes"), "{fault}");
     }
-    assert!(fault(&state(vec![healthy(1), healthy(2), dead(3)]), &options()).is_none());
-    assert!(fault(&state(vec![healthy(1), dead(2), healthy(3)]), &options()).is_some());
+    assert!(
+        verification_error(&state(vec![healthy(1), healthy(2), dead(3)]), &options()).is_none()
+    );
+    assert!(
+        verification_error(&state(vec![healthy(1), dead(2), healthy(3)]), &options()).is_some()
+    );
 }
 
 /// A promoted member that does not serve clients yet only needs time, and does not lack data.
@@ -62,18 +66,22 @@ fn an_alarm_fails_the_verification_but_another_broken_member_does_not() {
 fn the_waiting_message_follows_the_state_of_the_new_member() {
     let mut state = state(vec![healthy(1), dead(2), healthy(3)]);
     assert!(
-        awaited(&state).contains("to serve clients"),
+        waiting_message(&state).contains("to serve clients"),
         "{}",
-        awaited(&state)
+        waiting_message(&state)
     );
     state.observation.members[1] = healthy(2);
     assert!(
-        awaited(&state).contains("revision 100 of 100"),
+        waiting_message(&state).contains("revision 100 of 100"),
         "{}",
-        awaited(&state)
+        waiting_message(&state)
     );
     if let Some(listed) = &mut state.observation.members[1].listed {
         listed.name = String::new();
     }
-    assert!(awaited(&state).ends_with("to start"), "{}", awaited(&state));
+    assert!(
+        waiting_message(&state).ends_with("to start"),
+        "{}",
+        waiting_message(&state)
+    );
 }

@@ -11,7 +11,7 @@ use etcd_api::Endpoint;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Etcdctl {
     /// The paths of the CA, the client certificate and its key in the container.
-    pub files: Option<[String; 3]>,
+    pub certificate_paths: Option<[String; 3]>,
     /// The container's environment. etcdctl rejects a flag whose variable is also set.
     pub environment: BTreeMap<String, String>,
     pub dial_timeout: Duration,
@@ -29,7 +29,7 @@ impl Etcdctl {
             }
         };
         flag("endpoints", endpoint.to_owned());
-        if let Some([ca, cert, key]) = &self.files {
+        if let Some([ca, cert, key]) = &self.certificate_paths {
             flag("cacert", ca.clone());
             flag("cert", cert.clone());
             flag("key", key.clone());
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn a_flag_is_omitted_if_its_variable_is_set() {
         let etcdctl = Etcdctl {
-            files: Some(["/ca", "/cert", "/key"].map(str::to_owned)),
+            certificate_paths: Some(["/ca", "/cert", "/key"].map(str::to_owned)),
             environment: BTreeMap::from([("ETCDCTL_CACERT".to_owned(), "/x".to_owned())]),
             dial_timeout: Duration::from_secs(2),
             command_timeout: Duration::from_secs(5),

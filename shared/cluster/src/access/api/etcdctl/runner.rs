@@ -12,8 +12,8 @@ use diagnosis::model::{
     Alarm, HashKv, ListedMember, Probe, ProbeError, ProbeErrorKind, ReadProbe, ResponseHeader,
     Status,
 };
-use etcd_api::config::endpoints_of;
-use etcd_api::{Endpoint, Stream, alarms_of};
+use etcd_api::config::endpoints_from_config;
+use etcd_api::{Endpoint, Stream, alarms_from_status};
 use futures_util::future::join;
 use kubernetes::pods::{ExecOutput, exec};
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
@@ -128,7 +128,10 @@ impl PodEtcdctl {
             return;
         };
         for pod in &self.pods {
-            if let Some(endpoint) = endpoints_of(&pod.process.config).into_iter().next() {
+            if let Some(endpoint) = endpoints_from_config(&pod.process.config)
+                .into_iter()
+                .next()
+            {
                 let (etcdctl, key) = (self.clone(), endpoint.clone());
                 started.insert(
                     key,
@@ -202,7 +205,7 @@ impl PodEtcdctl {
         let name = endpoint.to_string();
         let began = Instant::now();
         if let Some(status) = self.healthy_status(&name).await
-            && let Some(alarms) = alarms_of(&status)
+            && let Some(alarms) = alarms_from_status(&status)
         {
             let (read, took) = (
                 ReadProbe {
@@ -273,7 +276,7 @@ impl PodEtcdctl {
 
     fn batch_endpoints(&self) -> Vec<String> {
         let first_endpoint = |pod: &EtcdPod| {
-            endpoints_of(&pod.process.config)
+            endpoints_from_config(&pod.process.config)
                 .first()
                 .map(Endpoint::to_string)
         };
@@ -287,7 +290,7 @@ impl PodEtcdctl {
             return String::new();
         };
         let etcdctl = Etcdctl {
-            files: pod.certificate_paths().into_iter().next(),
+            certificate_paths: pod.certificate_paths().into_iter().next(),
             environment: pod.environment.clone(),
             dial_timeout: BATCH_TIMEOUT,
             command_timeout: BATCH_TIMEOUT,
@@ -327,7 +330,7 @@ impl PodEtcdctl {
                 format!("cannot query {name} with etcdctl, because no etcd pod is running"),
             );
         };
-        let is_pod_endpoint = pod.own_hosts().contains(&endpoint.host);
+        let is_pod_endpoint = pod.hosts().contains(&endpoint.host);
         if let Some(other) = conflicting_endpoints(&pod.environment, endpoint, is_pod_endpoint) {
             return Probe::failed(
                 ProbeErrorKind::Other,
@@ -339,7 +342,7 @@ impl PodEtcdctl {
         }
         let began = Instant::now();
         let etcdctl = Etcdctl {
-            files: pod.certificate_paths().into_iter().next(),
+            certificate_paths: pod.certificate_paths().into_iter().next(),
             environment: pod.environment.clone(),
             dial_timeout: self.dial_timeout,
             // etcdctl retries until its deadline even if nothing listens, and a member whose pod is not
@@ -383,7 +386,7 @@ impl PodEtcdctl {
     fn pod_at(&self, endpoint: &Endpoint) -> Option<&EtcdPod> {
         self.pods
             .iter()
-            .find(|pod| pod.own_hosts().contains(&endpoint.host))
+            .find(|pod| pod.hosts().contains(&endpoint.host))
     }
 }
 

@@ -12,7 +12,7 @@ use docker_client::{
     Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
 };
 use etcd_api::Endpoint;
-use etcd_api::config::{endpoints_of, in_target_cluster, parse_config_file};
+use etcd_api::config::{endpoints_from_config, in_target_cluster, parse_config_file};
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -46,13 +46,16 @@ pub struct EngineTarget {
 
 impl EngineTarget {
     /// Describes the engine as a node, if the user named it.
-    pub(crate) fn named(&self) -> Option<NamedNode> {
+    pub(crate) fn named_node(&self) -> Option<NamedNode> {
         let place = self.engine.host().to_owned();
         let url = url::Url::parse(&place).ok();
         let host = url.as_ref().and_then(url::Url::host_str);
         let host = host.map(|host| host.trim_matches(['[', ']']).to_owned());
         let names = self.node.clone().into_iter().chain(host).collect();
-        self.is_named.then_some(NamedNode { place, names })
+        self.is_named.then_some(NamedNode {
+            address: place,
+            names,
+        })
     }
 }
 
@@ -117,7 +120,7 @@ pub fn targets(
         };
         let resolved = resolve(&options, &environment)?;
         let engine = Engine::with_connect_timeout(&resolved.endpoint, connect_timeout)?;
-        let engine = engine.with_deadline(deadline);
+        let engine = engine.with_call_timeout(deadline);
         targets.push(EngineTarget {
             node,
             engine,
@@ -213,9 +216,9 @@ pub struct DiscoveryOptions {
     /// The client ports of the target cluster, if they are known.
     pub ports: Vec<u16>,
     /// Whether to include the containers of other etcd clusters.
-    pub with_neighbours: bool,
+    pub include_other_clusters: bool,
     /// The hosts that are not worth waiting for.
-    pub silent: SilentHosts,
+    pub silent_hosts: SilentHosts,
 }
 
 /// Queries all engines concurrently, and sends each container's configuration and then its full
@@ -238,8 +241,9 @@ pub fn spawn(
             let listing = etcd_containers(&target.engine, options.label.as_deref());
             // A firewall may reject only etcd's port, and do so immediately. ssh still needs time.
             let minimum_wait = tokio::time::sleep(options.dial_timeout);
-            let host_is_silent =
-                async { tokio::join!(options.silent.wait_until_silent(&place), minimum_wait) };
+            let host_is_silent = async {
+                tokio::join!(options.silent_hosts.wait_until_silent(&place), minimum_wait)
+            };
             let containers = tokio::select! {
                 result = listing => result,
                 _ = host_is_silent => Err(EngineError::TimedOut {
@@ -248,7 +252,7 @@ pub fn spawn(
                     seconds: began.elapsed().as_secs(),
                 }),
             };
-            let containers = containers.map(|containers| match options.with_neighbours {
+            let containers = containers.map(|containers| match options.include_other_clusters {
                 true => (containers, Vec::new()),
                 false => split_by_cluster(containers, &options.ports),
             });
@@ -295,7 +299,7 @@ pub async fn collect_endpoints(
             None => configs.recv().await,
         };
         let Some(container) = container else { break };
-        for endpoint in endpoints_of(&container.config) {
+        for endpoint in endpoints_from_config(&container.config) {
             if !seeds.contains(&endpoint) {
                 seeds.push(endpoint);
             }
@@ -314,7 +318,7 @@ pub async fn collect_endpoints(
         let limit = wait.map(|wait| Instant::now() + wait);
         deadline = deadline.into_iter().chain(limit).min();
     }
-    let best = client_certificate::best(&certificates);
+    let best = client_certificate::best_index(&certificates);
     (seeds, best.map(|index| certificates.swap_remove(index)))
 }
 

@@ -15,7 +15,7 @@ use crate::access::nodes::Installation;
 
 /// How far to look. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Search {
+pub enum InstallationSearch {
     /// The files of a known distribution.
     Distributions,
     /// An etcd service, which need not be the one that a kubeconfig leads to.
@@ -25,7 +25,10 @@ pub enum Search {
 }
 
 /// Finds the machine's etcd, whether or not it is running.
-pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<Installation> {
+pub async fn find_installation(
+    machine: &dyn Machine,
+    search: InstallationSearch,
+) -> Option<Installation> {
     use Distribution::{Etcdadm, K3s, Kubespray, Rke2};
     // Over ssh every read is a round trip, so all are tried at once. The first match wins.
     let known = join_all([
@@ -41,7 +44,7 @@ pub async fn find_installation(machine: &dyn Machine, search: Search) -> Option<
     let known = known.await.into_iter().flatten().next();
     let may_be_service = match &known {
         Some(known) => matches!(known.distribution, Some(Kubespray | Etcdadm)),
-        None => search != Search::Distributions,
+        None => search != InstallationSearch::Distributions,
     };
     if !may_be_service {
         return known;
@@ -164,12 +167,14 @@ async fn detect_rancher(
             .await
             .unwrap_or(defaults),
     };
-    let certificates = server.path("server/tls/etcd");
+    let certificates = server.data_path("server/tls/etcd");
     let config = match server.etcd_config(machine).await {
         Some(config) => config,
         // The data was deleted or moved to another disk. k3s on SQLite has the certificates too.
         None if machine.exists(&certificates).await
-            && !machine.exists(&server.path("server/db/state.db")).await
+            && !machine
+                .exists(&server.data_path("server/db/state.db"))
+                .await
             && ["datastore-endpoint", "disable-etcd"]
                 .iter()
                 .all(|key| server.get(key).is_none()) =>
@@ -181,7 +186,7 @@ async fn detect_rancher(
     Some(Installation {
         unit_files: Vec::new(),
         distribution: Some(distribution),
-        file: server.path("server/db/etcd/config"),
+        file: server.data_path("server/db/etcd/config"),
         unit: units.first().map(|unit| unit.name().to_owned()),
         config,
         certificates: Some(client_files(&certificates, "server-ca.crt", "client")),
@@ -194,7 +199,7 @@ async fn environment_file(
     distribution: Option<Distribution>,
     file: &str,
 ) -> Option<Installation> {
-    let environment = systemd::environment_file(&machine.read_text(file).await.ok()?);
+    let environment = systemd::parse_environment_file(&machine.read_text(file).await.ok()?);
     let mut config = EtcdConfig::from_command([], environment.iter().map(String::as_str));
     if let Some(path) = &config.config_file {
         config = read_config_file(machine, "", path).await?;
@@ -282,10 +287,13 @@ async fn detect_k0s(machine: &dyn Machine) -> Option<Installation> {
     })
 }
 
-async fn from_running_process(machine: &dyn Machine, search: Search) -> Option<Installation> {
+async fn from_running_process(
+    machine: &dyn Machine,
+    search: InstallationSearch,
+) -> Option<Installation> {
     let mut servers = running_servers(machine).await.ok()?;
     let is_service = |server: &RunningServer| server.unit.iter().any(|unit| unit.contains("etcd"));
-    servers.retain(|server| search == Search::Processes || is_service(server));
+    servers.retain(|server| search == InstallationSearch::Processes || is_service(server));
     let configs: Vec<&EtcdConfig> = servers.iter().map(|server| &server.config).collect();
     let index = in_target_cluster(&configs, &[])
         .iter()

@@ -164,7 +164,7 @@ async fn observe_service(
             .map(str::to_owned),
         config: installation.config.clone(),
         log: log_probe(log),
-        ..unit.process(machine.name())
+        ..unit.to_process_observation(machine.name())
     })
 }
 
@@ -182,15 +182,15 @@ async fn start_hazard(
     }
     let distribution = installation
         .distribution
-        .filter(|distribution| distribution.joins_itself())?;
+        .filter(|distribution| distribution.joins_automatically())?;
     let server = RancherServer::load(machine, distribution, Some(unit))
         .await
         .ok()?;
     let keeps_data = machine
-        .exists(&server.path("server/db/etcd/member/wal"))
+        .exists(&server.data_path("server/db/etcd/member/wal"))
         .await
         && !machine
-            .exists(&server.path("server/db/etcd/tombstone"))
+            .exists(&server.data_path("server/db/etcd/tombstone"))
             .await;
     (!keeps_data && server.get("server").is_none()).then_some(
         "it has no usable data and no `server` setting, so it would create a new, empty cluster",

@@ -35,7 +35,7 @@ pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Op
         && !kubelet_is_older_than(machine, DRIVER_FROM_RUNTIME_SINCE).await;
     Some(KubeletFacts {
         last_termination: runtime.last_termination,
-        has_kept_sandbox: runtime.has_kept_sandbox,
+        has_kept_sandbox: runtime.is_sandbox_running,
         kubelet_driver: configured_driver.filter(|_| !uses_runtime_driver),
         runtime_driver: runtime.cgroup_driver,
         probe_ports: probe_ports(&manifest.unwrap_or_default()),

@@ -16,6 +16,6 @@ mod survey;
 #[cfg(target_os = "linux")]
 mod tests;
 
-pub use distributions::{Search, find_installation};
+pub use distributions::{InstallationSearch, find_installation};
 pub use process::{RunningServer, running_servers};
 pub use survey::{Survey, survey};

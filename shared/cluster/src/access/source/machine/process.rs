@@ -61,7 +61,7 @@ async fn read_server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
     Some(RunningServer {
         pid,
         is_suspended: state.is_some_and(|state| state.starts_with('T')),
-        unit: unit(&cgroup.unwrap_or_default()),
+        unit: unit_from_cgroups(&cgroup.unwrap_or_default()),
         config,
         environment,
     })
@@ -80,7 +80,7 @@ pub(super) async fn read_config_file(
 }
 
 /// Returns the unit after which the cgroup is named. A cgroup below a unit's is a container's.
-pub(super) fn unit(cgroups: &str) -> Option<String> {
+pub(super) fn unit_from_cgroups(cgroups: &str) -> Option<String> {
     let mut names = cgroups.lines().filter_map(|line| line.rsplit('/').next());
     names.find_map(|name| Some(name.strip_suffix(".service")?.to_owned()))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use diagnosis::model::{HostFacts, ManifestFolder, ProcessKind, ProcessObservation};
 use etcd_api::Endpoint;
-use etcd_api::config::{endpoints_of, in_target_cluster, may_share_cluster};
+use etcd_api::config::{endpoints_from_config, in_target_cluster, may_share_cluster};
 use machine::Machine;
 use net::TlsMaterial;
 use tokio::sync::mpsc;
@@ -95,7 +95,13 @@ async fn find_processes(
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
         machine.docker_engine(),
-        async { Some(installation?.tls(machine.as_ref(), given_tls).await) },
+        async {
+            Some(
+                installation?
+                    .read_client_tls(machine.as_ref(), given_tls)
+                    .await,
+            )
+        },
         async {
             manifest_folder::load(machine.as_ref(), installation?.manifest_directory()?).await
         },
@@ -103,7 +109,7 @@ async fn find_processes(
     let target = engine.map(|engine| EngineTarget {
         node: None,
         is_named: false,
-        engine: engine.with_deadline(call_timeout),
+        engine: engine.with_call_timeout(call_timeout),
     });
     let ((config_sender, mut config_receiver), (sender, mut results)) =
         (mpsc::unbounded_channel(), mpsc::unbounded_channel());
@@ -142,7 +148,7 @@ async fn find_processes(
         .zip(is_target)
         .filter(|(_, is_target)| *is_target);
     let endpoints: Vec<Endpoint> = target_configs
-        .flat_map(|(config, _)| endpoints_of(config))
+        .flat_map(|(config, _)| endpoints_from_config(config))
         .collect();
     Survey {
         tls: tls.unwrap_or_else(|| Ok(container_tls.unwrap_or_default())),

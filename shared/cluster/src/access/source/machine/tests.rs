@@ -9,8 +9,10 @@ use machine::LocalMachine;
 use net::{Pem, TlsMaterial};
 use tempfile::TempDir;
 
-use super::process::unit;
-use super::{Search, evidence, find_installation, logs, manifest_folder, running_servers};
+use super::process::unit_from_cgroups;
+use super::{
+    InstallationSearch, evidence, find_installation, logs, manifest_folder, running_servers,
+};
 
 const MANIFEST: (&str, &str) = (
     "/etc/kubernetes/manifests/etcd.yaml",
@@ -35,12 +37,12 @@ fn node(files: Files<'_>) -> (LocalMachine, TempDir) {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, text).unwrap();
     }
-    (LocalMachine::below(root.path()), root)
+    (LocalMachine::with_root(root.path()), root)
 }
 
 async fn only_process(files: Files<'_>) -> ProcessObservation {
     let (machine, _root) = node(files);
-    let installation = find_installation(&machine, Search::Processes).await;
+    let installation = find_installation(&machine, InstallationSearch::Processes).await;
     let mut found = evidence::processes(&machine, &installation.unwrap()).await;
     assert_eq!(found.len(), 1, "{found:?}");
     found.remove(0)
@@ -74,7 +76,7 @@ async fn each_distribution_is_recognized_while_etcd_is_down() {
         (Rke1, &[(rke1_key, ""), (&rke1_key.replace("-key", ""), "")], rke1_key),
     ];
     for (distribution, files, key) in cases {
-        let found = find_installation(&node(files).0, Search::Distributions).await;
+        let found = find_installation(&node(files).0, InstallationSearch::Distributions).await;
         let found = found.unwrap_or_else(|| panic!("{files:?}"));
         let host = if distribution == K0s {
             "127.0.0.1"
@@ -109,19 +111,26 @@ async fn an_etcd_without_a_distribution_is_found_only_by_a_wider_search() {
         (&[process], [false, false, true]),
     ];
     for (files, expected) in cases {
-        let searches = [Search::Distributions, Search::Services, Search::Processes];
+        let searches = [
+            InstallationSearch::Distributions,
+            InstallationSearch::Services,
+            InstallationSearch::Processes,
+        ];
         for (search, expected) in searches.into_iter().zip(expected) {
             let found = find_installation(&node(files).0, search).await;
             assert_eq!(found.is_some(), expected, "{files:?} {search:?}");
         }
     }
-    assert_eq!(unit("0::/system.slice/docker.service/docker/0123\n"), None);
+    assert_eq!(
+        unit_from_cgroups("0::/system.slice/docker.service/docker/0123\n"),
+        None
+    );
 }
 
 #[tokio::test]
 async fn given_certificates_replace_those_that_cannot_be_read() {
     let (machine, _root) = node(&[MANIFEST]);
-    let found = find_installation(&machine, Search::Distributions)
+    let found = find_installation(&machine, InstallationSearch::Distributions)
         .await
         .unwrap();
     let pem = Some(Pem {
@@ -129,12 +138,15 @@ async fn given_certificates_replace_those_that_cannot_be_read() {
         text: Vec::new(),
     });
     let mut given = TlsMaterial::default();
-    let error = found.tls(&machine, &given).await.unwrap_err();
+    let error = found.read_client_tls(&machine, &given).await.unwrap_err();
     assert!(error.message().contains("ca.crt"), "{error}");
     given.ca.clone_from(&pem);
-    assert!(found.tls(&machine, &given).await.is_err());
+    assert!(found.read_client_tls(&machine, &given).await.is_err());
     (given.cert, given.key) = (pem.clone(), pem);
-    assert_eq!(found.tls(&machine, &given).await.unwrap(), given);
+    assert_eq!(
+        found.read_client_tls(&machine, &given).await.unwrap(),
+        given
+    );
 }
 
 #[tokio::test]

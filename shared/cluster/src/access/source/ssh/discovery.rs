@@ -20,10 +20,10 @@ use tokio::time::timeout;
 
 use super::port_probe::PortProbe;
 use crate::access::args::SshArg;
-use crate::access::nodes::{DiscoveredNode, DiscoveredNodes, client_certificate, names_in};
+use crate::access::nodes::{DiscoveredNode, DiscoveredNodes, advertised_names, client_certificate};
 use crate::access::settings::Settings;
 use crate::access::source::docker::DiscoveryOptions;
-use crate::access::source::machine::{Search, Survey, find_installation, survey};
+use crate::access::source::machine::{InstallationSearch, Survey, find_installation, survey};
 
 /// The most addresses to try from a database, which also holds those of removed members.
 const MAX_STORED_PEERS: usize = 16;
@@ -64,7 +64,7 @@ impl SshDiscovery<'_> {
     ) -> Result<Vec<NodeVisit>, ShownError> {
         let targets =
             targets(&self.settings.ssh, known_nodes).map_err(invalid_destination_error)?;
-        self.settings.nodes.forget_failures();
+        self.settings.nodes.clear_dial_results();
         let port_probe = PortProbe::default();
         let mut visits = self.visit_all(targets, &port_probe).await;
         if known_nodes.is_empty() {
@@ -83,7 +83,7 @@ impl SshDiscovery<'_> {
             Some(survey) => seen.insert((visit.host_name.clone(), survey.endpoints.clone())),
             None => true,
         });
-        if known_nodes.is_empty() && !self.settings.kube_given {
+        if known_nodes.is_empty() && !self.settings.has_kube_flags {
             use_host_names(&mut visits);
         }
         self.settings.nodes.set(nodes_of(&visits));
@@ -110,7 +110,7 @@ impl SshDiscovery<'_> {
         {
             Some(machine) => Ok(machine),
             None => {
-                let ports_time_out = port_probe.silence(
+                let ports_time_out = port_probe.wait_until_unreachable(
                     self.settings,
                     address.as_deref().unwrap_or(&destination.host),
                 );
@@ -155,9 +155,10 @@ impl SshDiscovery<'_> {
         if let Some(failure) = failure {
             // The survey is incomplete, and could make a running member look stopped.
             (visit.survey, visit.node.installation) = (None, None);
-            visit.node.machine = Err(ShownError::unknown(failure).hinted("run the command again"));
+            visit.node.machine =
+                Err(ShownError::unknown(failure).with_hint("run the command again"));
         }
-        port_probe.offer(&visit);
+        port_probe.register_reached_node(&visit);
         visit
     }
 
@@ -168,17 +169,20 @@ impl SshDiscovery<'_> {
         visit: &mut NodeVisit,
     ) {
         let (installation, host_name) = tokio::join!(
-            find_installation(machine.as_ref(), Search::Processes),
+            find_installation(machine.as_ref(), InstallationSearch::Processes),
             machine.read_text("/proc/sys/kernel/hostname"),
         );
         let (options, limit) = (self.options.clone(), self.settings.command_timeout);
         let mut survey = survey(machine, installation.as_ref(), self.tls, options, limit).await;
         for process in &mut survey.processes {
             process.node.clone_from(&name);
-            visit.node.names.extend(names_in(&process.config));
+            visit.node.names.extend(advertised_names(&process.config));
         }
         if let Some(installation) = &installation {
-            visit.node.names.extend(names_in(&installation.config));
+            visit
+                .node
+                .names
+                .extend(advertised_names(&installation.config));
         }
         if let Some(folder) = &mut survey.manifest_folder {
             folder.node =
@@ -203,8 +207,7 @@ impl SshDiscovery<'_> {
         let mut seen = BTreeSet::new();
         peers.retain(|(name, address)| {
             let is_visited = |visit: &NodeVisit| {
-                visit.node.is_called(address)
-                    || visit.survey.is_none() && visit.node.is_called(name)
+                visit.node.has_name(address) || visit.survey.is_none() && visit.node.has_name(name)
             };
             let is_loopback = matches!(address.as_str(), "localhost" | "127.0.0.1" | "::1");
             !is_loopback && !visits.iter().any(is_visited) && seen.insert(address.clone())
@@ -236,7 +239,7 @@ impl SshDiscovery<'_> {
             let stored = &stored.ok().flatten().unwrap_or_default() - &configured;
             members = self.member_list(visits, &stored).await;
             // A stored address may since have gone to another cluster.
-            if !members.iter().any(|(_, host)| first.node.is_called(host)) {
+            if !members.iter().any(|(_, host)| first.node.has_name(host)) {
                 let connected =
                     timeout(self.settings.command_timeout, connected_peers(first)).await;
                 let hosts = configured.into_iter().map(|endpoint| endpoint.host);
@@ -260,8 +263,8 @@ impl SshDiscovery<'_> {
         };
         let tunnels = DiscoveredNodes::default();
         tunnels.set(nodes_of(visits));
-        let dialer =
-            Dialer::new(Arc::new(config), self.settings.dial_timeout).over(Arc::new(tunnels));
+        let dialer = Dialer::new(Arc::new(config), self.settings.dial_timeout)
+            .with_tunnel(Arc::new(tunnels));
         let mut answers: FuturesUnordered<_> = endpoints
             .iter()
             .map(|endpoint| self.request_member_list(&dialer, endpoint))
@@ -305,11 +308,11 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
             .filter_map(|visit| Some(&visit.survey.as_ref()?.tls))
     };
     let mut found: Vec<TlsMaterial> = results().flatten().cloned().collect();
-    let best = client_certificate::best(&found).map(|index| found.swap_remove(index));
+    let best = client_certificate::best_index(&found).map(|index| found.swap_remove(index));
     let error = results().find_map(|result| result.clone().err());
     match (best, error) {
         (None, Some(error)) => Err(error),
-        (best, _) => Ok(crate::access::settings::overridden(
+        (best, _) => Ok(crate::access::settings::override_tls(
             best.unwrap_or_default(),
             given,
         )),
@@ -379,7 +382,7 @@ fn use_host_names(visits: &mut [NodeVisit]) {
     let count_nodes_named = |name: &str| {
         visits
             .iter()
-            .filter(|visit| visit.host_name == name || visit.node.is_called(name))
+            .filter(|visit| visit.host_name == name || visit.node.has_name(name))
             .count()
     };
     let is_unique: Vec<bool> = visits
@@ -454,7 +457,7 @@ fn pattern_for<'a>(args: &'a [SshArg], node: &str) -> Option<&'a SshArg> {
 
 fn invalid_destination_error(why: String) -> ShownError {
     ShownError::usage(format!("cannot build the ssh destination of a node: {why}"))
-        .hinted("name each node with `--ssh NODE=USER@HOST`")
+        .with_hint("name each node with `--ssh NODE=USER@HOST`")
 }
 
 #[cfg(test)]

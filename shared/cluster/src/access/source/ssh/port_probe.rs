@@ -55,7 +55,7 @@ impl ReachedNode {
         let tunnel = DiscoveredNodes::default();
         tunnel.set(vec![self.node.clone()]);
         let tls = Arc::new(client_config(self.tls.as_ref()?).ok()?);
-        let dialer = Dialer::new(tls, settings.dial_timeout).over(Arc::new(tunnel));
+        let dialer = Dialer::new(tls, settings.dial_timeout).with_tunnel(Arc::new(tunnel));
         let endpoint = Endpoint {
             host,
             ..self.endpoints[0].clone()
@@ -84,7 +84,7 @@ pub(super) struct PortProbe {
 
 impl PortProbe {
     /// Makes this node the one to dial from, unless another was reached earlier.
-    pub fn offer(&self, visit: &NodeVisit) {
+    pub fn register_reached_node(&self, visit: &NodeVisit) {
         let reached_node = || {
             let survey = visit.survey.as_ref()?;
             let config = &survey.processes.first()?.config;
@@ -105,7 +105,7 @@ impl PortProbe {
 
     /// Completes with a message if both etcd ports of `host` drop packets. It never completes
     /// otherwise, or during a repair.
-    pub async fn silence(&self, settings: &Settings, host: &str) -> String {
+    pub async fn wait_until_unreachable(&self, settings: &Settings, host: &str) -> String {
         self.hosts.send_modify(|hosts| hosts.push(host.to_owned()));
         if !settings.is_repair
             && let Some(reason) = self.dial(settings, host).await
@@ -156,7 +156,7 @@ impl PortProbe {
                 endpoint: endpoint.to_string(),
                 timeout: limit,
             };
-            settings.nodes.note_failure(endpoint, error);
+            settings.nodes.record_dial_failure(endpoint, error);
         }
         Some(format!(
             "no connection after {} s, and its etcd ports do not respond either",

@@ -47,7 +47,7 @@ impl PodEtcdctl {
             .pod_for(endpoint)
             .ok_or_else(|| ShownError::unknown("no etcd pod is running"))?;
         let etcdctl = Etcdctl {
-            files: pod.certificate_paths().into_iter().next(),
+            certificate_paths: pod.certificate_paths().into_iter().next(),
             environment: pod.environment.clone(),
             dial_timeout: self.dial_timeout,
             command_timeout: self.command_timeout,
