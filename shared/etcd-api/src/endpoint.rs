@@ -25,6 +25,13 @@ impl Endpoint {
             text: text.to_owned(),
             why: why.to_owned(),
         };
+        // This comes first, because every other error repeats the text.
+        if let Some((_, address)) = text.rsplit_once('@') {
+            return Err(EtcdError::BadEndpoint {
+                text: format!("…@{address}"),
+                why: "it must not contain a user or password; use `--user` instead".to_owned(),
+            });
+        }
         let trimmed = text.trim();
         if trimmed.is_empty() {
             return Err(invalid("it is empty"));
@@ -41,12 +48,6 @@ impl Endpoint {
             "unix" | "unixs" => return Err(invalid("unix sockets are not supported")),
             _ => return Err(invalid("the scheme must be http or https")),
         };
-        if !url.username().is_empty() || url.password().is_some() {
-            return Err(EtcdError::BadEndpoint {
-                text: format!("{}://…", url.scheme()),
-                why: "it must not contain a user or password; use `--user` instead".to_owned(),
-            });
-        }
         let host = url
             .host_str()
             .unwrap_or_default()
@@ -124,7 +125,13 @@ mod tests {
 
     #[test]
     fn a_password_in_an_endpoint_is_not_repeated() {
-        let error = Endpoint::parse("https://root:s3cret@h:2379", true).unwrap_err();
-        assert!(!error.to_string().contains("s3cret"), "{error}");
+        for text in [
+            "https://root:s3cret@h:2379",
+            "https://root:s3cret@h:99999",
+            "htps://root:s3cret@h",
+        ] {
+            let error = Endpoint::parse(text, true).unwrap_err();
+            assert!(!error.to_string().contains("s3cret"), "{error}");
+        }
     }
 }

@@ -129,6 +129,10 @@ fn next_secret(lower: &str, from: usize) -> Option<(usize, usize)> {
             let trimmed = after.trim_start_matches(['\\', '"', '\'']);
             let trimmed = trimmed.strip_prefix(['=', ':'])?;
             let value = trimmed.trim_start_matches([' ', '\\', '"', '\'']);
+            // In an Authorization header, the secret follows the name of the scheme.
+            let value = value
+                .trim_start_matches("bearer ")
+                .trim_start_matches("basic ");
             Some((from + end, from + end + (after.len() - value.len())))
         })
         .min()
@@ -151,6 +155,10 @@ mod tests {
         assert_eq!(
             sanitize("--password=hunter2 --name=m1"),
             "--password=[removed] --name=m1"
+        );
+        assert_eq!(
+            sanitize("Authorization: Bearer hunter2"),
+            "Authorization: Bearer [removed]"
         );
         assert_eq!(sanitize("a\u{1b}[31mred\u{7}"), "a\u{fffd}[31mred\u{fffd}");
         assert_eq!(
