@@ -309,7 +309,7 @@ impl Commands<'_> {
                 let settings = certificates(process).into_iter();
                 let settings = settings.map(|(name, _, path)| format!("--env {name}={path} "));
                 let endpoint = non_default_endpoint(member)
-                    .map(|url| format!("--env ETCDCTL_ENDPOINTS={url} "));
+                    .map(|url| format!("--env ETCDCTL_ENDPOINTS={} ", quote(url)));
                 let user = user.map(|user| format!("--env ETCDCTL_USER={user} "));
                 let settings: Vec<String> = settings.chain(endpoint).chain(user).collect();
                 let api = if takes_api_variable(member) {
@@ -354,8 +354,8 @@ impl Commands<'_> {
                     "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints=https://localhost:2379 "
                         .to_owned()
                 } else {
-                    let endpoint =
-                        non_default_endpoint(member).map(|url| format!("--endpoints={url} "));
+                    let endpoint = non_default_endpoint(member)
+                        .map(|url| format!("--endpoints={} ", quote(url)));
                     format!(
                         "etcdctl {}{}",
                         endpoint.unwrap_or_default(),
@@ -377,7 +377,7 @@ impl Commands<'_> {
 
     /// Returns an etcdctl command that runs on the local machine.
     fn local_etcdctl(&self, member: &MemberObservation, arguments: &str) -> String {
-        let endpoint = member.endpoint.as_deref().unwrap_or("ENDPOINT");
+        let endpoint = quote(member.endpoint.as_deref().unwrap_or("ENDPOINT"));
         let mut settings = self.flags_for(ETCDCTL_VARIABLES);
         if !settings.iter().any(|(name, _)| *name == "ETCDCTL_CERT") {
             // On a node, the local member's certificate works for all members. kubeadm mounts it at the

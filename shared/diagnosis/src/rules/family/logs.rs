@@ -61,6 +61,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .any(|m| m.observed.alarms.value().is_some());
             let logged = log
                 .all_findings()
+                .filter(|f| !is_rejected_probe(f))
                 .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
             let crashed = log.all_findings().any(|f| log.is_crash_cause(f));
             for logged in logged {
@@ -73,6 +74,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             }
         }
     }
+}
+
+/// Whether the peer port only rejected the address of an earlier check, which connected to read the
+/// certificate. A rejected peer tries again many times in each second.
+fn is_rejected_probe(logged: &LogFinding) -> bool {
+    const MIN_PEER_REJECTIONS: u64 = 20;
+    logged.id == "tls-san"
+        && logged.captured.contains_key("names")
+        && logged.count < MIN_PEER_REJECTIONS
 }
 
 /// Reports the cause in an unhealthy member's log, with the other messages as consequences.

@@ -10,7 +10,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
-        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, UNLISTED, AMBIGUOUS,
+        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, LOCKED, UNLISTED, AMBIGUOUS,
     ],
     check,
 };

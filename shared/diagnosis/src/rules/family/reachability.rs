@@ -261,24 +261,22 @@ fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         return None;
     }
     let error = member.observed.linearizable_read.error()?;
-    let rule = match error.kind {
+    let (rule, cause) = match error.kind {
         ProbeErrorKind::NoAnswer
         | ProbeErrorKind::NoLeader
         | ProbeErrorKind::DialTimeout
         | ProbeErrorKind::HandshakeTimeout
-        | ProbeErrorKind::Refused => &NO_QUORUM_READ,
-        ProbeErrorKind::Server => &SERVER_ERROR,
+        | ProbeErrorKind::Refused => (
+            &NO_QUORUM_READ,
+            "it has no contact with a leader that has a quorum",
+        ),
+        ProbeErrorKind::Server => (&SERVER_ERROR, "it answered a read with an error"),
         _ => return None,
     };
-    let finding = rule
-        .finding(
-            member.subject(),
-            "it has no contact with a leader that has a quorum",
-        )
-        .with_evidence(
-            format!("linearizable read of {}", member.endpoint()),
-            &error.message,
-        );
+    let finding = rule.finding(member.subject(), cause).with_evidence(
+        format!("linearizable read of {}", member.endpoint()),
+        &error.message,
+    );
     Some(advise(view, member, finding))
 }
 

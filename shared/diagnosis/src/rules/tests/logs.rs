@@ -193,6 +193,18 @@ fn logged_errors_about_a_healthy_peer_are_ignored() {
 }
 
 #[test]
+fn a_rejected_address_is_a_cause_only_if_it_keeps_connecting() {
+    let line = r#"2026-11-22 07:59:54.012345 I | embed: rejected connection from "10.0.0.9:4120" (error "tls: \"10.0.0.9\" does not match any of DNSNames [\"n2\"]", ServerName "")"#;
+    for (lines, is_cause) in [(2, false), (40, true)] {
+        let mut observation = cluster(3);
+        let member = member_mut(&mut observation, 2);
+        fail_all_probes(member, ProbeErrorKind::NoAnswer);
+        set_log(member, &vec![line; lines]);
+        assert_eq!(findings(observation)[0].id == "tls-san", is_cause);
+    }
+}
+
+#[test]
 fn a_silent_member_is_not_blamed_for_its_complaints() {
     let mut observation = cluster(3);
     let member = member_mut(&mut observation, 2);
