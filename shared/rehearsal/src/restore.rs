@@ -95,7 +95,8 @@ pub async fn restore(
                 }
                 Err(error) => return Err(error),
             }
-            if output.code == 0 {
+            // An init process reports a missing binary with code 127. Any other result is final.
+            if output.code != 127 {
                 break;
             }
         }

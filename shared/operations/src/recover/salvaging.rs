@@ -5,7 +5,6 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use base::shell::quote;
 use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::recovery::{Evidence, Lineage, SalvageFacts};
 use engine::{Failure, refuse};
@@ -129,17 +128,11 @@ impl Recovery {
             (None, Some(refusal))
                 if choices.snapshot.is_none() && !self.salvage_inputs(evidence).is_empty() =>
             {
-                let source = choices.source.iter().map(|name| ("source", name));
-                let flags = source.chain(choices.destroyed.iter().map(|name| ("destroyed", name)));
-                let command = flags.fold(
-                    "recover --dry-run --salvage".to_owned(),
-                    |command, (flag, name)| format!("{command} --{flag} {}", quote(name)),
-                );
                 let remedy = format!(
                     "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
                     refusal.remedy
                 );
-                let command = self.context.options.command(&command);
+                let command = self.rerun_command("recover --dry-run", |flags| flags.salvage = true);
                 Some(Refusal { remedy, ..refusal }.with_commands([command]))
             }
             (_, blocker) => blocker,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
-use cli::system::{create_private_dir, free_bytes, private_file};
+use cli::system::{create_private_dir, free_bytes, private_file, sync_dir};
 use diagnosis::model::{Refusal, RefusalId};
 use engine::journal::Event;
 use engine::{Context, Failure, Step, StepId, StepText, refuse};
@@ -132,7 +132,9 @@ pub async fn save_snapshot(
     if !sum.trailer.matches() || !matches!(report.verdict, Verdict::Sound | Verdict::Warning) {
         return refuse(damaged_refusal(from, partial, &report));
     }
-    fs::rename(partial, path).map_err(|error| unwritable_refusal(path, &error))?;
+    fs::rename(partial, path)
+        .and_then(|()| sync_dir(path.parent().unwrap_or(path)))
+        .map_err(|error| unwritable_refusal(path, &error))?;
     Ok(SavedSnapshot {
         sum,
         report,
