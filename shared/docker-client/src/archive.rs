@@ -95,15 +95,15 @@ impl Engine {
             .await
     }
 
-    /// Streams a tar archive into the directory `path`. `deadline` covers the whole upload.
+    /// Streams a tar archive into the directory `path`. `timeout` covers the whole upload.
     pub async fn put_archive_stream(
         &self,
         container: &str,
         path: &str,
         tar: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
-        deadline: std::time::Duration,
+        timeout: std::time::Duration,
     ) -> Result<(), EngineError> {
-        let docker = self.bollard(deadline).await?;
+        let docker = self.bollard(timeout).await?;
         let options = UploadToContainerOptionsBuilder::default()
             .path(path)
             .build();

@@ -10,6 +10,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream}
 use super::engine::escape_segment;
 use super::{Engine, EngineError};
 
+const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
+
 impl Engine {
     /// Returns a container's combined output and its input. Attach before starting the container, so
     /// that no output is missed. Dropping both streams closes the connection.
@@ -28,10 +30,11 @@ impl Engine {
             .attach_container(&escape_segment(container), Some(options))
             .await
             .map_err(|error| self.bollard_error("attach", error))?;
-        let (output, task_end) = tokio::io::duplex(256 << 10);
+        let (output, task_end) = tokio::io::duplex(OUTPUT_BUFFER_BYTES);
         let (mut drop_detector, mut writer) = tokio::io::split(task_end);
         let mut chunks = attached.output;
         tokio::spawn(async move {
+            // Copies the output until either side closes or fails.
             let forward = async {
                 while let Some(Ok(chunk)) = chunks.next().await
                     && writer.write_all(&chunk.into_bytes()).await.is_ok()

@@ -31,6 +31,7 @@ impl Engine {
         };
         // bollard's timeout includes the time spent connecting.
         let seconds = (timeout + self.http.connect_timeout()).as_secs().max(1);
+        // The URL is a placeholder, because `transport` decides where requests go.
         Docker::connect_with_custom_transport(transport, Some("http://docker"), seconds, &version)
             .map_err(|error| self.bollard_error("connecting", error))
     }
@@ -48,6 +49,7 @@ impl Engine {
                 seconds: self.call_timeout.as_secs(),
             },
             other => match self.http.transport_error(&other) {
+                // `transport_error` takes any unknown error for a failed connection, even invalid JSON.
                 EngineError::Connection { why, .. }
                     if matches!(
                         other,

@@ -70,7 +70,7 @@ impl Engine {
                 let path = format!("/v{INSPECT_API}{path}");
                 match self.get_json(&path).await {
                     Ok(json) => Ok(Reply { json, ..reply }),
-                    // The engine's `min-api-version` is higher. Its newest API lacks only that field.
+                    // The engine's `min-api-version` is higher. `reply` lacks only `Config.MacAddress`.
                     Err(EngineError::ApiVersion { .. }) => Ok(reply),
                     Err(error) => Err(error),
                 }

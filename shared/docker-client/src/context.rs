@@ -93,12 +93,8 @@ fn load_tls(directory: &Path, skip_verify: bool) -> Result<Option<TlsMaterial>, 
         key: load("key", "key.pem")?,
         insecure: skip_verify,
     };
-    let has_no_files = material.ca.is_none() && material.cert.is_none() && material.key.is_none();
-    Ok(if has_no_files && !skip_verify {
-        None
-    } else {
-        Some(material)
-    })
+    let has_files = material.ca.is_some() || material.cert.is_some() || material.key.is_some();
+    Ok((has_files || skip_verify).then_some(material))
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ use super::connect::{Connector, TunnelStream};
 use super::http_client::Http;
 use super::{Endpoint, EngineError};
 
-/// The default timeout of one call.
 const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The default connection timeout, which is the one that the docker CLI uses for ssh.
@@ -74,8 +73,8 @@ impl Engine {
 
     /// Sets the timeout of each call.
     #[must_use]
-    pub fn with_call_timeout(mut self, deadline: Duration) -> Self {
-        self.call_timeout = deadline;
+    pub fn with_call_timeout(mut self, timeout: Duration) -> Self {
+        self.call_timeout = timeout;
         self
     }
 
@@ -84,8 +83,8 @@ impl Engine {
         self.http.name()
     }
 
-    /// Makes a JSON call. `path` must start with a slash and be escaped with [`escape_segment`]. If it has
-    /// no version, the engine responds in its newest API.
+    /// Makes a JSON call. `path` must start with a slash and be escaped with [`escape_segment`].
+    /// Without a version prefix such as `/v1.41`, the engine responds in its newest API.
     pub async fn call(
         &self,
         method: Method,
@@ -141,6 +140,7 @@ impl Engine {
 
 /// Escapes one segment of a path, such as a container's name typed by a user.
 pub fn escape_segment(text: &str) -> String {
+    // Form encoding writes a space as `+`, which a path would take literally.
     url::form_urlencoded::byte_serialize(text.as_bytes())
         .collect::<String>()
         .replace('+', "%20")

@@ -121,9 +121,9 @@ impl Explain for EngineError {
     }
 }
 
-/// Strips the socket path from an address, so that ssh accepts it.
+/// Strips the socket path, which ssh does not accept: `ssh://me@node/run/d.sock` becomes `ssh://me@node`.
 fn ssh_destination(host: &str) -> &str {
-    let begin = host.find("://").map_or(0, |index| index + 3);
+    let begin = host.find("://").map_or(0, |index| index + "://".len());
     let end = host
         .get(begin..)
         .and_then(|rest| rest.find('/'))

@@ -52,14 +52,11 @@ impl DockerHost {
             value: without_password(value),
             why: why.to_owned(),
         };
-        let value_trimmed = value.trim();
-        if value_trimmed.is_empty() {
+        let trimmed = value.trim();
+        if trimmed.is_empty() {
             return Err(invalid("it is empty"));
         }
-        let (scheme, rest) = match value_trimmed.split_once("://") {
-            Some((scheme, rest)) => (scheme, rest),
-            None => ("tcp", value_trimmed),
-        };
+        let (scheme, rest) = trimmed.split_once("://").unwrap_or(("tcp", trimmed));
         match scheme {
             "unix" if rest.starts_with('/') => Ok(Self::Unix {
                 path: PathBuf::from(rest),
@@ -93,7 +90,7 @@ impl DockerHost {
 
 /// Masks the password in an address.
 fn without_password(value: &str) -> String {
-    let scheme_end = value.find("://").map_or(0, |index| index + 3);
+    let scheme_end = value.find("://").map_or(0, |index| index + "://".len());
     let (scheme, rest) = value.split_at(scheme_end);
     match rest.rsplit_once('@') {
         Some((login, host)) => match login.split_once(':') {

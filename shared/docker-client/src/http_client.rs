@@ -143,6 +143,7 @@ impl Http {
             let request = self.request(method, path, body)?;
             let (parts, body) = self.send(request).await?.into_parts();
             let bytes = self.collect(body, &what).await?;
+            // "Not modified" means that a container is already in the requested state.
             if !parts.status.is_success() && parts.status != StatusCode::NOT_MODIFIED {
                 return Err(self.status_error(parts.status.as_u16(), &what, &bytes));
             }
@@ -244,6 +245,7 @@ impl Http {
             if let Some(TransportError(engine_error)) = inner.downcast_ref::<TransportError>() {
                 return engine_error.clone();
             }
+            // `io::Error::source` skips the error that it wraps, so that one is checked here.
             if let Some(io) = inner.downcast_ref::<std::io::Error>()
                 && let Some(TransportError(engine_error)) = io
                     .get_ref()

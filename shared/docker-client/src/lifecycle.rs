@@ -83,7 +83,8 @@ impl Engine {
         container: &str,
         grace: Option<Duration>,
     ) -> Result<(), EngineError> {
-        // The engine responds only after the container has stopped.
+        // The engine responds only after the container has stopped. Its default grace is not known
+        // here, so allow an hour.
         let wait = grace.unwrap_or(Duration::from_secs(3600));
         let docker = self.bollard(wait + self.call_timeout).await?;
         let mut options = StopContainerOptionsBuilder::default();

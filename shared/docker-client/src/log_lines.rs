@@ -78,7 +78,8 @@ impl Engine {
 struct LineAssembler {
     lines: Vec<LogLine>,
     /// The indexes in `lines` of the unfinished lines of stdout and stderr.
-    unfinished: [Option<usize>; 2],
+    unfinished_stdout: Option<usize>,
+    unfinished_stderr: Option<usize>,
     bytes: usize,
 }
 
@@ -96,9 +97,9 @@ impl LineAssembler {
         let piece = piece.strip_suffix('\n').unwrap_or(piece);
         let piece = piece.strip_suffix('\r').unwrap_or(piece);
         let (time, text) = split_time(piece);
-        let slot = usize::from(stream == LogStream::Stderr);
-        let Some(unfinished) = self.unfinished.get_mut(slot) else {
-            return;
+        let unfinished = match stream {
+            LogStream::Stdout => &mut self.unfinished_stdout,
+            LogStream::Stderr => &mut self.unfinished_stderr,
         };
         match unfinished.and_then(|index| self.lines.get_mut(index)) {
             Some(line) => line.text.push_str(text),
@@ -122,15 +123,10 @@ impl LineAssembler {
 }
 
 fn split_time(text: &str) -> (Option<Timestamp>, &str) {
-    match text.split_once(' ') {
-        Some((time, rest)) => match time.parse::<Timestamp>() {
-            Ok(time) => (Some(time), rest),
-            Err(_) => (None, text),
-        },
-        None => match text.parse::<Timestamp>() {
-            Ok(time) => (Some(time), ""),
-            Err(_) => (None, text),
-        },
+    let (first_word, rest) = text.split_once(' ').unwrap_or((text, ""));
+    match first_word.parse::<Timestamp>() {
+        Ok(time) => (Some(time), rest),
+        Err(_) => (None, text),
     }
 }
 

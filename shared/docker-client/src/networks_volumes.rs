@@ -8,7 +8,7 @@ use super::engine::{escape_segment, query};
 use super::{Engine, EngineError};
 
 impl Engine {
-    /// Creates a bridge network.
+    /// Creates a bridge network. `label` is a key and its value.
     pub async fn create_network(&self, name: &str, label: (&str, &str)) -> Result<(), EngineError> {
         let body = json!({
             "Name": name,

@@ -19,7 +19,8 @@ impl Engine {
             .from_image(image)
             .build();
         let work = async {
-            let mut progress = docker.create_image(Some(options), None, None);
+            let (root_fs, credentials) = (None, None);
+            let mut progress = docker.create_image(Some(options), root_fs, credentials);
             while let Some(update) = progress.next().await {
                 update.map_err(|error| self.bollard_error("pull", error))?;
             }

@@ -88,7 +88,7 @@ pub fn resolve(
             second: "--context",
         });
     }
-    // The context "default" uses DOCKER_HOST if that is set.
+    // A stored context has its own address. Otherwise `--host` takes precedence over DOCKER_HOST.
     let host = match options.context.as_deref() {
         Some(name) if name != "default" => None,
         _ => options.host.as_ref().or(environment.docker_host.as_ref()),
@@ -167,23 +167,17 @@ fn tls_from_options(
     let verify = options.tls_verify || environment.docker_tls_verify;
     let has_tls_files =
         options.tls_ca.is_some() || options.tls_cert.is_some() || options.tls_key.is_some();
-    if !(verify || options.tls || environment.docker_tls || https || has_tls_files) {
+    let has_tls_flag = options.tls || environment.docker_tls;
+    if !(verify || has_tls_flag || https || has_tls_files) {
         return Ok(None);
     }
-    let insecure = !verify && (options.tls || environment.docker_tls) && options.tls_ca.is_none();
+    // `--tls` skips verification, unless `--tlsverify` or a CA is given too.
+    let insecure = has_tls_flag && !verify && options.tls_ca.is_none();
     let directory = environment.docker_cert_path.as_deref().or(config_dir);
     let load = |role: &'static str, explicit_path: &Option<PathBuf>, name: &str| {
-        let path = match explicit_path {
-            Some(path) => path.clone(),
-            None => match directory
-                .map(|directory| directory.join(name))
-                .filter(|path| path.exists())
-            {
-                Some(path) => path,
-                None => return Ok(None),
-            },
-        };
-        Pem::load(role, &path).map(Some)
+        let default_path = || Some(directory?.join(name)).filter(|path| path.exists());
+        let path = explicit_path.clone().or_else(default_path);
+        path.map(|path| Pem::load(role, &path)).transpose()
     };
     Ok(Some(TlsMaterial {
         ca: load("CA", &options.tls_ca, "ca.pem")?,

@@ -5,8 +5,9 @@
 use crate::StepId;
 use crate::journal::{Outcome, Run};
 
-/// Describes the changes so far. `has_changed` tells whether the refused step got as far as one.
+/// Describes the changes so far. `has_changed` tells whether the refused step may have changed anything.
 pub(crate) fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
+    // The refused step is the last that began. It is left out if it changed nothing.
     let count = run.begun.len().saturating_sub(usize::from(!has_changed));
     let mut lines = Vec::new();
     for step in run.begun.iter().take(count) {
@@ -14,7 +15,8 @@ pub(crate) fn describe_before_refusal(run: &Run, has_changed: bool) -> String {
         let line = describe(run, step).filter(|line| !lines.contains(line));
         lines.extend(line);
     }
-    if run.furthest > run.begun.iter().map(|(id, _)| *id).max() {
+    let furthest_on_this_machine = run.begun.iter().map(|(id, _)| *id).max();
+    if run.furthest > furthest_on_this_machine {
         lines.insert(
             0,
             "the steps that another machine took are only in its journal".to_owned(),
@@ -33,6 +35,7 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
         Observe | Analyze | Save | Choose | Verify | Unlock => return None,
         Snapshot => &format!("kept as {}", run.snapshot.as_ref()?.display()),
         Lock if !run.is_unfinished() => "undone",
+        // A run ends as `Refused` only after the previous state was restored.
         Stop | Replay | Restore | Swap if run.outcome == Some(Outcome::Refused) => "undone",
         _ => "not undone",
     };

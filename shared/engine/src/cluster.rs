@@ -139,17 +139,17 @@ impl Cluster {
 
     /// Discovers the members and their processes, and compares their data.
     pub async fn observe_fully(&self) -> Result<Observation, ShownError> {
-        self.discover(None, true).await
+        self.discover(None, /* with_hashes */ true).await
     }
 
     /// Discovers the members but skips the comparison, for which each reads its whole database.
     pub async fn observe_without_hashes(&self) -> Result<Observation, ShownError> {
-        self.discover(None, false).await
+        self.discover(None, /* with_hashes */ false).await
     }
 
     /// Discovers and compares only the cluster that responds at `seeds`.
     pub async fn observe_at(&self, seeds: Vec<Endpoint>) -> Result<Observation, ShownError> {
-        self.discover(Some(seeds), true).await
+        self.discover(Some(seeds), /* with_hashes */ true).await
     }
 
     async fn discover(
@@ -159,8 +159,8 @@ impl Cluster {
     ) -> Result<Observation, ShownError> {
         let mut access = self.backend.access(self.settings.clone()).await?;
         if access.etcdctl.is_some() && self.settings.via.is_none() && !self.avoids_helper_pod {
-            // Without a certificate, health runs the pods' etcdctl. A snapshot and the lock need
-            // connections.
+            // No client certificate was found, so access fell back to the etcdctl in etcd's pods. A snapshot
+            // and the lock need real connections, so start a helper pod that reads a certificate.
             let settings = Settings {
                 via: Some(Via::ApiHelper),
                 ..self.settings.clone()
@@ -174,7 +174,7 @@ impl Cluster {
         };
         if let Some(seeds) = seeds {
             access.seeds = seeds;
-            // The cached topology may be that of the other cluster.
+            // The cached topology may be that of another cluster on the same nodes.
             access.expected = ExpectedCluster::default();
         }
         let dialer = access.dialer()?;
@@ -194,7 +194,7 @@ impl Cluster {
         let observation = observe(access, &options).await?;
         for member in &observation.members {
             if let Some(endpoint) = &member.endpoint
-                && let Ok(endpoint) = Endpoint::parse(endpoint, true)
+                && let Ok(endpoint) = Endpoint::parse(endpoint, /* default_tls */ true)
                 && !discovery.seeds.contains(&endpoint)
             {
                 discovery.seeds.push(endpoint);
@@ -230,7 +230,7 @@ impl Cluster {
             if other == expected_id {
                 return Ok(observation);
             }
-            // The target may have formed its own cluster while the others are electing a leader.
+            // The member under repair may have formed its own cluster while the others are electing a leader.
             if !retry.next_attempt() {
                 return Err(ShownError::failed(format!(
                     "no member of cluster {expected_id} answers any more, only one of cluster {other}"
@@ -250,7 +250,7 @@ impl Cluster {
             dial_timeout: self.settings.dial_timeout.max(SLOW_DIAL_TIMEOUT),
             ..self.settings.clone()
         };
-        observe_known_members(settings, discovery, true).await
+        observe_known_members(settings, discovery, /* with_hashes */ true).await
     }
 
     /// A client of the member at `endpoint`, logged in if a user is given.
@@ -269,7 +269,7 @@ impl Cluster {
 
     /// A client that is not logged in, which needs no quorum.
     pub async fn connect(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
-        let endpoint = Endpoint::parse(endpoint, true)?;
+        let endpoint = Endpoint::parse(endpoint, /* default_tls */ true)?;
         let dialer = {
             let discovery = self.discovery.borrow();
             let Some(discovery) = discovery.as_ref() else {
@@ -289,6 +289,7 @@ async fn observe_known_members(
     discovery: Discovery,
     with_hashes: bool,
 ) -> Result<Observation, ShownError> {
+    // `Access` receives processes from a channel as they are discovered. Here all are known already.
     let (sender, processes) = mpsc::unbounded_channel();
     for process in discovery.processes {
         let _ = sender.send(cluster::access::SourceResult::Found(process));

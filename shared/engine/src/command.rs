@@ -41,18 +41,18 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
             run.who
         ));
     }
+    let runs_at_once = mode.yes && !mode.dry_run && !plan.is_refused() && !plan.steps.is_empty();
     match mode.output {
         Format::Text => {
             // Without the manual commands, the plan and the prompt fit on one screen.
-            let steps = plan.steps.iter_mut().filter(|_| !mode.dry_run);
-            steps.for_each(|step| step.commands.clear());
+            if !mode.dry_run {
+                plan.steps.iter_mut().for_each(|step| step.commands.clear());
+            }
             output::print_plan(printer, &plan);
         }
-        // Only one document goes to stdout, which is the report if there will be one.
-        format if plan.is_refused() || plan.steps.is_empty() || mode.dry_run || !mode.yes => {
-            output::print_data(printer, format, &plan)?;
-        }
-        _ => {}
+        // The report will follow, and it must be the only JSON or YAML document on stdout.
+        _ if runs_at_once => {}
+        format => output::print_data(printer, format, &plan)?,
     }
     if report_refusals(operation, &plan) {
         return Ok(exit::REFUSED);
@@ -171,9 +171,9 @@ async fn interruptible<O: Operation, T>(
 fn report_halt(operation: &impl Operation, halt: Halt) -> u8 {
     let context = operation.context();
     let is_lock_lost = matches!(halt.failure, Failure::LockLost(_));
-    let is_late_refusal = matches!(halt.failure, Failure::Refused(_)) && halt.step.is_some();
+    let was_step_refused = matches!(halt.failure, Failure::Refused(_)) && halt.step.is_some();
     let code = halt.print(context);
-    if is_late_refusal {
+    if was_step_refused {
         context.note(&changes::describe_before_refusal(
             &context.run(),
             context.has_changed.get(),

@@ -65,8 +65,8 @@ impl Environment {
         Ok(found.unwrap_or(new))
     }
 
-    /// Adds the `--ssh` destination that [`Options::remember_node`] appended to the flags of `run`, if
-    /// the user has given the other flags again.
+    /// Restores the `--ssh` flag that [`Options::remember_node`] appended to the access flags of `run`.
+    /// Does nothing unless the current access flags equal the rest of the run's.
     pub fn add_ssh_destination_of(&mut self, run: &Run) {
         if let Some((last, given)) = run.access_flags.split_last()
             && given == self.options.access_flags
@@ -99,7 +99,7 @@ pub struct Context {
     pub(crate) has_changed: Cell<bool>,
     pub(crate) no_quorum_since: Cell<Option<Instant>>,
 
-    /// The id of the run that contains this one.
+    /// The `resume` argument of the run that contains this one.
     outer_run: Option<String>,
     run: RefCell<Run>,
     journal: Option<Journal>,
@@ -175,7 +175,7 @@ impl Context {
         self.run.borrow().clone()
     }
 
-    /// Completes the description of a new run. It has no effect on the journal after the first step.
+    /// Lets the caller fill in a new run. Changes made after the run has begun do not reach the journal.
     pub fn run_mut(&mut self) -> &mut Run {
         self.run.get_mut()
     }
@@ -213,6 +213,7 @@ impl Context {
         let (run, options) = (self.run(), &self.options);
         let (token, aside_dir) = (self.lock_holder.token.clone(), options.aside_dir.clone());
         let (choices, furthest) = (Some(Box::new(options.choices.clone())), run.furthest);
+        // `last_at` is set only if this machine's journal already has an entry.
         self.write_event(match run.last_at {
             Some(_) => Event::Resumed {
                 token,
@@ -276,7 +277,7 @@ impl Context {
         }
     }
 
-    /// Returns the error of [`Self::check_stop`] once there is one, so that it can end a long transfer.
+    /// Waits for Ctrl-C and returns its error. Callers race this against a long transfer.
     pub async fn until_stopped(&self) -> ShownError {
         loop {
             if let Err(error) = self.check_stop() {

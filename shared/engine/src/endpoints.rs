@@ -12,7 +12,7 @@ pub fn of_cluster(observation: &Observation, cluster: ClusterId) -> Vec<Endpoint
     let members = members.filter(|m| m.header().is_some_and(|h| h.cluster_id == cluster));
     let endpoints = members.filter_map(|member| member.endpoint.as_deref());
     endpoints
-        .filter_map(|endpoint| Endpoint::parse(endpoint, true).ok())
+        .filter_map(|endpoint| Endpoint::parse(endpoint, /* default_tls */ true).ok())
         .collect()
 }
 

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Handles Ctrl-C at prompts and during work that changes nothing.
 
-//! Ctrl-C while nothing is being changed.
+//! Handles Ctrl-C at prompts and during work that changes nothing.
 
 use std::io::{self, BufRead as _};
 
 use base::error::{Kind, ShownError};
 use cli::system::shutdown_signal;
 
-/// Runs `work`, which must change nothing, until Ctrl-C. The program can then still remove its helpers.
+/// Runs `work`, which must change nothing. Ctrl-C returns an error instead of ending the process, so that
+/// the caller can still remove its helper pods and containers.
 pub async fn cancel_on_interrupt<T>(
     work: impl Future<Output = Result<T, ShownError>>,
 ) -> Result<T, ShownError> {
@@ -17,7 +17,7 @@ pub async fn cancel_on_interrupt<T>(
 
 /// Reads the user's answer to a prompt.
 pub async fn read_line() -> Result<String, ShownError> {
-    let (sender, line) = tokio::sync::oneshot::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     // A read from the terminal cannot be cancelled, so it runs on a detached thread.
     std::thread::spawn(move || {
         let mut line = String::new();
@@ -25,7 +25,7 @@ pub async fn read_line() -> Result<String, ShownError> {
         let _ = io::stdin().lock().read_line(&mut line);
         let _ = sender.send(line);
     });
-    let line = async { Ok(line.await.unwrap_or_default()) };
+    let line = async { Ok(receiver.await.unwrap_or_default()) };
     run_until_interrupt(line, "stopped by Ctrl-C at the prompt").await
 }
 

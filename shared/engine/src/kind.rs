@@ -14,7 +14,7 @@ pub enum Kind {
     Recover,
     Remove,
     Defrag,
-    /// The promotion of a learner, which `node` performs instead of replacing it.
+    /// The promotion of a learner, which the `node` command performs instead of replacing it.
     Promote,
     MoveLeader,
 }

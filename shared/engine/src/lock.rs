@@ -64,7 +64,7 @@ pub async fn take(
     if let Some(blocking_holder) = other_holder(stored_value.as_deref(), holder, exited_tokens) {
         return Ok(Attempt::HeldBy(blocking_holder));
     }
-    // The write succeeds only if the key is still as it was read.
+    // The write succeeds only if the key is still as it was read. A missing key has create revision 0.
     let (target, union) = match stored_value {
         None => (TARGET_CREATE_REVISION, CompareUnion::CreateRevision(0)),
         Some(value) => (TARGET_VALUE, CompareUnion::Value(value)),
@@ -90,7 +90,8 @@ pub async fn take(
         return Ok(Attempt::Taken { lease });
     }
     client.lease_revoke(lease).await?;
-    // Another process was faster. If it has already released the lock, the next attempt gets it.
+    // Another process was faster. If it has already released the lock, name this run as the holder, which
+    // makes the caller try again instead of refusing.
     let winner = self::holder(client).await?;
     Ok(Attempt::HeldBy(winner.unwrap_or_else(|| LockHolder {
         run: holder.run.clone(),

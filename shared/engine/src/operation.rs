@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The traits that an operation and its steps implement to run on the engine.
 
 //! What an operation must provide to run on the engine.
 
@@ -42,7 +41,7 @@ pub trait Operation: Sized {
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure>;
 
     /// Restores the previous state after a step was refused, and returns the outcome with which the run
-    /// is closed. The run stays unfinished with `None`.
+    /// is closed. `None` leaves the run unfinished.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure>;
 
     /// Describes the result after the last step.

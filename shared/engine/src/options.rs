@@ -60,7 +60,7 @@ pub struct Options {
     pub runs_dir: PathBuf,
     /// A directory on another file system of the node, to which the old data is moved.
     pub aside_dir: Option<String>,
-    /// The access flags, quoted for a shell.
+    /// The flags that say how to reach the cluster, such as `--ssh`, quoted for a shell.
     pub access_flags: Vec<String>,
 }
 
@@ -87,8 +87,8 @@ impl Options {
         chosen.unwrap_or_else(beside_journals)
     }
 
-    /// Adds the member's node to the access flags if only the member list leads to it, because that
-    /// list no longer does after the removal.
+    /// Adds `--ssh` for the member's node to the access flags, if the node was found only through etcd's
+    /// member list. A resumed run could not find it there once the member has been removed.
     pub fn remember_node(&mut self, request: &NodeRequest<'_>) {
         let node = request
             .discovered_node()

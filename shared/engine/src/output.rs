@@ -34,7 +34,7 @@ pub fn print_data(
 ) -> Result<(), ShownError> {
     let serialize_error =
         |error: String| ShownError::failed("cannot write the result").caused_by(error);
-    // A writer for each type would make the binary larger.
+    // Going through `Value` avoids compiling a YAML and a JSON serialiser for each type into the binary.
     let value = serde_json::to_value(value).map_err(|e| serialize_error(e.to_string()))?;
     printer.data(&match format {
         Format::Yaml => {
@@ -76,7 +76,7 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
     }
     lines.push(String::new());
     for note in &summary.notes {
-        lines.push(format!("Note: {}\n", wrap(printer, note, 6)));
+        lines.push(format!("Note: {}\n", wrap(printer, note, "Note: ".len())));
     }
     for (number, step) in (1..).zip(&plan.steps) {
         let effect = match step.is_done {
@@ -88,6 +88,7 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
             lines.push(format!("Step {number} of {count}, {}: {effect}", step.step));
             lines.extend(step.commands.iter().map(|line| format!("Command: {line}")));
         } else {
+            // The number (2 columns), the name (11) and two spaces indent the effect by 15.
             let name = Style::Heading.paint(format!("{:<11}", step.step));
             lines.push(format!("{number:>2} {name} {}", wrap(printer, effect, 15)));
             lines.extend(
@@ -107,13 +108,11 @@ pub fn print_report(
     elapsed: Duration,
 ) -> Result<(), ShownError> {
     if format == Format::Text {
-        let files = [
-            ("snapshot", report.snapshot.as_ref()),
-            ("journal", Some(&report.journal)),
-        ];
-        let files = files.map(|(label, path)| Some((label, path?.display().to_string())));
         let mut all = report.facts.clone();
-        all.extend(files.into_iter().flatten());
+        if let Some(snapshot) = &report.snapshot {
+            all.push(("snapshot", snapshot.display().to_string()));
+        }
+        all.push(("journal", report.journal.display().to_string()));
         let mut lines = vec![format!(
             "{} {} in {:.1} s: {}",
             Style::Good.paint(report.outcome),
@@ -139,6 +138,7 @@ pub fn print_report(
 fn fact_lines(printer: Printer, facts: &[(&str, String)]) -> Vec<String> {
     let line = |(label, value): &(&str, String)| match printer.is_plain() {
         true => format!("{label}: {value}"),
+        // Wrapped lines align with the value, which follows two spaces, the label and ": ".
         false => format!("  {label}: {}", wrap(printer, value, label.len() + 4)),
     };
     facts.iter().map(line).collect()
@@ -163,10 +163,10 @@ pub fn format_table(printer: Printer, table: &Table) -> String {
         let cells = cells.map(|(name, cell)| format!("{} {cell}", name.to_lowercase()));
         cells.collect::<Vec<_>>().join(", ")
     };
-    let width =
+    let cell_widths =
         |column| rows().map(move |row| row.get(column).map_or(0, |c: &String| c.chars().count()));
     let widths: Vec<_> = (0..header.len())
-        .map(|column| width(column).max().unwrap_or(0))
+        .map(|column| cell_widths(column).max().unwrap_or(0))
         .collect();
     let padded = |row: &Vec<String>| {
         let cells = row

@@ -62,6 +62,7 @@ impl Plan {
     pub fn for_operation<O: Operation>(operation: &O) -> Self {
         let mut is_reversible = true;
         let steps = operation.steps().into_iter().map(|step| {
+            // After one irreversible step, no later step counts as reversible.
             is_reversible &= step.is_reversible();
             let is_done = step.is_done(operation);
             let StepText { effect, commands } = match is_done {

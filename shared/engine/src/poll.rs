@@ -9,8 +9,8 @@ use base::retry::{RETRY_PAUSE, Retry};
 
 use crate::{Context, Failure, Operation};
 
-/// Repeats `attempt` while it returns a problem, and fails with that problem after `seconds`. An error
-/// ends the loop at once.
+/// Repeats `attempt` until it returns `Ok(None)`. `Ok(Some(problem))` means "not yet", and becomes the
+/// failure after `seconds`. `Err` ends the loop at once.
 pub async fn poll<O: Operation, Problem: Into<Failure>>(
     operation: &mut O,
     seconds: u32,
@@ -41,13 +41,14 @@ impl Context {
                     return Err(ShownError::failed(format!("timed out {activity}"))
                         .caused_by(error.message()));
                 }
-                // Failures are expected at first, while etcd is starting.
+                // Failures are expected at first, while etcd is starting, so only later ones are shown.
                 Err(error) if began.elapsed() > Duration::from_secs(10) => {
                     progress.set_message(format!("{activity}: {}", error.message()));
                 }
                 Err(_) => {}
             }
-            // Short waits are part of an outage, so they are not rounded up to a whole pause.
+            // The cluster may be down during this wait, so poll quickly at first. The pause is an eighth of
+            // the time waited so far, up to `RETRY_PAUSE`.
             self.pause_for((began.elapsed() / 8).clamp(RETRY_PAUSE / 8, RETRY_PAUSE))
                 .await?;
         }

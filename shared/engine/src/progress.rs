@@ -11,6 +11,7 @@ use indicatif::{ProgressBar, WeakProgressBar};
 
 use crate::StepId;
 
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A step that takes longer than this says what it is waiting for.
 const FIRST_MESSAGE_DELAY: Duration = Duration::from_secs(2);
 /// A message that changes all the time, such as a byte count, is printed at this interval.
@@ -56,6 +57,7 @@ impl RunningStep {
 impl Progress {
     pub fn begin(&self, id: StepId, member: Option<String>) {
         let mut steps = self.steps.borrow_mut();
+        // A nested step inherits the member of the step that contains it.
         let member = member.or_else(|| steps.last()?.member.clone());
         steps.push(RunningStep {
             id,
@@ -97,7 +99,7 @@ impl Progress {
     /// Prints what a slow step is waiting for, unless a bar on the terminal already shows it.
     pub async fn report_waits(&self, printer: Printer) -> Infallible {
         loop {
-            tokio::time::sleep(FIRST_MESSAGE_DELAY / 8).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let (bar, mut steps) = (self.current_bar(), self.steps.borrow_mut());
             let is_shown = bar.as_ref().is_some_and(|bar| !bar.is_hidden());
             let Some(step) = steps.last_mut().filter(|_| !is_shown) else {

@@ -36,7 +36,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// A report with the files of this run, which the operation completes.
+    /// Creates a report with the run's snapshot and journal paths. The operation fills in the rest.
     pub fn new(context: &Context, schema: &'static str, outcome: Outcome) -> Self {
         let run = context.run();
         Self {

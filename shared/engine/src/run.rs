@@ -30,6 +30,7 @@ impl<E: Into<Failure>> From<E> for Halt {
 pub async fn execute<O: Operation>(operation: &mut O) -> Result<Report, Halt> {
     with_journal(operation, async |operation| {
         let mut position = 0;
+        // The steps are listed again each time, because one step can change those that follow.
         while let Some(step) = operation.steps().into_iter().nth(position) {
             position += 1;
             if !step.is_done(operation)
@@ -61,7 +62,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O) -> Result<String, Halt> 
                 Ok(sentence)
             }
             Err(failure) => {
-                // The run keeps its lock file. The key would only delay the next command.
+                // The run keeps its lock file. The lock in etcd would only delay the next command.
                 if operation.context().is_locked() {
                     let _ = operation.context().release_etcd_lock().await;
                 }
@@ -104,7 +105,8 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         member: member.clone(),
     })?;
     operation.context().progress.begin(id, member.clone());
-    // Without a quorum, no check of the lock precedes a change.
+    // `check_before_change` normally sets this flag. An operation that stops the cluster cannot check the
+    // lock in etcd before a change, so each of its steps is assumed to change something.
     let context = operation.context();
     context
         .has_changed
@@ -120,7 +122,7 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
 
 /// Undoes a refused run if possible, and returns the failure to report.
 async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Failure {
-    let undone = async {
+    let undo = async {
         if matches!(failure, Failure::Refused(_))
             && let Some(outcome) = operation.undo_refused().await?
         {
@@ -128,7 +130,8 @@ async fn after_failure<O: Operation>(operation: &mut O, failure: Failure) -> Fai
         }
         Ok(())
     };
-    let undone = undone.await;
+    let undone = undo.await;
+    // A failure to undo is returned instead of the refusal, so the refusal must be printed here.
     if let (Err(_), Failure::Refused(refusals)) = (&undone, &failure) {
         let context = operation.context();
         output::print_refusals(context.printer, refusals);

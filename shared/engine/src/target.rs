@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Finds the member that the user named by its node, name, id or address.
+//!
+//! An "entry" is a member's entry in etcd's member list. A removed member may have only a process.
 
 use base::error::ShownError;
 use diagnosis::model::ClusterId;
@@ -35,7 +37,8 @@ impl ResolvedTarget {
 
 /// Observes the cluster that has the member `name`. Returns the name under which it was found.
 ///
-/// The member of an `unfinished` run is looked up by its own name first, which outlives its entry.
+/// For an `unfinished` run, the member's own name is tried before the one that the user gave, because it
+/// still matches after the entry has been removed.
 /// `hint` can add advice to the error about an unknown name.
 pub async fn locate(
     cluster: &Cluster,
@@ -44,7 +47,7 @@ pub async fn locate(
     hint: impl Fn(&Observation) -> Option<String>,
 ) -> Result<(Observation, String, ResolvedTarget), ShownError> {
     let names = unfinished.map_or([name; 2], |run| [&run.member, &run.named]);
-    let find = |observation: &Observation| {
+    let find_by_names = |observation: &Observation| {
         let [first, second] = names.map(|name| {
             let located = find(observation, name, is_known_node(cluster, name));
             located.map(|located| (name.to_owned(), located))
@@ -57,7 +60,8 @@ pub async fn locate(
         })
     };
     let mut observation = cluster.observe_fully().await?;
-    let target_cluster = match (unfinished, find(&observation)) {
+    // Several clusters can share nodes. If the member is in another one, observe that one instead.
+    let target_cluster = match (unfinished, find_by_names(&observation)) {
         (Some(run), _) => run.cluster.parse().ok(),
         (None, Ok((_, found))) => ClusterView::new(&observation).other_cluster_of(&found.target),
         (None, Err(_)) => None,
@@ -67,7 +71,7 @@ pub async fn locate(
     if !seeds.is_empty() {
         observation = cluster.observe_at(seeds).await?;
     }
-    let (named, located) = find(&observation)?;
+    let (named, located) = find_by_names(&observation)?;
     Ok((observation, named, located))
 }
 
@@ -78,8 +82,8 @@ fn is_known_node(cluster: &Cluster, name: &str) -> bool {
         || nodes.iter().any(|node| node.has_name(name))
 }
 
-/// Finds the member `name` in an observation. With `is_node`, the access flags name such a node, so
-/// the result is empty instead of an error if it shows no member.
+/// Finds the member `name` in an observation. `is_node` says that `name` is a node known from the access
+/// flags. A known node without a member gives an empty result instead of an error.
 pub fn find(
     observation: &Observation,
     name: &str,
@@ -131,7 +135,8 @@ pub fn find(
     })
 }
 
-/// The process at the member's peer URL, or else the one with its name that is at no other member's URL.
+/// Finds the process that advertises the member's peer URL. Falls back to the process that was observed
+/// with the member, unless that one advertises another member's URL.
 fn process_of<'a>(
     member: &'a MemberObservation,
     observation: &'a Observation,
@@ -174,11 +179,11 @@ fn unique_label(member: &MemberObservation) -> String {
     format!("\"{}\" ({who} at {urls_text})", member.label)
 }
 
-/// Whether `name` is a Kubernetes node. If it has neither an entry nor a process, its files name the member.
+/// Whether `name` is a Kubernetes node. Such a node is a valid target even without an entry or a process,
+/// because the member can be identified from the files there.
 fn is_kubernetes_node(observation: &Observation, name: &str) -> bool {
     let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
-    let matches_name = |address: &String| address == name;
-    nodes.any(|node| node.name == name || node.addresses.iter().any(matches_name))
+    nodes.any(|node| node.name == name || node.addresses.iter().any(|address| address == name))
 }
 
 /// Fills the target's missing name and URLs from its settings on the node.
@@ -240,7 +245,7 @@ fn matches_name(member: &MemberObservation, observation: &Observation, name: &st
 
 /// Whether `name` is the URL, its host, or its host and port.
 fn is_address(url: &str, name: &str) -> bool {
-    Endpoint::parse(url, true).is_ok_and(|endpoint| {
+    Endpoint::parse(url, /* default_tls */ true).is_ok_and(|endpoint| {
         endpoint.host == name.trim_matches(['[', ']'])
             || endpoint.authority() == name
             || endpoint.to_string() == name.trim_end_matches('/')

@@ -22,6 +22,12 @@ use super::{Endpoint, EtcdError, wire};
 /// The key that a read probe asks for; it need not exist. etcdctl's `endpoint health` asks the same.
 const PROBE_KEY: &[u8] = b"health";
 
+// Values of `AlarmType` and `AlarmAction` in etcd's rpc.proto.
+const ALARM_NONE: i32 = 0;
+const ALARM_NOSPACE: i32 = 1;
+const ALARM_CORRUPT: i32 = 2;
+const ACTION_DEACTIVATE: i32 = 2;
+
 /// A client for exactly one member. It never balances, forwards or retries a call.
 #[derive(Clone)]
 pub struct EtcdClient {
@@ -87,7 +93,7 @@ impl EtcdClient {
         let path = "/etcdserverpb.Auth/Authenticate";
         match self.unary(path, "the login", request).await {
             Ok(wire::AuthenticateResponse { token, .. }) => self.token = token.parse().ok(),
-            // etcdctl also ignores a user that is not needed.
+            // Authentication is disabled. Like etcdctl, continue without a login.
             Err(EtcdError::Server { message, .. }) if message.contains("is not enabled") => {}
             Err(error) => return Err(error),
         }
@@ -226,13 +232,12 @@ impl EtcdClient {
     /// Disarms one alarm of one member.
     pub async fn disarm(&self, alarm: Alarm) -> Result<Vec<Alarm>, EtcdError> {
         let kind = match alarm.kind {
-            AlarmKind::NoSpace => 1,
-            AlarmKind::Corrupt => 2,
-            AlarmKind::Other => 0,
+            AlarmKind::NoSpace => ALARM_NOSPACE,
+            AlarmKind::Corrupt => ALARM_CORRUPT,
+            AlarmKind::Other => ALARM_NONE,
         };
         let request = wire::AlarmRequest {
-            // etcd's `AlarmAction.DEACTIVATE`.
-            action: 2,
+            action: ACTION_DEACTIVATE,
             member_id: alarm.member_id.0,
             alarm: kind,
         };
@@ -248,8 +253,8 @@ impl EtcdClient {
             .unary("/etcdserverpb.Maintenance/Alarm", call, request)
             .await?;
         let kind = |number| match number {
-            1 => AlarmKind::NoSpace,
-            2 => AlarmKind::Corrupt,
+            ALARM_NOSPACE => AlarmKind::NoSpace,
+            ALARM_CORRUPT => AlarmKind::Corrupt,
             _ => AlarmKind::Other,
         };
         let alarms = response.alarms.iter();
@@ -309,6 +314,7 @@ impl EtcdClient {
     pub async fn lease_grant(&self, ttl: Duration) -> Result<i64, EtcdError> {
         let request = wire::LeaseGrantRequest {
             ttl_seconds: ttl.as_secs().try_into().unwrap_or(i64::MAX),
+            // The server chooses the id.
             id: 0,
         };
         let response: wire::LeaseResponse = self
@@ -361,12 +367,13 @@ impl EtcdClient {
     ) -> Result<BoxStream<'static, Result<wire::WatchResponse, EtcdError>>, EtcdError> {
         let call = "a watch";
         let create = Some(wire::WatchCreateRequest {
+            // In etcd's API, a zero byte at both ends selects all keys.
             key: vec![0],
             range_end: vec![0],
             start_revision,
             fragment: true,
         });
-        // etcd keeps sending after the last request.
+        // etcd keeps sending events after this stream of one request has ended.
         let request = self.request(stream::iter([wire::WatchRequest { create }]));
         let codec: ProstCodec<wire::WatchRequest, wire::WatchResponse> = ProstCodec::default();
         let (mut grpc, client) = (self.grpc(), self.clone());

@@ -135,7 +135,7 @@ impl Dialer {
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {
         let name = endpoint.to_string();
         let first_error: FirstError = Arc::new(Mutex::new(None));
-        let stream = self.open_stream(endpoint, true).await?;
+        let stream = self.open_stream(endpoint, /* h2 */ true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
         let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {
@@ -156,6 +156,7 @@ impl Dialer {
             // HTTP/2's default window of 64 kB would slow down snapshots.
             .initial_stream_window_size(Some(4 * 1024 * 1024))
             .initial_connection_window_size(Some(8 * 1024 * 1024))
+            // The number of requests that can be queued.
             .buffer_size(Some(64));
         let time_limit = self.dial_timeout();
         let channel = timeout(time_limit, target.connect_with_connector(connector))

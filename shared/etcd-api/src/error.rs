@@ -106,12 +106,6 @@ impl EtcdError {
         let endpoint = endpoint.to_owned();
         match error.kind() {
             ErrorKind::ConnectionRefused => Self::Refused { endpoint },
-            ErrorKind::HostUnreachable
-            | ErrorKind::NetworkUnreachable
-            | ErrorKind::AddrNotAvailable => Self::NoRoute {
-                endpoint,
-                why: error.to_string(),
-            },
             _ if error.to_string().contains("failed to lookup address") => Self::Dns {
                 endpoint,
                 why: error.to_string(),
@@ -193,7 +187,8 @@ impl EtcdError {
             source = inner.source();
         }
         let message = status.message();
-        // etcd sends the errors of its disk with the code `Unknown`. Those of tonic have a source.
+        // etcd sends disk errors with the code `Unknown`. tonic uses that code too, but its own errors have
+        // a source or mention the `grpc-status` header.
         let is_from_server = status.code() == tonic::Code::Unknown
             && status.source().is_none()
             && !message.contains("grpc-status");

@@ -40,7 +40,8 @@ pub struct HttpConnection {
 
 impl HttpConnection {
     pub async fn open(dialer: &Dialer, endpoint: &Endpoint) -> Result<Self, EtcdError> {
-        Self::from_stream(dialer.open_stream(endpoint, false).await?, endpoint).await
+        let stream = dialer.open_stream(endpoint, /* h2 */ false).await?;
+        Self::from_stream(stream, endpoint).await
     }
 
     /// Starts HTTP on an open stream.
@@ -88,7 +89,7 @@ impl HttpConnection {
             .send_request(request)
             .await
             .map_err(|error| from_hyper(endpoint, call, &error))?;
-        let (received, took) = (Timestamp::now(), began.elapsed());
+        let (received_at, latency) = (Timestamp::now(), began.elapsed());
         let status = response.status().as_u16();
         let date = response
             .headers()
@@ -107,8 +108,8 @@ impl HttpConnection {
             body: String::from_utf8(body.into())
                 .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()),
             date,
-            received_at: received,
-            latency: took,
+            received_at,
+            latency,
         })
     }
 }

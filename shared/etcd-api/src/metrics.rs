@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-/// The series that the rules read; the rest of the page (Go runtime, gRPC per method) is dropped.
+/// The series that the diagnosis uses; the rest of the page (Go runtime, gRPC per method) is dropped.
 const WANTED_PREFIXES: &[&str] = &[
     "etcd_server_",
     "etcd_disk_",
@@ -36,7 +36,7 @@ pub fn parse(text: &str) -> BTreeMap<String, f64> {
                 .any(|prefix| line.starts_with(prefix))
         })
         .filter_map(|line| {
-            // A label value may hold spaces: the value is what follows the closing brace.
+            // A label value may hold spaces, so the sample's number is looked for after the closing brace.
             let split = line
                 .rfind('}')
                 .map_or_else(|| line.find(' '), |brace| Some(brace + 1))?;

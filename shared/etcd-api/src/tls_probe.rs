@@ -31,7 +31,7 @@ pub struct TlsProbe {
 }
 
 impl TlsProbe {
-    /// Performs a handshake and sends no data. `verifier` must be strict, and `trust` decides whether
+    /// Performs a handshake and sends no data. `verifier` must really verify, and `trust` decides whether
     /// its rejection aborts the handshake.
     pub async fn handshake(
         dialer: &Dialer,
@@ -50,7 +50,7 @@ impl TlsProbe {
             .set_certificate_verifier(Arc::clone(&recorder) as Arc<dyn ServerCertVerifier>);
         let stream = dialer
             .with_tls(Arc::new(config))
-            .open_stream(endpoint, false)
+            .open_stream(endpoint, /* h2 */ false)
             .await;
         let recorded = recorder
             .chain
@@ -101,6 +101,7 @@ impl ServerCertVerifier for RecordingVerifier {
             ocsp_response,
             now,
         );
+        // Only the reason is kept, so the error needs no endpoint.
         let verified =
             verdict
                 .as_ref()

@@ -22,7 +22,7 @@ impl ClusterView<'_> {
         self.has_agreeing_quorum(&self.voters_ahead_of(member))
     }
 
-    /// Whether enough of these members for a quorum are not known to differ.
+    /// Whether `members` include a quorum whose data is not known to differ from that of one of them.
     pub(super) fn has_agreeing_quorum(&self, members: &[&MemberView<'_>]) -> bool {
         members.iter().any(|one| {
             let agreeing = members
@@ -45,9 +45,12 @@ pub(super) fn hashes_differ(a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
     })
 }
 
-/// Whether `member` cannot reach the revision of `other`. The members answer at different times, so
-/// this compares bounds. An entry raises the revision by at most one, and etcd reads a status's
-/// revision before its raft indexes.
+/// Whether `member` would still have a lower revision than `other` after applying all of `other`'s entries.
+/// Returns `None` if an answer is missing.
+///
+/// The members answer at different times, so this uses the highest revision that `member` could reach: each
+/// pending entry adds at most one. etcd reads a status's revision before its raft indexes, so the raft index
+/// of `other` covers every write in its revision.
 fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
     let (own, theirs) = (
         member.observed.status.value()?,
@@ -61,6 +64,7 @@ fn is_behind(member: &MemberView<'_>, other: &MemberView<'_>) -> Option<bool> {
         _ => return None,
     };
     let pending = i64::try_from(theirs.raft_index.saturating_sub(own.raft_applied_index)).ok()?;
-    let is_same_log = own.leader.0 != 0 && own.leader == theirs.leader;
+    let has_leader = own.leader.0 != 0;
+    let is_same_log = has_leader && own.leader == theirs.leader;
     Some(is_same_log && revision.saturating_add(pending) < theirs.header.revision)
 }

@@ -9,8 +9,7 @@ use super::revisions::hashes_differ;
 use super::{ClusterView, MemberView};
 use crate::model::ProcessState;
 
-/// A revision can be this far ahead after an ordinary corruption, such as a repeated entry. In a
-/// young cluster, the margin is a tenth of the revision.
+/// A revision can be this far ahead after an ordinary corruption, such as a repeated entry.
 const REVISION_MARGIN: i64 = 10;
 
 impl ClusterView<'_> {
@@ -31,7 +30,7 @@ impl ClusterView<'_> {
     }
 
     /// Whether a stopped member can be started without a look at its files. While others have a
-    /// quorum, it cannot outvote them, even if it was wiped.
+    /// quorum, it cannot outvote them, even if it was wiped. A slow cluster still has its quorum.
     pub(crate) fn may_start_members(&self) -> bool {
         self.quorum_holds() || self.is_slow()
     }
@@ -64,9 +63,11 @@ impl ClusterView<'_> {
         };
         let (own, majority) = (member.revision()?, self.majority_revision()?);
         let behind: Vec<_> = self.voters().filter(is_behind).collect();
-        // Unless the hashes differ, it may simply have been restored from a later backup.
+        // Without differing hashes, nothing suggests corruption, so any lead counts. The member may have
+        // been restored from a later backup than the others.
         let margin = match behind.iter().any(|other| hashes_differ(member, other)) {
-            true => REVISION_MARGIN.min(own / REVISION_MARGIN),
+            // In a young cluster, the margin is only a tenth of the revision.
+            true => REVISION_MARGIN.min(own / 10),
             false => 0,
         };
         (own.saturating_sub(majority) > margin && self.has_agreeing_quorum(&behind)).then(|| {

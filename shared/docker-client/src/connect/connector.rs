@@ -19,6 +19,9 @@ use crate::{DockerHost, Endpoint, EngineError};
 #[derive(Clone)]
 pub(crate) struct Connector(Arc<Inner>);
 
+const DEFAULT_PORT: u16 = 2375;
+const DEFAULT_TLS_PORT: u16 = 2376;
+
 struct Inner {
     name: String,
     transport: Transport,
@@ -71,9 +74,9 @@ impl Connector {
                 Transport::NamedPipe(named_pipe::NamedPipe::new(path))
             }
             DockerHost::Tcp { host, port, .. } => match &endpoint.tls {
-                None => Transport::Tcp(tcp::Tcp::new(host, port.unwrap_or(2375))),
+                None => Transport::Tcp(tcp::Tcp::new(host, port.unwrap_or(DEFAULT_PORT))),
                 Some(material) => Transport::Tls(
-                    tcp::Tcp::new(host, port.unwrap_or(2376)),
+                    tcp::Tcp::new(host, port.unwrap_or(DEFAULT_TLS_PORT)),
                     tls::Tls::new(&name, host, material)?,
                 ),
             },
@@ -126,8 +129,8 @@ impl Connector {
                 drop(pending.wait_for(|count| *count == 0).await);
                 let began = Instant::now();
                 let next_attempt = pending.wait_for(|count| *count > 0);
-                let is_over = timeout(remaining, next_attempt).await.is_err();
-                if is_over {
+                let has_time_run_out = timeout(remaining, next_attempt).await.is_err();
+                if has_time_run_out {
                     return;
                 }
                 remaining = remaining.saturating_sub(began.elapsed());
@@ -139,24 +142,24 @@ impl Connector {
 
     async fn connect(self) -> Result<Stream, EngineError> {
         let _pending = PendingConnection::begin(&self.0.pending);
-        let name = self.0.name.clone();
+        let name = self.name();
         let work = async {
             match &self.0.transport {
-                Transport::Unix(unix) => unix.connect(&self.0.name).await,
-                Transport::NamedPipe(pipe) => pipe.connect(&self.0.name).await,
-                Transport::Tcp(tcp) => tcp.connect(&self.0.name).await.map(Stream::new),
-                Transport::Tls(tcp, tls) => tls.wrap(tcp.connect(&self.0.name).await?).await,
-                Transport::Ssh(ssh) => ssh.connect(&self.0.name).await,
+                Transport::Unix(unix) => unix.connect(name).await,
+                Transport::NamedPipe(pipe) => pipe.connect(name).await,
+                Transport::Tcp(tcp) => tcp.connect(name).await.map(Stream::new),
+                Transport::Tls(tcp, tls) => tls.wrap(tcp.connect(name).await?).await,
+                Transport::Ssh(ssh) => ssh.connect(name).await,
                 Transport::Tunnel(open) => open()
                     .await
                     .map(Stream::new)
-                    .map_err(|error| connect_error(&self.0.name, &error)),
+                    .map_err(|error| connect_error(name, &error)),
             }
         };
         match timeout(self.0.connect_timeout, work).await {
             Ok(result) => result,
             Err(_) => Err(EngineError::TimedOut {
-                host: name,
+                host: name.to_owned(),
                 what: "connecting".to_owned(),
                 seconds: self.0.connect_timeout.as_secs(),
             }),

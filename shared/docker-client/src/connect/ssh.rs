@@ -36,6 +36,7 @@ mod on_unix {
         user: Option<String>,
         host: String,
         port: Option<u16>,
+        /// The engine's socket on the remote host, if it is not the default one.
         path: Option<String>,
         connect_timeout: Duration,
         session: Mutex<Option<Arc<Session>>>,
@@ -86,7 +87,8 @@ mod on_unix {
             };
             let stderr_text = tokio::spawn(async move {
                 let mut text = String::new();
-                let _ = stderr.take(4096).read_to_string(&mut text).await;
+                let mut stderr = stderr.take(MAX_STDERR_BYTES);
+                let _ = stderr.read_to_string(&mut text).await;
                 text
             });
             let mut remote = DialStdio {
@@ -121,7 +123,7 @@ mod on_unix {
                 return Ok(Arc::clone(session));
             }
             let mut builder = SessionBuilder::default();
-            // As with the docker CLI, the user must accept an unknown host key.
+            // As with the docker CLI, an unknown host key fails until the user has accepted it with ssh.
             builder
                 .known_hosts_check(KnownHosts::Strict)
                 // ssh takes whole seconds, and zero would disable the timeout.
@@ -173,6 +175,7 @@ mod on_unix {
 
     /// A HEAD response never has a body, so it ends with its headers.
     const END_OF_HEADERS: &[u8] = b"\r\n\r\n";
+    const MAX_STDERR_BYTES: u64 = 4096;
     const MAX_HEADER_BYTES: usize = 16 * 1024;
 
     /// Pings the engine and returns the response. Starting the remote docker CLI takes seconds on a

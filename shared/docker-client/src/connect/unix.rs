@@ -27,6 +27,7 @@ impl Unix {
 
     #[cfg(not(unix))]
     pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
+        // Avoids a warning about the unused field.
         let _ = &self.path;
         Err(EngineError::Unsupported {
             host: name.to_owned(),

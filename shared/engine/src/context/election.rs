@@ -26,6 +26,8 @@ impl Context {
         loop {
             let observation = self.cluster.observe_members(with_hashes).await?;
             let view = ClusterView::new(&observation);
+            // `take` clears the time, and it stays cleared if the quorum is back. One healthy voter proves
+            // that, because it has answered a linearizable read.
             let since = self.no_quorum_since.take().unwrap_or_else(Instant::now);
             if view.quorum.healthy_voters > 0 {
                 return Ok(observation);
@@ -42,13 +44,14 @@ impl Context {
     /// Waits for an election that may have made a request fail, unless an earlier wait was in vain.
     pub(crate) async fn wait_for_election(&self) {
         if self.no_quorum_since.get().is_none() {
-            let _ = Box::pin(self.observe_after_election(false)).await;
+            let _ = Box::pin(self.observe_after_election(/* with_hashes */ false)).await;
         }
     }
 }
 
 /// Whether enough voters are running to elect a leader, and access to them is not refused.
 fn may_elect(view: &ClusterView<'_>) -> bool {
+    // A member that cannot serve a login is running too. The login only needs a quorum.
     let members = view.members.iter();
     let running = members
         .filter(|m| (m.is_voter() && m.answers_as_listed) || m.observed.cannot_serve_login());

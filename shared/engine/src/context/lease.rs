@@ -61,6 +61,7 @@ impl Lease {
 /// The time until the next renewal. It is short after a failure, such as during an election.
 fn renewal_delay(was_renewed: bool) -> Duration {
     if was_renewed {
+        // This leaves time for a failed renewal, an election and another attempt.
         TIME_TO_LIVE / 4
     } else {
         Duration::from_secs(1)

@@ -9,7 +9,7 @@ use diagnosis::model::{Refusal, RefusalId};
 use crate::{Context, Failure, refuse};
 
 impl Context {
-    /// Excludes the runs on this cluster that use the same state directory, until the process exits.
+    /// Keeps other processes with the same state directory from changing this cluster while this one runs.
     pub fn lock_locally(&mut self) -> Result<(), Failure> {
         if self.local_lock.is_some() {
             return Ok(());

@@ -2,6 +2,8 @@
 
 //! Takes, checks and releases the locks of a run: a leased key in etcd, and a file beside the member's
 //! data. A run takes them before its first change, and reads them again before every change.
+//!
+//! A resumed run spans several processes, so a lock names both the run and the token of one process.
 
 use std::time::{Duration, Instant};
 
@@ -34,7 +36,7 @@ impl Context {
     }
 
     /// Like [`lock`](Self::lock), but without the key if there is no quorum. Restarting the stopped
-    /// member may be what restores it.
+    /// member may be what restores the quorum.
     pub async fn lock_for_rollback(&mut self) -> Result<(), Failure> {
         if self.is_locked || self.peers.has_survivor() {
             return self.lock().await;
@@ -57,8 +59,10 @@ impl Context {
         self.check_before_change().await?;
         self.lease.id.set(None);
         self.acquire_etcd_lock().await?;
-        let lease = self.lease.id.get().map(drop);
-        lease.ok_or_else(|| Failure::failed("etcd still rejects writes"))
+        match self.lease.id.get() {
+            Some(_) => Ok(()),
+            None => Err(Failure::failed("etcd still rejects writes")),
+        }
     }
 
     fn warn_no_etcd_lock(&self, reason: &str) {
@@ -115,6 +119,7 @@ impl Context {
 
     async fn write_lock_file(&mut self) -> Result<(), Failure> {
         // Without a lease, nothing shows whether the process that wrote the file is still running.
+        // So fail if it is another process of this run that this machine's journal does not know.
         if self.lease.id.get().is_none()
             && let Some(file_holder) = self.read_lock_file().await?
             && file_holder.run == self.lock_holder.run
@@ -152,7 +157,8 @@ impl Context {
         }
     }
 
-    /// Reads the holder of the lock file. A run that has no place for one counts as its holder.
+    /// Reads the holder of the lock file. There is no such file if the run has no node, or if the data is in
+    /// a container's own layer. This process then counts as the holder.
     async fn read_lock_file(&self) -> Result<Option<LockHolder>, Failure> {
         let Some(node) = &self.node else {
             return Ok(Some(self.lock_holder.clone()));
@@ -176,7 +182,7 @@ impl Context {
     pub async fn check_before_change(&self) -> Result<(), Failure> {
         self.check_stop()?;
         self.has_changed.set(true);
-        self.check_lock(true).await
+        self.check_lock(/* is_interruptible */ true).await
     }
 
     async fn check_lock(&self, is_interruptible: bool) -> Result<(), Failure> {
@@ -223,7 +229,7 @@ impl Context {
     /// Fails only if the lock is known to be lost. A rollback must also work without a quorum.
     pub async fn check_lock_not_lost(&self) -> Result<(), Failure> {
         let checked = match self.peers.has_survivor() {
-            true => self.check_lock(false).await,
+            true => self.check_lock(/* is_interruptible */ false).await,
             false => self.check_lock_file().await,
         };
         match checked {
@@ -243,10 +249,10 @@ impl Context {
         while released.is_err() && retry.next_attempt() {
             // A member that was just restarted may be needed for the quorum.
             tokio::time::sleep(RETRY_PAUSE).await;
-            self.observe(false).await?;
+            self.observe(/* with_hashes */ false).await?;
             released = self.release_etcd_lock().await;
         }
-        // Any other key belongs to an earlier process of this run, and expires.
+        // Without a lease, a failure is harmless: any key is from an earlier process, and will expire.
         if has_lease {
             released?;
         }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-//!
-//! The target is the member that the operation changes. A survivor is any other healthy voter.
 
 //! The members that an operation leaves running, through which it talks to the cluster.
+//!
+//! The target is the member that the operation changes. A survivor is any other healthy voter.
 
 use std::cell::Cell;
 
@@ -113,7 +113,7 @@ impl Context {
         };
         let mut retry = Retry::for_seconds(QUORUM_LOSS_SECONDS);
         loop {
-            let _ = self.observe(false).await;
+            let _ = self.observe(/* with_hashes */ false).await;
             if !self.peers.has_leader && !self.peers.has_survivor() {
                 break;
             }
@@ -126,6 +126,7 @@ impl Context {
         if cause.message() == error.message() {
             return cause.into();
         }
+        // Keep the message, causes and hints of the step's error below the new message.
         let cause = cause.caused_by(error.message());
         let cause = error.causes().iter().fold(cause, ShownError::caused_by);
         error
@@ -145,7 +146,8 @@ impl Context {
         list
     }
 
-    /// Compares the members' lists after a linearizable read, because an isolated etcd 3.4 still answers.
+    /// Reads and compares the members' lists. A linearizable read comes first, because etcd 3.4 returns its
+    /// own list even when it is cut off from the quorum.
     async fn read_lists(&self) -> Result<Vec<ListedMember>, ShownError> {
         let mut agreed: Option<(&String, Vec<ListedMember>)> = None;
         let ids = |list: &[ListedMember]| {
@@ -155,13 +157,14 @@ impl Context {
         };
         for endpoint in &self.peers.healthy {
             let client = self.cluster.client(endpoint).await?;
-            let cluster = client.read(false).await?.header.cluster_id;
+            let probe = client.read(/* serializable */ false).await?;
+            let cluster = probe.header.cluster_id;
             if Some(cluster) != self.peers.cluster {
                 return Err(ShownError::failed(format!(
                     "{endpoint} answers for another cluster, {cluster}"
                 )));
             }
-            let (_, list) = client.member_list(true).await?;
+            let (_, list) = client.member_list(/* linearizable */ true).await?;
             let (first, expected) = agreed.get_or_insert_with(|| (endpoint, list.clone()));
             if ids(&list) != ids(expected) {
                 return Err(ShownError::failed(format!(

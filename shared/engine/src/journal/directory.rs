@@ -154,7 +154,7 @@ impl Journal {
         sync(&self.directory)
     }
 
-    /// Renames the saved definition, so that the definition of a successor can be saved.
+    /// Renames the saved definition and scripts, so that those of the member's replacement can be saved.
     pub fn archive_definition(&self, stamp: &str) -> Result<(), JournalError> {
         for name in [DEFINITION, RESCUE_BEFORE, RESCUE_AFTER] {
             let path = self.directory.join(name);

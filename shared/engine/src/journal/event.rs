@@ -56,7 +56,7 @@ pub enum Event {
         #[serde(default)]
         choices: Option<Box<Choices>>,
     },
-    /// The member that this run added is replaced as well.
+    /// The run starts again, this time to replace the member that it added. `old_id` is that member.
     BegunAgain {
         old_id: MemberId,
         stamp: String,

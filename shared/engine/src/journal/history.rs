@@ -94,7 +94,7 @@ impl Run {
         for entry in parse(&String::from_utf8_lossy(&text)) {
             run.apply(&entry);
         }
-        run.begun_at.map(|_| run)
+        run.begun_at.is_some().then_some(run)
     }
 
     /// Updates the state with the next entry of the journal.
@@ -117,6 +117,7 @@ impl Run {
                 furthest,
                 choices,
             } => {
+                // The first journal format names no operation. It had only recoveries and replacements.
                 let inferred_operation = match member == Self::ALL_MEMBERS {
                     true => Kind::Recover,
                     false => Kind::Node,
@@ -174,6 +175,7 @@ impl Run {
                     .iter_mut()
                     .filter(|(_, current_path)| *current_path == from)
                     .for_each(|(_, current_path)| current_path.clone_from(&to));
+                // A repeated step has recorded the same data twice by now.
                 let mut seen = BTreeSet::new();
                 self.set_aside.retain(|pair| seen.insert(pair.clone()));
             }

@@ -37,6 +37,7 @@ pub fn certificate_paths(
             ]);
         }
     }
+    // The remaining candidates come from the server's settings, so its CA takes precedence.
     let Some(ca) = config_ca.or(ca) else {
         return candidates;
     };

@@ -12,7 +12,7 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
     let urls = |flag: &str| -> Vec<Endpoint> {
         let list = config.get(flag).unwrap_or_default();
         list.split(',')
-            .filter_map(|url| Endpoint::parse(url, false).ok())
+            .filter_map(|url| Endpoint::parse(url, /* default_tls */ false).ok())
             .collect()
     };
     let is_routable = |endpoint: &Endpoint| {
@@ -36,7 +36,7 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
         let Some((_, url)) = pair.split_once('=') else {
             continue;
         };
-        let Ok(peer) = Endpoint::parse(url, false) else {
+        let Ok(peer) = Endpoint::parse(url, /* default_tls */ false) else {
             continue;
         };
         if own_peer_hosts.contains(&peer.host) || peer.host == first.host || !is_routable(&peer) {

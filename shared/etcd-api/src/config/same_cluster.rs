@@ -14,6 +14,7 @@ use crate::Endpoint;
 /// be healthy while the main one is not. `ports` are the target's client ports, if known. Otherwise the
 /// target is the cluster with the lowest port that is not for events.
 pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
+    // The lowest rank wins, and `false` sorts before `true`.
     let rank = |config: &EtcdConfig| {
         let server_ports = client_ports(config);
         let is_target = server_ports.iter().any(|port| ports.contains(port));
@@ -26,8 +27,9 @@ pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
     let Some(main) = configs.iter().min_by_key(|config| rank(config)) else {
         return Vec::new();
     };
-    // This happens if the main etcd is missing from the host.
-    let is_events_alone = matches!(rank(main), (true, true, _));
+    // If the main etcd is missing from the host, the one for events must not be taken for it.
+    let (lacks_target_port, stores_events, _) = rank(main);
+    let is_events_alone = lacks_target_port && stores_events;
     configs
         .iter()
         .map(|config| !is_events_alone && may_share_cluster(main, config))
@@ -36,7 +38,8 @@ pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
 
 /// Whether the settings of two servers on one host allow them to be in the same cluster.
 pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
-    // A foreign server that uses the member's name or files must be reported too.
+    // A server with the same name or files counts even if it is from another cluster, so that the conflict
+    // is reported.
     let is_shared = |flag: &str| one.get(flag).is_some() && one.get(flag) == other.get(flag);
     if is_shared("name") || is_shared("data-dir") {
         return true;
@@ -65,7 +68,7 @@ fn is_for_events(config: &EtcdConfig) -> bool {
 fn client_ports(config: &EtcdConfig) -> BTreeSet<u16> {
     let urls = ["advertise-client-urls", "listen-client-urls"].map(|flag| config.get(flag));
     let urls = urls.into_iter().flatten().flat_map(|urls| urls.split(','));
-    urls.filter_map(|url| Endpoint::parse(url, false).ok())
+    urls.filter_map(|url| Endpoint::parse(url, /* default_tls */ false).ok())
         .map(|endpoint| endpoint.port)
         .collect()
 }
@@ -81,7 +84,7 @@ fn peers(config: &EtcdConfig) -> BTreeSet<String> {
     initial_cluster
         .map(|(_, url)| url)
         .chain(advertised.split(','))
-        .filter_map(|url| Endpoint::parse(url, false).ok())
+        .filter_map(|url| Endpoint::parse(url, /* default_tls */ false).ok())
         .map(|endpoint| endpoint.authority())
         .collect()
 }

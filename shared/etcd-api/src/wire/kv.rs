@@ -148,6 +148,7 @@ pub struct TxnResponse {
 pub struct CompactionRequest {
     #[prost(int64, tag = "1")]
     pub revision: i64,
+    /// Respond only after the old revisions have been removed from the database.
     #[prost(bool, tag = "2")]
     pub physical: bool,
 }

@@ -45,11 +45,13 @@ impl WatchResponse {
     /// Removes and decodes the complete fields at the start of `buffer`. etcdctl prints responses without
     /// a separator, which protobuf reads as one long message.
     pub fn take_from(buffer: &mut Vec<u8>) -> Result<Self, prost::DecodeError> {
+        /// Skips one field, which starts with a tag byte and a varint. Returns `None` if it is incomplete.
         fn after_field(bytes: &[u8]) -> Option<&[u8]> {
             let (tag, mut rest) = bytes.split_first()?;
             let number = prost::decode_length_delimiter(&mut rest).ok()?;
             // The low three bits are the wire type. In type 2, the number is the length of a payload.
-            rest.get(if tag & 7 == 2 { number } else { 0 }..)
+            let payload_bytes = if tag & 0b111 == 2 { number } else { 0 };
+            rest.get(payload_bytes..)
         }
         let rest = std::iter::successors(Some(&buffer[..]), |rest| after_field(rest)).last();
         let complete = buffer.len() - rest.map_or(0, <[u8]>::len);

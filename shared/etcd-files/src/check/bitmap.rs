@@ -15,7 +15,7 @@ type Words = Box<[AtomicU64]>;
 pub(crate) struct Bitmap {
     parts: Vec<OnceLock<Words>>,
     /// The number of words in each part, which is lower for a small file.
-    words: u64,
+    words_per_part: u64,
 }
 
 impl Bitmap {
@@ -23,13 +23,14 @@ impl Bitmap {
         let parts = usize::try_from(pages.div_ceil(PAGES_PER_PART)).unwrap_or(0);
         Self {
             parts: (0..parts).map(|_| OnceLock::new()).collect(),
-            words: pages.min(PAGES_PER_PART).div_ceil(64),
+            words_per_part: pages.min(PAGES_PER_PART).div_ceil(64),
         }
     }
 
     /// Sets a bit. Returns false if it was already set or is out of range.
     pub(crate) fn set(&self, page: u64) -> bool {
-        let make = || -> Words { (0..self.words).map(|_| AtomicU64::new(0)).collect() };
+        let new_word = |_| AtomicU64::new(0);
+        let make = || -> Words { (0..self.words_per_part).map(new_word).collect() };
         let words = self.part(page).map(|part| part.get_or_init(make));
         let word = words.and_then(|words| words.get(word_index(page)));
         word.is_some_and(|word| {
@@ -48,9 +49,11 @@ impl Bitmap {
         let mut page = from;
         while page < to {
             let Some(words) = self.part(page)?.get() else {
+                // An unallocated part has no set bits, so skip to the start of the next part.
                 page += PAGES_PER_PART - page % PAGES_PER_PART;
                 continue;
             };
+            // The shift drops the bits of earlier pages, so bit 0 stands for `page`.
             let rest = words.get(word_index(page))?.load(Ordering::Relaxed) >> (page % 64);
             if rest != 0 {
                 let found = page + u64::from(rest.trailing_zeros());

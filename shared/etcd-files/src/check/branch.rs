@@ -10,7 +10,7 @@ use crate::layout::{BranchElement, PAGE_HEADER_BYTES};
 pub(crate) const MAX_BRANCH_BYTES: u64 = 256 * 1024;
 
 /// Returns the keys of the first `count` elements. A key is `None` if it is outside the page,
-/// exceeds bbolt's limit or overlaps other keys.
+/// exceeds bbolt's limit, or needs more space than the earlier keys have left, which means that keys overlap.
 pub(crate) fn branch_keys(page: &[u8], count: u16) -> Vec<Option<&[u8]>> {
     let table_end = PAGE_HEADER_BYTES + usize::from(count) * BranchElement::BYTES;
     let mut bytes_left = page.len().saturating_sub(table_end);

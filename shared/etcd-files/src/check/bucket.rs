@@ -64,6 +64,7 @@ pub(crate) fn walk_root_bucket(context: &WalkContext<'_>, meta: &Meta) -> RootBu
         path: Box::new([]),
         root_steps: 0,
     };
+    // The root bucket has no name, and its order of 0 puts it before all others.
     walker.walk("", 0, &root, &mut OnlyBuckets);
     let mut root_bucket = RootBucket {
         lost: walker.lost_ranges,
@@ -138,12 +139,12 @@ impl BucketTree {
             let mut next = Vec::new();
             let mut key_bytes = 0;
             for &page in &level {
-                // This level has a leaf or a damaged page.
                 let Some(children) = children(context, &mut window, page) else {
+                    // This level has a leaf or a damaged page.
                     return depth;
                 };
-                key_bytes += children.iter().map(|child| child.0).sum::<u64>();
-                next.extend(children.into_iter().map(|child| child.1));
+                key_bytes += children.iter().map(|&(length, _)| length).sum::<u64>();
+                next.extend(children.into_iter().map(|(_, child)| child));
                 if next.len() > MAX_UNITS || key_bytes > MAX_UNIT_KEY_BYTES {
                     return depth;
                 }
@@ -162,7 +163,7 @@ impl BucketTree {
     }
 }
 
-/// Returns the key length and page id of each child, or `None` for a leaf or a damaged page.
+/// Returns the key length and page id of each child, or `None` unless this is a branch without overflow.
 fn children(
     context: &WalkContext<'_>,
     window: &mut ReadAheadBuffer<'_>,

@@ -7,7 +7,7 @@ use crate::fault::{EtcdMessage, FaultKind, panic_messages};
 use crate::layout::{PAGE_HEADER_BYTES, PageHeader, PageKind};
 use crate::window::ReadAheadBuffer;
 
-/// Limits the search for a page that an oversized overflow overlaps to 1 GB.
+/// How far an out-of-bounds overflow is searched for a page that is in use. This is 1 GB of 4 KB pages.
 const MAX_SCANNED_PAGES: u64 = 262_144;
 
 /// A page whose header is valid, and that is in bounds and referenced only once.
@@ -24,6 +24,7 @@ pub(crate) struct OpenPage {
 pub(crate) struct PageFault {
     pub(crate) kind: FaultKind,
     pub(crate) page: u64,
+    /// The messages that etcd is predicted to print for this fault.
     pub(crate) messages: Vec<EtcdMessage>,
 }
 
@@ -83,7 +84,7 @@ pub(crate) fn claim_page(
     // Read the whole page, because the caller needs it next.
     let page_bytes = usize::try_from(context.page_bytes).unwrap_or(PAGE_HEADER_BYTES);
     let head = match window.read(offset, page_bytes) {
-        Ok(bytes) => PageHeader::parse(bytes),
+        Ok(bytes) => PageHeader::parse(bytes)?,
         Err(error) => {
             context.visited.set(id);
             let kind = FaultKind::Unreadable {
@@ -92,19 +93,14 @@ pub(crate) fn claim_page(
             return fail(kind, EtcdMessage::beyond_file());
         }
     };
-    let head = head?;
     let messages = || {
-        panic_messages::for_page_header(
-            id,
-            head,
-            context.high_water,
-            head.id != id && context.visited.get(head.id),
-            &stack(),
-        )
+        let is_id_in_use = head.id != id && context.visited.get(head.id);
+        panic_messages::for_page_header(id, head, context.high_water, is_id_in_use, &stack())
     };
     if context.is_reserved(id) {
         return fail(FaultKind::ReservedPage, messages());
     }
+    // `set` returns false if the page was already marked.
     if !context.visited.set(id) {
         let stack = stack();
         // The stack ends with this page, so a second occurrence is a cycle.

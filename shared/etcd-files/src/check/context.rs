@@ -27,6 +27,7 @@ pub(crate) struct WalkContext<'a> {
 /// The most pages that bbolt can map at its usual page size (`maxMapSize`). A sparse file can claim
 /// to have more.
 const MAX_PAGES: u64 = 1 << 36;
+const MAX_SHOWN_HEX_BYTES: usize = 64;
 const MAX_SHOWN_CHARS: usize = 256;
 
 /// An unreachable range of a bucket's keys.
@@ -86,6 +87,7 @@ pub(crate) fn fault_location(
 
 /// Formats a key as a revision, as text or, failing that, in hex.
 pub(crate) fn format_key(bucket: &str, key: &[u8]) -> String {
+    // etcd's bucket named "key" is indexed by revision.
     if bucket == "key"
         && let Some(revision) = Revision::parse(key)
     {
@@ -100,7 +102,7 @@ pub(crate) fn format_key(bucket: &str, key: &[u8]) -> String {
         }
         _ => {
             let mut hex = String::from("0x");
-            for byte in key.iter().take(64) {
+            for byte in key.iter().take(MAX_SHOWN_HEX_BYTES) {
                 hex.push_str(&format!("{byte:02x}"));
             }
             hex

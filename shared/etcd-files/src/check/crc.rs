@@ -4,7 +4,7 @@
 
 /// The CRC-32C polynomial in reversed bit order.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
-/// `POWERS[n]` is `x^(2^n)` modulo the polynomial.
+/// `POWERS[n]` is `x^(2^n)` modulo [`POLYNOMIAL`].
 const POWERS: [u32; 64] = powers();
 
 /// Returns the CRC-32C of the concatenation of two byte strings, given the CRC of each.
@@ -27,7 +27,7 @@ pub(crate) fn append_crc(first: u32, second: u32, second_bytes: u64) -> u32 {
     multiply(shift, first) ^ second
 }
 
-/// The product of two polynomials modulo the polynomial.
+/// The product of two polynomials modulo [`POLYNOMIAL`].
 const fn multiply(a: u32, mut b: u32) -> u32 {
     let mut product = 0;
     let mut bit = 1u32 << 31;
@@ -35,6 +35,7 @@ const fn multiply(a: u32, mut b: u32) -> u32 {
         if a & bit != 0 {
             product ^= b;
         }
+        // Multiplies `b` by `x`.
         b = if b & 1 == 1 {
             (b >> 1) ^ POLYNOMIAL
         } else {
@@ -46,6 +47,7 @@ const fn multiply(a: u32, mut b: u32) -> u32 {
 }
 
 const fn powers() -> [u32; 64] {
+    // In reversed bit order, `1 << 30` is `x`. Each later entry is the square of the previous one.
     let mut powers = [1 << 30; 64];
     let mut index = 1;
     while index < 64 {

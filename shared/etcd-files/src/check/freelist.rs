@@ -10,6 +10,9 @@ use crate::window::ReadAheadBuffer;
 
 /// This header count means that the first entry holds the real count.
 const COUNT_FOLLOWS: u16 = 0xFFFF;
+const ENTRY_BYTES: u64 = 8;
+/// Pages 0 and 1 are bbolt's meta pages.
+const META_PAGES: u64 = 2;
 const BATCH_ENTRIES: u64 = 8192;
 
 /// Checks a stored free list against the pages in use, and returns its length. etcd does not store
@@ -23,7 +26,7 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         None
     };
     let mut window = ReadAheadBuffer::new(context.source);
-    if page < 2 || page >= context.high_water.min(context.file_pages) {
+    if page < META_PAGES || page >= context.high_water.min(context.file_pages) {
         return report_broken(
             "its page lies outside the file".to_owned(),
             EtcdMessage::beyond_file(),
@@ -50,18 +53,14 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         .saturating_mul(context.page_bytes)
         .saturating_sub(PAGE_HEADER_BYTES as u64);
     let (first_entry, count) = if header.count == COUNT_FOLLOWS {
-        let stored_count = window.read(offset + PAGE_HEADER_BYTES as u64, 8).ok();
-        (
-            1,
-            stored_count
-                .and_then(|bytes| u64_at(bytes, 0))
-                .unwrap_or(u64::MAX),
-        )
+        let entry = window.read(offset + PAGE_HEADER_BYTES as u64, ENTRY_BYTES as usize);
+        let stored_count = entry.ok().and_then(|bytes| u64_at(bytes, 0));
+        (1, stored_count.unwrap_or(u64::MAX))
     } else {
         (0, u64::from(header.count))
     };
     let in_file = page + pages <= context.file_pages.min(context.high_water);
-    if !in_file || count.saturating_add(first_entry) > capacity_bytes / 8 {
+    if !in_file || count.saturating_add(first_entry) > capacity_bytes / ENTRY_BYTES {
         return report_broken(
             format!("it claims {count} pages, more than it can hold"),
             Vec::new(),
@@ -82,16 +81,17 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
         }
     }
     let freed = Bitmap::new(context.high_water.min(context.file_pages));
-    let mut entry_offset = offset + PAGE_HEADER_BYTES as u64 + first_entry * 8;
+    let mut entry_offset = offset + PAGE_HEADER_BYTES as u64 + first_entry * ENTRY_BYTES;
     let mut entries_left = count;
     while entries_left > 0 {
         let batch = entries_left.min(BATCH_ENTRIES);
-        let Ok(bytes) = window.read(entry_offset, usize::try_from(batch * 8).unwrap_or(0)) else {
+        let batch_bytes = usize::try_from(batch * ENTRY_BYTES).unwrap_or(0);
+        let Ok(bytes) = window.read(entry_offset, batch_bytes) else {
             break;
         };
-        for entry in bytes.chunks_exact(8) {
+        for entry in bytes.chunks_exact(ENTRY_BYTES as usize) {
             let id = u64_at(entry, 0).unwrap_or(0);
-            let fault = if id < 2 || id >= context.high_water {
+            let fault = if id < META_PAGES || id >= context.high_water {
                 Some(FaultKind::FreelistBroken {
                     why: format!("it lists page {id}"),
                 })
@@ -103,17 +103,17 @@ pub(crate) fn check_freelist(context: &WalkContext<'_>, faults: &mut FaultLog) -
                 None
             };
             match fault {
-                // The number of faults is limited only by the file's size.
+                // Every entry could be a fault, so those beyond the log's limit are only counted.
                 Some(kind) if faults.is_full() => faults.count(&kind),
                 Some(kind) => faults.push(Fault::new(kind, Some(id), context.page_offset(id))),
                 None => {}
             }
         }
-        entry_offset += batch * 8;
+        entry_offset += batch * ENTRY_BYTES;
         entries_left -= batch;
     }
     // Neither set includes the two meta pages.
-    let used = context.visited.count() + freed.count() + 2;
+    let used = context.visited.count() + freed.count() + META_PAGES;
     let leaked = context
         .high_water
         .min(context.file_pages)

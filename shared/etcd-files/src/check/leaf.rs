@@ -96,7 +96,8 @@ impl LeafFindings {
     }
 }
 
-/// Passes the first `count` records of a leaf page to `sink`.
+/// Passes the first `count` records of a leaf page to `sink`. With `verify`, it also checks the layout and
+/// that the keys are sorted and in `from..to`, updates the CRC, and collects nested buckets.
 pub(crate) fn visit_leaf_records(
     (id, page): (u64, &[u8]),
     count: u16,
@@ -146,6 +147,7 @@ pub(crate) fn visit_leaf_records(
         }
         previous = Some(key);
         if element.is_bucket {
+            // Keep one more than the limit, so that the caller notices the excess.
             if verify && findings.buckets.len() <= MAX_BUCKETS {
                 let value = value.get(..HEAD_BYTES).unwrap_or(value);
                 findings.buckets.push((index, key.to_vec(), value.to_vec()));
@@ -195,6 +197,7 @@ pub(crate) fn element_messages(kind: &FaultKind) -> Vec<EtcdMessage> {
             "cannot unmarshal event",
         ]),
         FaultKind::NotABucket => EtcdMessage::for_all_versions("incompatible value"),
+        // etcd reads such a value as an 8-byte integer.
         FaultKind::BadMetaValue { bytes, .. } if *bytes < 8 => {
             EtcdMessage::for_all_versions(&format!("index out of range [7] with length {bytes}"))
         }

@@ -60,7 +60,7 @@ pub(crate) fn walk_units<K: Sink>(
         (walker, sink, tallies)
     };
     let results: Vec<_> = std::thread::scope(|scope| {
-        // If no thread can be spawned, this one does all the work.
+        // The current thread is one of the workers, and does all the work if no other can be spawned.
         let handles: Vec<_> = (1..threads)
             .map_while(|_| Builder::new().spawn_scoped(scope, work).ok())
             .collect();

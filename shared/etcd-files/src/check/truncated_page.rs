@@ -8,10 +8,13 @@ use super::unit::UnitTally;
 use crate::fault::{EtcdMessage, panic_messages};
 use crate::layout::{BranchElement, LeafElement, PAGE_HEADER_BYTES, PageHeader, PageKind};
 
+/// Stops a page with many zeroed elements from adding a message for each.
+const ENOUGH_MESSAGES: usize = 4;
 /// No supported machine has larger pages.
 const MAX_PAGE_BYTES: u64 = 64 * 1024;
 
-/// Predicts etcd's messages for a file that ends within page `id`.
+/// Predicts etcd's messages for a file that ends within page `id`. The page's keys belong in `from..to`,
+/// and `stack` lists the pages from the bucket's root to it.
 ///
 /// The rest of a mapped page reads as zeros (mmap(2)), so etcd sees zeroed keys, empty keys and
 /// references to page 0. Every message is uncertain, because the result depends on where the file
@@ -38,14 +41,14 @@ pub(crate) fn truncated_page_messages(
         PageKind::Leaf => {
             let count = elements_that_fit(&page, header.count, LeafElement::BYTES);
             let mut tally = UnitTally::default();
-            let sink = &mut DiscardSink;
+            let (verify, sink) = (true, &mut DiscardSink);
             let findings =
-                visit_leaf_records((id, &page), count, (from, to), true, &mut tally, sink);
+                visit_leaf_records((id, &page), count, (from, to), verify, &mut tally, sink);
             let messages = findings
                 .faults
                 .into_iter()
                 .flat_map(|(.., messages)| messages);
-            predictions.extend(messages.take(4));
+            predictions.extend(messages.take(ENOUGH_MESSAGES));
             predictions.extend(EtcdMessage::any_of(ZEROED_RECORD_MESSAGES));
         }
         PageKind::Branch => {
@@ -62,7 +65,7 @@ pub(crate) fn truncated_page_messages(
                 });
                 predictions.extend(messages);
                 previous = Some(key);
-                if predictions.len() > 4 {
+                if predictions.len() > ENOUGH_MESSAGES {
                     break;
                 }
             }

@@ -277,6 +277,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 }
             }
             previous = key.or(previous);
+            // A child's range ends at the next key. That of the last child ends with this page's range.
             let next = keys.get(usize::from(index) + 1);
             path.push(TreePathStep {
                 page: id,
@@ -399,7 +400,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             (id, page),
             element_count,
             (None, None),
-            true,
+            /* verify */ true,
             &mut self.tally,
             sink,
         );
@@ -445,6 +446,7 @@ impl<'g, 'a> Walker<'g, 'a> {
                 );
                 continue;
             }
+            // Records that need more space than the page has must overlap.
             let Some(left) = unclaimed_bytes.checked_sub(element.record_bytes()) else {
                 let kind = out_of_bounds(index, element, open_page.bytes);
                 self.report_element_fault(kind, Vec::new(), id, range, path, index);
@@ -513,6 +515,8 @@ impl<'g, 'a> Walker<'g, 'a> {
             );
             previous = Some(key);
         }
+        // `packed_end` fails with the index of a misplaced element. Otherwise only zeros may follow the last
+        // record, and any other data is reported at the index after the last element.
         let misplaced = packed_end(&table, element_count).map_or_else(Some, |end| {
             let bytes = open_page.bytes.checked_sub(end)?.min(MAX_BUFFERED_BYTES) as usize;
             let padding = self.window.read(open_page.offset + end, bytes).ok()?;
@@ -617,6 +621,7 @@ impl<'g, 'a> Walker<'g, 'a> {
             self.faults.count(&kind);
             return;
         }
+        // This sort key puts the faults in the order in which etcd's own walk would reach them.
         let mut order = vec![self.bucket_order];
         order.extend(path.iter().skip(self.root_steps).map(|step| step.element));
         order.extend(element.map(u32::from));
