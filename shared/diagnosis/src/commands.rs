@@ -51,6 +51,7 @@ pub fn kubectl_with(flags: &[String], words: &str) -> String {
 }
 
 /// Returns the flags that `known` maps to another program's names, with their values.
+/// A value follows `=` or a space within the same element of `flags`, or is the next element.
 fn translate_flags<'k>(flags: &[String], known: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
     let mut given: Vec<(&str, String)> = Vec::new();
     let mut awaits_value = false;
@@ -125,7 +126,7 @@ impl Commands<'_> {
         format!("{command} --ssh '{{address}}'")
     }
 
-    /// A command that runs as root on a node.
+    /// A command that runs as root on a node, or on this machine if `node` is `None`.
     pub(crate) fn on_node(&self, node: Option<&str>, command: &str) -> String {
         let Some(node) = node.filter(|_| self.0.access.via != Via::Local) else {
             return format!("sudo {command}");
@@ -198,7 +199,6 @@ impl Commands<'_> {
         self.on_host(process, &format!("{command} {}", quote(&process.name)))
     }
 
-    /// Returns the command that reads a process's log.
     pub(crate) fn log_command(&self, process: &ProcessObservation) -> String {
         // A process that was found through local files has no engine or API server to ask.
         let file = process.log.value().map(|log| log.source.as_str());
@@ -247,7 +247,6 @@ impl Commands<'_> {
         })
     }
 
-    /// Returns the command that resumes a paused process.
     pub(crate) fn unpause_command(&self, process: &ProcessObservation) -> Option<String> {
         match process.kind {
             ProcessKind::DockerContainer => Some(self.docker(process, "unpause")),
@@ -325,7 +324,7 @@ impl Commands<'_> {
             }
             Some(process) if self.ssh_host(process).is_some() => {
                 let enter = if process.kind == ProcessKind::Pod {
-                    // Not every node has crictl.
+                    // Not every node has crictl. The path ends in `/` because `etcdctl` is appended to it.
                     "nsenter --target $(pgrep -xo etcd) --mount --root /usr/local/bin/"
                 } else {
                     ""
@@ -443,7 +442,8 @@ impl Commands<'_> {
         commands
     }
 
-    /// Moves a file out of a member's container, or from its node, to this machine.
+    /// Moves a file out of a member's container, or from its node, to this machine. `docker cp` cannot
+    /// delete, so the file in a container is overwritten with an empty one.
     fn fetch_commands(
         &self,
         member: &MemberObservation,
@@ -488,7 +488,7 @@ impl Commands<'_> {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
         let name = member.label.replace(|c: char| !is_plain(c), "_");
         let mut commands = self.snapshot(member.id(), format!("{name}.snapshot").as_ref());
-        // The check can wait until the snapshot is needed.
+        // Drop the last command, which checks the file. That can wait until the snapshot is needed.
         commands.pop();
         Vec::from_iter(chain_if_any(commands))
     }
@@ -545,8 +545,8 @@ fn ssh(destination: &str, command: &str) -> String {
     }
 }
 
-/// Returns a writable directory in the container. In a pod, it is the data directory, because only that
-/// is on the node.
+/// Returns a writable directory without a trailing slash, so a Docker container's root is "". In a pod,
+/// it is the data directory, because only that is on the node.
 fn writable_directory(process: &ProcessObservation) -> &str {
     if process.kind == ProcessKind::DockerContainer {
         return "";
@@ -557,9 +557,9 @@ fn writable_directory(process: &ProcessObservation) -> &str {
     folder.unwrap_or_default().trim_end_matches('/')
 }
 
-/// Returns the process's certificate paths under the names that etcdctl uses.
+/// Returns etcdctl's variable, etcdctl's flag and the path for each of the process's TLS files.
 fn certificates(process: &ProcessObservation) -> Vec<(&'static str, &'static str, String)> {
-    // RKE2 keeps them in a fixed place beside its database's (docs.rke2.io, etcd).
+    // RKE2 has etcd's settings in SERVER/db/etcd/config and these files in SERVER/tls/etcd (docs.rke2.io).
     let file = process.config.config_file.as_deref();
     let server = file.and_then(|file| file.strip_suffix("/db/etcd/config"));
     let path = |setting: &str, name: &str| {

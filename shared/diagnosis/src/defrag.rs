@@ -12,7 +12,7 @@ use crate::releases::{
 use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
 use crate::view::{ClusterView, MemberView, Target, labels};
 
-/// The rate behind the expected pause, and that of a slow disk, in bytes per second.
+/// How fast a usual disk and a slow disk defragment a database.
 const USUAL_BYTES_PER_SECOND: u64 = 50_000_000;
 const SLOW_BYTES_PER_SECOND: u64 = 20_000_000;
 /// kubeadm's liveness probe allows 8 failures, 10 s apart, with a timeout of 15 s.
@@ -37,11 +37,8 @@ impl MemberView<'_> {
 
     /// `None` if the quota is disabled, or the member did not respond.
     pub fn quota_bytes(&self) -> Option<u64> {
-        Some(
-            quota_bytes(self, self.observed.status.value()?)?
-                .0
-                .unsigned_abs(),
-        )
+        let (bytes, _source) = quota_bytes(self, self.observed.status.value()?)?;
+        Some(bytes.unsigned_abs())
     }
 
     /// Whether the database fills 90% of the quota, so that a disarmed NOSPACE alarm would soon
@@ -113,7 +110,7 @@ impl ClusterView<'_> {
             .filter_map(applied)
             .max()
             .unwrap_or(0);
-        applied(member).is_none_or(|own| newest - own.min(newest) > MAX_LAG_ENTRIES)
+        applied(member).is_none_or(|own| newest.saturating_sub(own) > MAX_LAG_ENTRIES)
     }
 
     /// Whether k3s could exit during the member's defragmentation on a slow disk.
@@ -157,7 +154,7 @@ impl ClusterView<'_> {
     /// Names the members whose size the health check reports, but which a defragmentation does not
     /// help.
     pub fn remaining_size_warning(&self) -> Option<String> {
-        let is_left = |member: &&MemberView<'_>| match member.needs_defrag() {
+        let stays_big = |member: &&MemberView<'_>| match member.needs_defrag() {
             true => member.observed.is_learner(),
             false => member
                 .observed
@@ -165,7 +162,7 @@ impl ClusterView<'_> {
                 .value()
                 .is_some_and(|it| is_near_quota(member, it)),
         };
-        let names = Some(labels(self.responding_members().filter(is_left)))
+        let names = Some(labels(self.responding_members().filter(stays_big)))
             .filter(|names| !names.is_empty())?;
         Some(format!(
             "The size of {names} still needs attention, because a defragmentation shrinks neither \
@@ -239,6 +236,7 @@ impl ClusterView<'_> {
 
     fn defrag_defect(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let version = member.observed.version()?;
+        // Each row has the affected releases, whether the risk applies now, the risk and any other remedy.
         let defects = [
             (
                 DEFRAG_CORRUPTS_DATA,

@@ -104,21 +104,12 @@ fn rule_text((family, entry): (&str, &Rule)) -> String {
 /// Ids that share a word with what was asked for, at most five.
 fn similar_ids(id: &str, all: &[String]) -> Vec<String> {
     let words: Vec<&str> = id.split('-').filter(|word| word.len() > 1).collect();
-    let mut near: Vec<(usize, &String)> = all
-        .iter()
-        .map(|other| {
-            (
-                words.iter().filter(|word| other.contains(**word)).count(),
-                other,
-            )
-        })
-        .filter(|(shared, _)| *shared > 0)
-        .collect();
-    near.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
-    near.into_iter()
-        .take(5)
-        .map(|(_, other)| other.clone())
-        .collect()
+    let shared_words = |other: &str| words.iter().filter(|word| other.contains(**word)).count();
+    let mut near = all.to_vec();
+    near.retain(|other| shared_words(other) > 0);
+    near.sort_by_key(|other| (std::cmp::Reverse(shared_words(other)), other.clone()));
+    near.truncate(5);
+    near
 }
 
 #[cfg(test)]

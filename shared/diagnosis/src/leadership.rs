@@ -25,8 +25,9 @@ fn recent_fsync_totals(member: &MemberView<'_>) -> Option<(f64, f64)> {
     let metrics = member.observed.metrics.value()?;
     let (before, now) = (metrics.before.as_ref()?, &metrics.now);
     let is_same_process = (now.process_start_seconds - before.process_start_seconds).abs() < 1.0;
-    let (before, now) = (fsync_totals(before)?, fsync_totals(now)?);
-    (is_same_process && now.1 > before.1).then_some((now.0 - before.0, now.1 - before.1))
+    let (old_seconds, old_count) = fsync_totals(before)?;
+    let (seconds, count) = fsync_totals(now)?;
+    (is_same_process && count > old_count).then_some((seconds - old_seconds, count - old_count))
 }
 
 impl<'a> ClusterView<'a> {
@@ -153,8 +154,8 @@ mod tests {
     use crate::model::{Alarm, Observation, Probe, ProbeErrorKind};
     use crate::testing::*;
 
-    /// Each member has made 1,000 syncs in the first number of seconds, and then as many as the second
-    /// number says in one more second. The first member leads.
+    /// Each pair is `(seconds, recent)`: the member took `seconds` for its first 1,000 syncs, and then
+    /// one second for `recent` more. The first member leads.
     fn with_syncs(members: [(f64, f64); 3]) -> Observation {
         let mut observation = cluster(3);
         let scrape = |sum, count| MetricSample {

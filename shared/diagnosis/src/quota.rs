@@ -21,7 +21,8 @@ pub const SUGGESTED_MAX_BYTES: u64 = 8 * GIB;
 const SUGGESTED_MIN_BYTES: u64 = 32 * MIB;
 /// The space that must remain free beside the database, for the log and other files.
 pub const DISK_MARGIN_BYTES: u64 = 128_000_000;
-/// During the alarm, only deletions add revisions, for example when a lease expires.
+/// A compaction within this many revisions is recent. During a NOSPACE alarm, only deletions add
+/// revisions, for example when a lease expires.
 const FEW_REVISIONS: i64 = 100;
 
 /// Parses a size such as `4GiB`, `4Gi`, `1.5GB` or `4096`. As in Kubernetes, only units with an `i` are binary.
@@ -85,7 +86,7 @@ impl MemberView<'_> {
         })
     }
 
-    /// Whether this share of the space in use would still be too much for disarming the alarm.
+    /// Whether the database would still fill 90% of its quota if `share` (0 to 1) of its data were kept.
     fn stays_full(&self, share: f64) -> bool {
         let quota = self.quota_bytes().filter(|_| !is_quota_guessed(self));
         quota.is_some_and(|quota| self.bytes_in_use() as f64 * share >= quota as f64 * 0.9)
@@ -142,7 +143,8 @@ impl ClusterView<'_> {
     /// The advice for an alarm that a defragmentation would not clear.
     pub(crate) fn live_data_remedy(&self) -> Option<Remedy> {
         let contents = self.observation.contents.as_ref();
-        // Pages are rarely less than a third full, so smaller values mean that keys were deleted.
+        // Pages are rarely less than a third full. If the current values take less than a third of the
+        // space in use, keys have been deleted and a defragmentation may help.
         let current = contents.and_then(|it| it.current_bytes).unwrap_or(u64::MAX);
         let seems_live =
             |it: &MemberView<'_>| it.was_just_compacted() && current > it.bytes_in_use() / 3;
@@ -247,14 +249,12 @@ impl ClusterView<'_> {
             bytes = bytes.saturating_mul(2);
         }
         let limit = SUGGESTED_MAX_BYTES.max((used + used / 4).next_multiple_of(GIB));
-        quotas().fold(
-            bytes
-                .clamp(SUGGESTED_MIN_BYTES, limit)
-                .next_multiple_of(MIB),
-            u64::max,
-        )
+        let bytes = bytes.clamp(SUGGESTED_MIN_BYTES, limit);
+        // No member's quota may be lowered.
+        quotas().fold(bytes.next_multiple_of(MIB), u64::max)
     }
 
+    /// Whether the access method in use can change the settings of every voter and restart it.
     fn reaches_nodes(&self) -> bool {
         let is_pod = |member: &MemberView<'_>| {
             member
@@ -320,6 +320,7 @@ impl ClusterView<'_> {
         let mut pending = self
             .voters()
             .filter(|it| it.health.is_healthy() && it.reported_quota() != Some(bytes));
+        // There is nothing to refuse if every healthy voter already has this quota.
         pending.clone().next()?;
         if let Some(owner) = self.quota_owner() {
             return Some(

@@ -66,6 +66,7 @@ fn first_duplicate<'a>(
     mut values: impl Iterator<Item = (&'a String, MemberId)>,
 ) -> Option<(&'a String, MemberId, MemberId)> {
     let mut seen = BTreeMap::new();
+    // `insert` returns the id of an earlier member with the same value.
     values.find_map(|(value, id)| Some((value, seen.insert(value, id)?, id)))
 }
 
@@ -128,6 +129,7 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
+/// Refuses if the voters hold different data, unless the target alone differs from the majority.
 pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let all = candidate.view.compare_hashes(|_| true);
     let only_the_target = matches!(all.minority[..], [one] if one.listed() == candidate.entry());
@@ -173,9 +175,8 @@ impl Candidate<'_> {
 
 fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
     let missing = candidate.survivor_hashes().missing;
-    let (member, why) = missing
-        .first()
-        .filter(|_| candidate.survivors().count() > 1)?;
+    let needs_comparison = candidate.survivors().count() > 1;
+    let (member, why) = missing.first().filter(|_| needs_comparison)?;
     let sentence = format!(
         "the data of {} could not be compared: {why}",
         member.label()
@@ -187,7 +188,7 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
     )
 }
 
-/// Refuses if a remaining member has this alarm. The last step disarms those of removed members.
+/// Refuses if a remaining member has this alarm. A replacement disarms the alarms of removed members.
 fn alarm_refusal(
     candidate: &Candidate<'_>,
     kind: AlarmKind,
@@ -246,12 +247,11 @@ pub(super) fn removal_panic(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 fn version_skew(candidate: &Candidate<'_>) -> Option<Refusal> {
-    candidate.survivors().next()?;
-    let Some((low, high)) = candidate
-        .survivor_versions()
-        .min()
-        .zip(candidate.survivor_versions().max())
-    else {
+    if candidate.survivors().count() == 0 {
+        return None;
+    }
+    let versions = || candidate.survivor_versions();
+    let Some((low, high)) = versions().min().zip(versions().max()) else {
         let (id, remedy) = (
             RefusalId::VersionUnknown,
             "Check that your etcd user may call Maintenance.Status.",

@@ -82,7 +82,7 @@ impl Candidate<'_> {
             .to_owned()
     }
 
-    /// The distribution that would undo or fight a replacement by the plugin.
+    /// The distribution that would undo a replacement by the plugin. `None` for a plain Docker container.
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self
             .member()
@@ -101,26 +101,18 @@ impl Candidate<'_> {
         let started = self
             .member()
             .filter(|it| it.listed().is_some_and(|entry| entry.is_started()));
-        Some(
-            match started
-                .and_then(|member| RepairContext::new(&self.view, member, self.most_advanced()?))
-            {
-                Some(repair) => owner
-                    .procedures()
-                    .member_procedures()?
-                    .replace_member(&repair),
-                None => Remedy::new(
-                    format!(
-                        "Join the node again as the documentation of {} describes.",
-                        owner.name()
-                    ),
-                    [],
-                ),
-            },
-        )
+        let repair =
+            started.and_then(|it| RepairContext::new(&self.view, it, self.most_advanced()?));
+        let Some(repair) = repair else {
+            let name = owner.name();
+            let text = format!("Join the node again as the documentation of {name} describes.");
+            return Some(Remedy::new(text, []));
+        };
+        let procedures = owner.procedures().member_procedures()?;
+        Some(procedures.replace_member(&repair))
     }
 
-    /// The refusal for a member list that a controller would change back, with its own procedure.
+    /// Refuses a removal if a distribution or Cluster API manages the member, and gives its procedure.
     pub(super) fn managed_membership_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let repair = RepairContext::new(&self.view, member, self.most_advanced()?)?;
         let Some(owner) = self.managed_by() else {

@@ -98,6 +98,7 @@ impl<'a> Candidate<'a> {
         self.member()?.listed()
     }
 
+    /// Whether the new member's entry has yet to be added to the list.
     fn will_add_member(&self) -> bool {
         self.removes.is_some() || self.entry().is_none()
     }
@@ -137,7 +138,6 @@ impl<'a> Candidate<'a> {
         self.remaining_members().filter(|m| m.is_voter())
     }
 
-    /// The healthy voters that stay.
     pub fn survivors(&self) -> impl Iterator<Item = &MemberView<'a>> {
         self.other_voters().filter(|m| m.health.is_healthy())
     }
@@ -156,7 +156,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// The other voters that are down. If no member responds, the network may be at fault, so only
-    /// those count that are known to be down.
+    /// the voters that are known to be down are returned.
     pub fn voters_to_bring_back(&self) -> impl Iterator<Item = &MemberView<'a>> {
         let is_silent = |member: &MemberView<'_>| member.observed.status.value().is_none();
         let is_reachable = !self.view.members.iter().all(is_silent);
@@ -180,24 +180,23 @@ impl<'a> Candidate<'a> {
         self.survivors().find_map(MemberView::leader)
     }
 
-    /// The survivors' versions.
     pub fn survivor_versions(&self) -> impl Iterator<Item = Version> {
         self.survivors().filter_map(|m| m.observed.version())
     }
 
     /// Whether the new member joins as a learner.
     pub fn adds_learner(&self) -> bool {
-        let is_safe = self.survivor_versions().next().is_some()
-            && !self
-                .survivor_versions()
-                .any(|v| UNSAFE_LEARNERS.contains(v));
-        self.view
-            .observation
-            .distribution()
-            .is_some_and(crate::model::Distribution::joins_automatically)
+        let versions = Vec::from_iter(self.survivor_versions());
+        let is_safe =
+            !versions.is_empty() && !versions.iter().any(|v| UNSAFE_LEARNERS.contains(*v));
+        let is_already_learner =
+            !self.will_add_member() && self.entry().is_some_and(|entry| entry.is_learner);
+        let is_risk_accepted = self.unsafe_learner && self.other_voters().count() == 1;
+        let distribution = self.view.observation.distribution();
+        distribution.is_some_and(crate::model::Distribution::joins_automatically)
             || (is_safe && !self.no_learner)
-            || (!self.will_add_member() && self.entry().is_some_and(|entry| entry.is_learner))
-            || (self.unsafe_learner && self.other_voters().count() == 1)
+            || is_already_learner
+            || is_risk_accepted
     }
 
     /// A complete etcdctl command for a survivor.

@@ -2,7 +2,7 @@
 
 //! The reasons to refuse a learner's promotion. The health check advises one only if none applies.
 //!
-//! A healthy learner adds a vote and raises the quorum by at most one, so the quorum is kept.
+//! Promoting a healthy learner cannot lose the quorum: it adds one vote, and at most one more is needed.
 
 use base::shell::quote;
 

@@ -45,7 +45,7 @@ impl ClusterView<'_> {
     pub(crate) fn recover_dry_run_command(&self) -> String {
         let is_all_damaged =
             self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
-        // The flag takes effect only if no sound database and log are found after all.
+        // `--salvage` takes effect only if no sound database and log are found after all.
         self.recover_command_with(match is_all_damaged {
             true => " --dry-run --salvage",
             false => " --dry-run",
@@ -98,11 +98,7 @@ impl ClusterView<'_> {
                  not possible, recover the first member alone. Do not restart it before that.",
                 entry.peer_urls.join(",")
             );
-            return Remedy {
-                text,
-                commands: vec![self.recover_dry_run_command()],
-                ..Remedy::default()
-            };
+            return Remedy::new(text, [self.recover_dry_run_command()]);
         }
         let builder = self.commands();
         let (damaged, intact): (Vec<_>, Vec<_>) =
@@ -116,7 +112,7 @@ impl ClusterView<'_> {
             );
             let is_one_running = intact.iter().any(|m| m.answers_as_listed);
             let mut commands = Vec::from_iter(is_one_running.then(|| builder.snapshot_command()));
-            if !commands.is_empty() {
+            if is_one_running {
                 text += " The command before it saves an optional backup.";
             }
             commands.push(self.recover_dry_run_command());
@@ -134,12 +130,12 @@ impl ClusterView<'_> {
         let stopped = down
             .clone()
             .filter(|m| m.process_state() != ProcessState::Paused);
-        let needs_check = stopped.count() > 0;
+        let needs_file_check = stopped.count() > 0;
         let mut text = match labels(down.clone()).as_str() {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."
                 .to_owned(),
-            names if needs_check => format!(
+            names if needs_file_check => format!(
                 "The quorum returns when a majority of the members runs with the existing data. \
                  Check the files of {names} before you start anything, because members without \
                  their data can outvote the one that has it. The dry run does that, and prints the \
@@ -163,17 +159,17 @@ impl ClusterView<'_> {
         let present = self.voters().filter(|m| {
             !m.has_lost_its_data() && (m.answers_as_listed || m.observed.process.is_some())
         });
-        let is_incomplete = present.count() < self.quorum.quorum;
-        if is_incomplete && !needs_check {
+        let too_few_present = present.count() < self.quorum.quorum;
+        if too_few_present && !needs_file_check {
             text += " If the members cannot be brought back, recover the cluster.";
         }
-        // The dry run copies files, so a cheaper check comes first if it could show more.
+        // The dry run copies files, so the cheaper health check comes first if a process was not seen.
         let is_unseen = down.clone().any(|m| m.observed.process.is_none());
         let paused = down.filter(|m| m.process_state() == ProcessState::Paused);
         let commands = paused
             .filter_map(|member| builder.unpause_command(member.observed.process.as_ref()?))
-            .chain((!needs_check || is_unseen).then(|| builder.next_health_command()))
-            .chain((needs_check || is_incomplete).then(|| self.recover_dry_run_command()));
+            .chain((!needs_file_check || is_unseen).then(|| builder.next_health_command()))
+            .chain((needs_file_check || too_few_present).then(|| self.recover_dry_run_command()));
         Remedy::new(text, commands)
     }
 }
@@ -230,7 +226,7 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 /// Refuses if too few healthy voters would remain. The target is stopped while it is still listed,
 /// so the survivors must be a quorum of all voters. That is stricter than etcd's own check of a
-/// removal, which therefore needs no model here.
+/// removal, so that check is not repeated here.
 fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
     let others = candidate.other_voters().count();
     let needed = if candidate.will_add_member() {

@@ -87,7 +87,7 @@ impl Candidate<'_> {
     /// Every blocker of removing the target without adding it again, the most fundamental first.
     pub fn removal_blockers(&self, machine: MachineAccess) -> Vec<Refusal> {
         let Some(member) = self.member().filter(|member| member.listed().is_some()) else {
-            // Only its process and its data are left.
+            // The target has already left the member list, so only its process and its data remain.
             return [
                 quorum::no_quorum_refusal(self),
                 target::newer_data_refusal(self),
@@ -148,17 +148,16 @@ impl Candidate<'_> {
         member: &MemberView<'_>,
         machine: MachineAccess,
     ) -> Option<Refusal> {
-        let (name, sign) = (member.label(), self.view.running_evidence(member));
+        let (name, evidence) = (member.label(), self.view.running_evidence(member));
         if self.is_joining() {
             let has_failed =
                 machine == MachineAccess::Reached && self.process != ProcessState::Running;
             let is_stuck = has_failed
                 || self.view.is_full_learner(member)
                 || (member.answers_as_listed && is_stalled_learner(&self.view, member));
-            let sentence = format!(
-                "{name} may still be joining the cluster: {}",
-                sign.filter(|_| !is_stuck)?
-            );
+            // A join that is stuck, or that shows no running process, may be cancelled.
+            let evidence = evidence.filter(|_| !is_stuck)?;
+            let sentence = format!("{name} may still be joining the cluster: {evidence}");
             let remedy =
                 "Wait for the join to finish. To cancel it, stop etcd on that machine first.";
             return Some(
@@ -166,11 +165,11 @@ impl Candidate<'_> {
                     .with_commands(self.health_command()),
             );
         }
-        match (machine, sign) {
+        match (machine, evidence) {
             (MachineAccess::Reached, _) | (MachineAccess::Destroyed, None) => None,
-            (_, Some(sign)) => Some(Refusal::new(
+            (_, Some(evidence)) => Some(Refusal::new(
                 RefusalId::MemberRunning,
-                format!("member {name} is not gone: {sign}"),
+                format!("member {name} is not gone: {evidence}"),
                 "To remove a running member, reach its node with `--ssh USER@ADDRESS` or \
                  `--docker-host URL`, so that it can be stopped. If the machine has just been \
                  turned off, try again in ten seconds.",

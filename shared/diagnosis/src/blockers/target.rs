@@ -23,11 +23,11 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
     {
         return None;
     }
-    // Without a majority, nothing shows which data is right. `hash-unequal` refuses then.
+    // If the survivors differ too, the right data is unknown. `cluster::hashes_differ` refuses that case.
     if view.has_diverged() && candidate.data_mismatch_refusal().is_some() {
         return None;
     }
-    let read = member.observed.linearizable_read.error();
+    let read_error = member.observed.linearizable_read.error();
     let state = match view.responder(&candidate.target) {
         _ if member.health.is_healthy() => "is healthy",
         _ if candidate.process != ProcessState::Running => return None,
@@ -38,7 +38,7 @@ fn target_is_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
             "is unreachable from here, but it is the cluster's leader"
         }
         // A firewall between here and the member looks like this.
-        Responder::Nobody if read?.kind == ProbeErrorKind::DialTimeout => {
+        Responder::Nobody if read_error?.kind == ProbeErrorKind::DialTimeout => {
             "is unreachable from here, but it is running and may be healthy"
         }
         _ => return None,
@@ -63,11 +63,8 @@ fn target_is_paused(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let (entry, target, id) = (
-        candidate.entry()?,
-        &candidate.target,
-        RefusalId::NotTheMember,
-    );
+    let (entry, target) = (candidate.entry()?, &candidate.target);
+    let id = RefusalId::NotTheMember;
     let (name, urls) = (&entry.name, target.peer_urls.join(","));
     let distribution = candidate.view.observation.distribution();
     let is_renamed = distribution.is_some_and(|found| found.is_same_node(name, &target.name));

@@ -46,6 +46,7 @@ impl MemberProcedures for Canonical {
             broken.ssh("snap stop --disable k8s.etcd"),
             repair.etcdctl(&format!("member remove {id}")),
             broken.ssh(&format!("mv -T {data} {data}.{suffix}")),
+            // Insert the two flags for joining at the top of the file, and delete their old lines.
             broken.ssh(&format!(
                 "sed -i.{suffix} -e {} -e '1i --initial-cluster-state=existing' \
                  -e /^--initial-cluster=/d -e /^--initial-cluster-state=/d {arguments}",

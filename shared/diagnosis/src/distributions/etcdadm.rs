@@ -7,10 +7,10 @@ use super::{Procedures, RemovalContext};
 pub(super) struct Etcdadm;
 
 impl Procedures for Etcdadm {
-    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
-        vacancy.after_deleting_node([format!(
+    fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
+        removal.after_deleting_node([format!(
             "Copy the CA files to the new machine, and run `etcdadm join https://{}:2379` there.",
-            vacancy.peer_address()
+            removal.peer_address()
         )])
     }
 }

@@ -47,6 +47,7 @@ impl MemberProcedures for K0s {
              new, empty cluster without a valid token.",
             broken.node
         );
+        // This script writes its input to the file that the unit's `--token-file` names.
         let save_token = [
             r#"f=$(systemctl show -p ExecStart k0scontroller | grep -oP "token-file[= ]\K/\S+")"#,
             r#"umask 077; cat > "$f.new"; test -s "$f.new"; mv "$f.new" "$f""#,

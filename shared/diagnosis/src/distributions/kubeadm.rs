@@ -16,17 +16,17 @@ const CONTROLLERS: &str = "kube-controller-manager|kube-scheduler";
 pub(super) struct Kubeadm;
 
 impl Procedures for Kubeadm {
-    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
+    fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
         let commands = [
             "kubeadm init phase upload-certs --upload-certs",
             "kubeadm token create --print-join-command",
         ];
         let on_new_machine = "On the new machine, run that join command with `--control-plane --certificate-key KEY \
                  --apiserver-advertise-address ADDRESS`. We have not run that command, apart from its etcd phase.";
-        vacancy.after_deleting_node([
+        removal.after_deleting_node([
             step(
                 "Print a certificate key and a join command:",
-                commands.map(|it| vacancy.on_peer(it)),
+                commands.map(|it| removal.on_peer(it)),
             ),
             on_new_machine.to_owned(),
         ])
@@ -48,6 +48,7 @@ impl Procedures for Kubeadm {
         due: &[DueCertificates<'_, 'a>],
     ) -> Remedy {
         let mut files = due.iter().flat_map(|(_, files)| files);
+        // kubeadm needs the CA's key on each node, whereas openssl can sign on another node.
         if files.any(|file| file.signing.is_none()) {
             let can_sign = |(member, files): &DueCertificates<'_, '_>| {
                 files.iter().all(|file| view.can_reissue(member, file))
@@ -73,6 +74,7 @@ impl Procedures for Kubeadm {
         // etcd reads its certificate at every handshake, but its CA only at startup.
         let etcd = if includes_ca(due) { "etcd|" } else { "" };
         let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
+        // The unhealthy members are restarted first.
         members.sort_by_key(|member| member.health.is_healthy());
         for member in members {
             let mut script = vec![restart_static_pods(&format!(
@@ -104,7 +106,7 @@ impl Procedures for Kubeadm {
         files: &[String],
         edit: String,
     ) -> Vec<String> {
-        // The kubelet would start a copy in its manifest directory as a second pod.
+        // `DIRECTORY` is copied as a whole, because the kubelet would also run a backup beside a manifest.
         let outside = files
             .iter()
             .map(String::as_str)

@@ -21,7 +21,7 @@ impl Procedures for Kubespray {
         false
     }
 
-    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
+    fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
         let text = "Add the new machine at the end of the inventory's groups in place of the old one, and install it:";
         let install = ["cluster.yml", "upgrade-cluster.yml"].map(|playbook| {
             format!(
@@ -32,9 +32,9 @@ impl Procedures for Kubespray {
             "Change to your kubespray directory, and set INVENTORY to this cluster's inventory."
                 .to_owned(),
         ];
-        steps.extend(vacancy.old_node.map(|_| remove_host(vacancy)));
+        steps.extend(removal.old_node.map(|_| remove_host(removal)));
         steps.push(step(text, install));
-        vacancy.after_deleting_node(steps)
+        removal.after_deleting_node(steps)
     }
 
     fn raise_quota(&self, bytes: u64) -> String {
@@ -62,13 +62,13 @@ impl Procedures for Kubespray {
     }
 }
 
-fn remove_host(vacancy: &RemovalContext<'_>) -> String {
+fn remove_host(removal: &RemovalContext<'_>) -> String {
     let mut text =
         "If the old machine is the first host of `etcd` or `kube_control_plane`, move it \
                     down the list, because the playbook runs tasks on the first host. "
             .to_owned();
-    let host = vacancy.known_old_node().map(quote).unwrap_or_else(|| {
-        let address = vacancy.old_address().unwrap_or("the old machine");
+    let host = removal.known_old_node().map(quote).unwrap_or_else(|| {
+        let address = removal.old_address().unwrap_or("the old machine");
         text += &format!("Set OLD_HOST to the inventory's name for {address}. ");
         r#""${OLD_HOST:?}""#.to_owned()
     });

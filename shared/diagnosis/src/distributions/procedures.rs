@@ -25,22 +25,22 @@ pub trait Procedures {
     }
 
     /// Returns the steps that add a machine in place of a removed one.
-    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
+    fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
         let text = "Install etcd on the new machine with its own name, addresses and certificates, \
                             and with a current member in its `--initial-cluster`. Do not start it.";
         vec![
             text.to_owned(),
-            step("Join it:", [vacancy.join_command.clone()]),
+            step("Join it:", [removal.join_command.clone()]),
         ]
     }
 
     /// Returns the steps that retire the machine of a removed member.
-    fn retire_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
+    fn retire_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
         let text = "Take it out of your load balancers and of the configuration from which the nodes \
                     are installed, and shut it down.";
         let mut steps = vec![text.to_owned()];
-        if vacancy.view.observation.distribution().is_some() {
-            steps.extend(vacancy.after_deleting_node([]));
+        if removal.view.observation.distribution().is_some() {
+            steps.extend(removal.after_deleting_node([]));
         }
         steps
     }
@@ -57,7 +57,7 @@ pub trait Procedures {
         "the CA keys and the members' settings and, for Kubernetes, any encryption configuration of the API server"
     }
 
-    /// Returns a clause and commands if the distribution would undo a recovery by the plugin.
+    /// The distribution's own recovery, if it would undo the plugin's. The text is part of a sentence.
     fn recovery(&self) -> Option<Remedy> {
         None
     }

@@ -37,16 +37,17 @@ pub(super) const K3S: Rancher = Rancher {
 };
 
 impl Procedures for Rancher {
+    /// A member's name is that of its node, followed by a dash and a random suffix.
     fn node_of<'n>(&self, member: &'n str) -> Option<&'n str> {
         member.rsplit_once('-').map(|(node, _)| node)
     }
 
-    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
-        vacancy.after_deleting_node([format!(
+    fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
+        removal.after_deleting_node([format!(
             "Install {} on the new machine with the same settings and token as the others and with \
                  `server: https://{}:{}`, and start it.",
             self.name,
-            vacancy.peer_address(),
+            removal.peer_address(),
             self.join_port
         )])
     }
@@ -73,6 +74,7 @@ impl Procedures for Rancher {
         Some(format!("\nWe have not run these steps on {}.", self.name))
     }
 
+    /// The caller appends the steps, which the `reset` module builds.
     fn recovery(&self) -> Option<Remedy> {
         Some(Remedy::new("follow these steps", []))
     }
@@ -103,6 +105,7 @@ impl Procedures for Rancher {
         }
         let first = due.first().map(|(member, _)| *member);
         let address = first.and_then(|first| crate::view::host(first.endpoint()));
+        // The server's kubeconfig points at 127.0.0.1, so the copy gets the server's address instead.
         let copy = format!(
             "sed {} /etc/rancher/{program}/{program}.yaml",
             quote(&format!(

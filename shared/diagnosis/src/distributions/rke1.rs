@@ -15,17 +15,17 @@ impl Procedures for Rke1 {
         member.strip_prefix("etcd-")
     }
 
-    fn add_machine(&self, vacancy: &RemovalContext<'_>) -> Vec<String> {
-        // RKE identifies a host by its address, so one run adds no member at a reused address.
+    fn add_machine(&self, removal: &RemovalContext<'_>) -> Vec<String> {
+        // This takes two runs of `rke up`. RKE identifies a host by its address, so a single run would
+        // add no member if the new machine has the old address.
         let steps = [
             "Remove the old machine from cluster.yml. If RKE can reach it, this deletes its \
              /var/lib/etcd, including any data that was set aside there. Run:",
             "Add the new machine to cluster.yml. It must have no etcd data. Run:",
         ];
-        let steps = steps
-            .into_iter()
-            .skip(usize::from(vacancy.old_node.is_none()));
-        vacancy.after_deleting_node(steps.map(|text| step(text, ["rke up".to_owned()])))
+        let skips_removal = removal.old_node.is_none();
+        let steps = steps.into_iter().skip(usize::from(skips_removal));
+        removal.after_deleting_node(steps.map(|text| step(text, ["rke up".to_owned()])))
     }
 
     fn raise_quota(&self, bytes: u64) -> String {

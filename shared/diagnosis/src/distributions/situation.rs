@@ -119,7 +119,8 @@ impl<'a> RemovalContext<'a> {
         host(self.target.peer_urls.first()?)
     }
 
-    /// Returns the old node's name, unless it is only the member's name and could be another host's.
+    /// Returns the old node's name if it is certain. `old_node` can be a guess from the member's name, such
+    /// as kubespray's `etcd1`, and another host may have that name.
     pub(super) fn known_old_node(&self) -> Option<&'a str> {
         let observation = self.view.observation;
         let mut nodes = observation.kubernetes.iter().flat_map(|it| &it.nodes);

@@ -18,7 +18,8 @@ pub(super) fn rows() -> impl Iterator<Item = (&'static str, Basis)> {
         .flat_map(|(basis, commands)| commands.iter().map(|command| (*command, *basis)))
 }
 
-/// Returns the most specific row that has the same program, and whose other words follow in order.
+/// Returns the longest row that names the same program, and whose other words occur in `words` in order.
+/// For example, the row `journalctl --unit` matches `journalctl -q --unit=etcd`.
 pub(super) fn find_row(words: &[String]) -> Option<(&'static str, Basis)> {
     let matches = |(pattern, _): &(&str, Basis)| {
         let (mut wanted, mut words) = (pattern.split(' '), words.iter().map(String::as_str));

@@ -14,7 +14,7 @@ const BUILTINS: [&str; 11] = [
 
 /// Returns the words of each simple command, including those that ssh, sudo or bash runs.
 pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
-    // Our own commands need no row, and their arguments can contain any text.
+    // Our own commands need no evidence, and their arguments can contain any text.
     let is_ours = |line: &&str| line.starts_with("kubectl etcd-");
     let command = Vec::from_iter(command.split(" &&\n").filter(|it| !is_ours(it))).join("\n");
     let text = command
@@ -25,6 +25,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
         .fold(text, |text, it| text.replace(it, "\n"));
     let mut found = Vec::new();
     for line in text.lines() {
+        // Drop the parentheses of subshells and substitutions from each word.
         let words = Vec::from_iter(
             line.split_whitespace()
                 .map(|it| it.trim_start_matches('(').split(')').next().unwrap_or(it)),
@@ -32,6 +33,7 @@ pub(super) fn invocations(command: &str) -> Vec<Vec<String>> {
         let mut rest = &words[..];
         while let [program, arguments @ ..] = rest {
             rest = match *program {
+                // Skip one argument: the host, the new root, or the variable of `env -u`.
                 "ssh" | "chroot" | "-u" => arguments.get(1..).unwrap_or_default(),
                 _ if PREFIXES.contains(program) || program.contains('=') => arguments,
                 _ if BUILTINS.contains(program) => &[],
@@ -61,6 +63,7 @@ pub fn commands_in_text(text: &str) -> impl Iterator<Item = &str> {
                         .all(|c| c.is_ascii_alphanumeric() || c == '-')
             })
     };
+    // Every second piece is inside backticks. `script::step` indents commands by five spaces.
     let quoted = text.split('`').skip(1).step_by(2).filter(is_command);
     quoted.chain(text.lines().filter_map(|line| line.strip_prefix("     ")))
 }

@@ -40,7 +40,6 @@ impl Distribution {
             && node(one).is_some_and(|own| own == other || Some(own) == node(other))
     }
 
-    /// The name to show.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kubeadm => "kubeadm",

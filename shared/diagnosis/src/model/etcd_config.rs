@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// etcd's configuration as given to a process: flags win over `ETCD_*` environment
-/// (etcd pkg/flags/flag.go), a config file wins over both and excludes them.
+/// The settings of an etcd process. [`Self::from_command`] describes their precedence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EtcdConfig {
     /// Flag name without dashes → value, such as `initial-cluster-state` → `new`.
@@ -65,6 +64,7 @@ impl EtcdConfig {
             let Some(flag) = word.strip_prefix("--").or_else(|| word.strip_prefix('-')) else {
                 continue;
             };
+            // A bare `--` ends the flags.
             if flag.is_empty() {
                 break;
             }

@@ -43,12 +43,10 @@ impl HostFacts {
                 .iter()
                 .flat_map(|it| it.parse::<IpAddr>());
             let certified = Vec::from_iter(certified.filter(|it| !it.is_loopback()));
-            let matches_host = self
-                .addresses
-                .iter()
-                .any(|it| certified.contains(&it.address));
-            file.facts.needs_renewal(now)
-                || !(certified.is_empty() || self.addresses.is_empty() || matches_host)
+            let mut own = self.addresses.iter();
+            let matches_host = own.any(|it| certified.contains(&it.address));
+            let can_compare = !certified.is_empty() && !self.addresses.is_empty();
+            file.facts.needs_renewal(now) || (can_compare && !matches_host)
         })
     }
 }
@@ -98,7 +96,7 @@ pub enum CertificateRole {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KubeletFacts {
     pub last_termination: Option<Termination>,
-    /// Whether the pod's sandbox outlived that container.
+    /// Whether the pod's sandbox outlived the container of `last_termination`.
     pub has_kept_sandbox: bool,
     /// `None` if it is unknown, or if the kubelet takes its driver from the runtime.
     pub kubelet_driver: Option<CgroupDriver>,

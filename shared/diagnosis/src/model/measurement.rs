@@ -21,7 +21,7 @@ pub struct Measurement {
 }
 
 /// Two reads that were sent together. Only the linearizable one waits for other members. A read that
-/// timed out has the time that it was given.
+/// timed out is recorded with its timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReadTimes {
     pub linearizable_seconds: f64,

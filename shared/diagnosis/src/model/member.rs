@@ -63,7 +63,7 @@ pub struct MemberObservation {
     pub label: String,
     /// The client endpoint that was asked.
     pub endpoint: Option<String>,
-    /// The member's status call. For a named node without a process, the reason why none was seen.
+    /// The status call. If the user named a node and no process was found there, this holds the reason.
     pub status: Probe<Status>,
     /// A linearizable read (for a learner: not asked).
     pub linearizable_read: Probe<ReadProbe>,
@@ -72,7 +72,7 @@ pub struct MemberObservation {
     pub member_list: Probe<Vec<ListedMember>>,
     /// Alarms as this member sees them.
     pub alarms: Probe<Vec<Alarm>>,
-    /// HashKV at the revision common to all.
+    /// HashKV at `Observation::hash_revision`, which is the same for all members.
     pub hash_kv: Probe<HashKv>,
     /// HashKV at the current revisions of the members, if those are known to hold different data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -233,7 +233,7 @@ pub struct Metrics {
     pub now: MetricSample,
     /// An earlier sample of the same process to take rates against, where there is one.
     pub before: Option<MetricSample>,
-    /// The cached sample of an earlier check, if `before` is the start of a measurement.
+    /// The cached sample of an earlier check. Only set if `before` was taken for a [`Measurement`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<MetricSample>,
 }
@@ -244,6 +244,6 @@ pub struct MetricSample {
     pub taken_at: Option<Timestamp>,
     /// `process_start_time_seconds`. Samples are only comparable if the process has not restarted.
     pub process_start_seconds: f64,
-    /// Plain series: `name` or `name{label="x"}` as exposed → value. Histogram buckets included.
+    /// The value of each series, including histogram buckets. A key is `name` or `name{label="x"}`.
     pub values: BTreeMap<String, f64>,
 }

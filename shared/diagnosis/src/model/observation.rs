@@ -93,9 +93,8 @@ pub struct Observation {
     /// The time of the observation, by the local clock.
     pub taken_at: Timestamp,
     pub access: AccessReport,
-    /// The cluster's id by the reference member list.
+    /// The id of the cluster that the reference member list belongs to. See [`ListSource`].
     pub cluster_id: Option<ClusterId>,
-    /// Where the reference member list comes from.
     pub list_source: ListSource,
     /// Every entry of the member list, followed by the processes, endpoints and named nodes that
     /// match no entry.
@@ -138,12 +137,12 @@ impl Observation {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 pub enum ListSource {
-    /// From a member that answered a linearizable read with the same cluster id: current.
+    /// From a member that answered a linearizable read with the same cluster id, so it is current.
     Linearizable {
         /// The member's label.
         member: String,
     },
-    /// The most advanced list of members that answer without quorum: perhaps old.
+    /// From the most advanced member that answered without a quorum, so it may be outdated.
     Serializable {
         /// The member's label.
         member: String,

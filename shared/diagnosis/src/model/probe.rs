@@ -66,7 +66,7 @@ impl<T> Probe<T> {
     }
 }
 
-/// Why a probe failed; the texts of the client crates are translated into these once.
+/// Why a probe failed, in a form that does not depend on the client library.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeError {
     pub kind: ProbeErrorKind,

@@ -69,7 +69,7 @@ pub enum ProcessKind {
     /// A container of a Docker engine (or Podman's compatible socket).
     DockerContainer,
     Pod,
-    /// A systemd unit or plain process on this machine.
+    /// A systemd unit or plain process, on this machine or on a node reached over ssh.
     LocalProcess,
 }
 
@@ -88,7 +88,7 @@ pub enum ProcessState {
     Unknown,
 }
 
-/// The end of a log, as text lines with the runtime's wrappers taken off.
+/// The end of a log, without the framing that the container runtime adds to each line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LogTail {
     /// The origin of the log, such as "docker logs etcd on ssh://…".

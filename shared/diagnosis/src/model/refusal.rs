@@ -70,11 +70,11 @@ impl Refusal {
         for (heading, choice) in Choice::with_headings(&self.choices) {
             hint += &format!("\n  {heading}: {}", choice.text());
             for command in &choice.commands {
-                hint += &format!("\n    $ {}", indented(command, 6));
+                hint += &format!("\n    $ {}", indented(command, "    $ ".len()));
             }
         }
         for command in self.commands.iter().filter(|_| self.choices.is_empty()) {
-            hint += &format!("\n  $ {}", indented(command, 4));
+            hint += &format!("\n  $ {}", indented(command, "  $ ".len()));
         }
         hint.extend(self.caveat());
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).with_hint(hint);
@@ -96,7 +96,6 @@ impl Refusal {
         self
     }
 
-    /// Adds commands to run.
     #[must_use]
     pub fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
         self.commands.extend(commands);

@@ -21,7 +21,7 @@ pub struct StorageFacts {
 pub struct Ownership {
     /// The name or id of the user that runs etcd.
     pub user: String,
-    /// The existing directories below which every file is etcd's.
+    /// The existing directories in which every file should belong to that user.
     pub trees: Vec<String>,
     /// The first file or directory that has another owner, or that its owner cannot use.
     pub obstacle: Option<FileAccess>,

@@ -48,9 +48,9 @@ pub struct QuorumFacts {
     pub unknown_voters: usize,
     /// ⌊voters/2⌋ + 1.
     pub quorum: usize,
-    /// How many more failures the cluster survives: healthy − quorum, negative when quorum is
-    /// lost; 0 where a linearizable read proves a quorum that cannot all be seen from here, or a
-    /// majority follows a leader and only answers too late.
+    /// How many more failures the cluster survives: `healthy_voters - quorum`, so negative without a quorum.
+    /// It is 0 if too few voters look healthy, but a quorum is known to exist: either a linearizable read
+    /// succeeded, or a majority follows a leader and is only slow.
     pub tolerance: i64,
 }
 

@@ -15,11 +15,14 @@ impl<'a> ClusterView<'a> {
         moves: &[(&MemberView<'a>, AddressChange)],
     ) -> Remedy {
         let procedures = self.observation.procedures();
+        // A member that is listed at a loopback address has not moved. A restore left that entry.
         let has_new_address = moves.iter().any(|(_, change)| !is_loopback(&change.old));
-        let mut text = match has_new_address {
-true => "The simplest repair is to give each node its old address again, if that is still free.",
-false => "Correct the member list. The data is not changed.",
-}.to_owned();
+        let mut text = String::from(match has_new_address {
+            true => {
+                "The simplest repair is to give each node its old address again, if that is still free."
+            }
+            false => "Correct the member list. The data is not changed.",
+        });
         if moves.iter().any(|(_, change)| change.has_old_settings)
             && let Some(own) = procedures.change_address(self, moves)
         {
@@ -34,13 +37,9 @@ false => "Correct the member list. The data is not changed.",
                 true => self.commands().health_command(),
                 false => self.commands().over_ssh("kubectl etcd-health"),
             };
-            return Remedy {
-                text: format!(
-                    "{text} To keep the new address, {obstacle} Then run the check again."
-                ),
-                commands: vec![next_check],
-                ..Remedy::default()
-            };
+            let text =
+                format!("{text} To keep the new address, {obstacle} Then run the check again.");
+            return Remedy::new(text, [next_check]);
         }
         if has_new_address {
             text += " The following steps keep the new address, and all data.";
@@ -158,6 +157,7 @@ false => "Correct the member list. The data is not changed.",
         });
         let urls = quote(&urls.collect::<Vec<_>>().join(","));
         let healthy = self.voters().filter(|other| other.health.is_healthy());
+        // Prefer to send the command to a member that has not moved.
         let through = healthy.min_by_key(|other| self.address_change(other).is_some())?;
         let update = format!("member update {} --peer-urls={urls}", member.id());
         Some(self.commands().etcdctl_command(through.observed, &update))
@@ -174,7 +174,7 @@ false => "Correct the member list. The data is not changed.",
             .iter()
             .map(|(_, change)| change)
             .filter(|change| !is_loopback(&change.old));
-        // If nodes have swapped addresses, one substitution would undo another.
+        // If nodes have swapped addresses, one substitution would undo another, so only `own` is applied.
         let is_chained = all
             .clone()
             .any(|a| all.clone().any(|b| a.new.as_ref() == Some(&b.old)));
@@ -228,6 +228,7 @@ mod tests {
     #[test]
     fn sed_replaces_only_the_whole_address() {
         assert_eq!(substitution("10.0.0.1", "$(id)"), None);
+        // `@` marks each place where the address must be replaced.
         let cases = [
             (
                 "fd00::1",

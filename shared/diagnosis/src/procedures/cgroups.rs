@@ -22,13 +22,15 @@ impl ClusterView<'_> {
             "mkdir -p /etc/containerd; cd /etc/containerd".to_owned(),
             // The file can contain passwords for registries.
             format!("umask 077; new=config.toml{}", self.temporary_suffix()),
-            // A dump fails if there is no file.
-"dump=$(test -e config.toml && exec containerd config dump; containerd config default)".to_owned(),
-            // A dump expands the patterns in `imports`, and adds the old file to them.
+            // `config dump` fails if there is no file, so the defaults are used then.
+            "dump=$(test -e config.toml && exec containerd config dump; containerd config default)".to_owned(),
+            // Copy `imports` from the old file, because a dump expands its patterns and adds that file to it.
             r#"{ test ! -e config.toml || sed -n "/^ *imports/{:a;p;/]/q;n;ba}" config.toml; } > $new"#.to_owned(),
+            // Append the rest of the dump, with the setting corrected everywhere and set once for runc.
             format!(
                 r#"echo "$dump" | sed -e /^imports/d -e "s/{wrong}/{right}/" -e "{RUNC_OPTIONS},/\[/{{/SystemdCgroup/d}}" -e "{RUNC_OPTIONS}a {right}" >> $new"#
             ),
+            // Check that containerd reads the right driver from the new file before installing it.
             "dump=$(containerd --config $new config dump)".to_owned(),
             format!(
                 r#"if echo "$dump" | grep "{wrong}" || ! echo "$dump" | sed -n "{RUNC_OPTIONS},/\[/p" | grep "{right}""#

@@ -59,12 +59,13 @@ impl<'a> ClusterView<'a> {
         due: &[DueCertificates<'_, 'a>],
         is_wanted: impl Fn(&CertificateFile) -> bool,
     ) -> Vec<String> {
+        let added_hosts = &[];
         let files = due
             .iter()
             .flat_map(|(member, files)| files.iter().map(move |file| (member, file)));
         files
             .filter(|(_, file)| is_wanted(file))
-            .filter_map(|(member, file)| self.reissue(member, file, &[]))
+            .filter_map(|(member, file)| self.reissue(member, file, added_hosts))
             .collect()
     }
 
@@ -72,9 +73,10 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn save_kubeconfig(
         &self,
         due: &[DueCertificates<'_, 'a>],
-        print: &str,
+        print_command: &str,
     ) -> Option<String> {
-        let print = self.commands().on_member(due.first()?.0.observed, print);
+        let (member, _) = due.first()?;
+        let print = self.commands().on_member(member.observed, print_command);
         let new = format!("{KUBECONFIG}{}", self.temporary_suffix());
         Some(format!(
             "(umask 077; {print} > {new}) && test -s {new} && mv {new} {KUBECONFIG}"

@@ -14,7 +14,7 @@ use crate::script::{chain, chain_if_any};
 use crate::view::{ClusterView, MemberView, hosts};
 
 const DAY_SECONDS: i64 = 86_400;
-/// The check tests a key only if several nodes have one.
+/// Signing can fail on a bad CA key, because the health check tests the key only if several nodes have one.
 const KEY_HINT: &str = "If this CA key is wrong or encrypted, rename it and run the check again.";
 
 impl ClusterView<'_> {
@@ -36,7 +36,7 @@ impl ClusterView<'_> {
         &self,
         member: &MemberView<'_>,
         file: &CertificateFile,
-        added: &[String],
+        new_hosts: &[String],
     ) -> Option<String> {
         let (key, ca) = match (&file.signing, &file.request) {
             (Some(own), _) => (Some(&own.key), &own.ca),
@@ -51,7 +51,7 @@ impl ClusterView<'_> {
             ),
         };
         if let Some(signing) = &file.signing {
-            let issue = format!("{request} | {}", sign_command(file, signing, added)?);
+            let issue = format!("{request} | {}", sign_command(file, signing, new_hosts)?);
             return Some(self.script_on_member(member, &self.install_commands(file, ca, &issue)));
         }
         let (signer, signing) = self.members.iter().find_map(|other| {
@@ -67,7 +67,7 @@ impl ClusterView<'_> {
             ),
             format!(
                 "signed=$(echo \"$request\" | {})",
-                self.script_on_member(signer, &[sign_command(file, signing, added)?])
+                self.script_on_member(signer, &[sign_command(file, signing, new_hosts)?])
             ),
             format!(
                 "echo \"$signed\" | {}",
@@ -80,10 +80,10 @@ impl ClusterView<'_> {
     /// etcd reads the file at every handshake, so it must be valid at all times.
     fn install_commands(&self, file: &CertificateFile, ca: &str, issue: &str) -> Vec<String> {
         let verify = match file.role {
-// With the wrong key, openssl would create a different CA of the same name.
-CertificateRole::Ca => r#"diff <(openssl x509 -noout -pubkey -in "$f") <(openssl x509 -noout -pubkey -in "$new")"#.to_owned(),
-_ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
-};
+            // With the wrong key, openssl would create a different CA of the same name.
+            CertificateRole::Ca => r#"diff <(openssl x509 -noout -pubkey -in "$f") <(openssl x509 -noout -pubkey -in "$new")"#.to_owned(),
+            _ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
+        };
         vec![
             format!("pem=$({issue})"),
             format!(
@@ -103,7 +103,7 @@ _ => format!(r#"openssl verify -partial_chain -CAfile {} "$new""#, quote(ca)),
 fn sign_command(
     file: &CertificateFile,
     signing: &SigningFiles,
-    added: &[String],
+    new_hosts: &[String],
 ) -> Option<String> {
     let (facts, ca, ca_key) = (&file.facts, quote(&signing.ca), quote(&signing.ca_key));
     let lifetime = facts.not_after.duration_since(facts.not_before);
@@ -117,7 +117,7 @@ fn sign_command(
         .dns_names
         .iter()
         .chain(&facts.ip_addresses)
-        .chain(added);
+        .chain(new_hosts);
     let names: Vec<_> = names
         .map(|name| match name.parse::<IpAddr>() {
             Ok(_) => format!("IP:{name}"),
@@ -136,7 +136,7 @@ fn sign_command(
         .iter()
         .map(|line| format!("echo {}", quote(line)))
         .collect();
-    // The old certificate's hash is a serial number that this CA has not used.
+    // The old certificate's hash gives an unused serial number. 30 hex digits fit the limit of 20 bytes.
     let serial = facts.sha256.get(..30)?;
     Some(format!(
         "openssl x509 -req -CA {ca} -CAkey {ca_key} -set_serial 0x{serial} -days {days} -extfile <({}) || {{ echo {KEY_HINT} >&2; exit 1; }}",

@@ -40,10 +40,14 @@ impl Evidence {
 
     /// Whether the members' files show that they do not hold the same data.
     pub fn is_split(&self) -> bool {
-        self.is_divided() || self.databases_disagree
+        self.has_other_history() || self.databases_disagree
     }
 
-    fn is_divided(&self) -> bool {
+    fn is_source_given(&self) -> bool {
+        self.requested_source.is_some() || self.snapshot.is_some()
+    }
+
+    fn has_other_history(&self) -> bool {
         let mut members = self.candidates.iter();
         members.any(|member| member.history == Lineage::Different)
     }
@@ -54,7 +58,7 @@ impl Evidence {
             let members = self.candidates.iter().filter(|m| m.history == lineage);
             members.map(Candidate::label).collect::<Vec<_>>().join(", ")
         };
-        if !self.is_divided() || self.requested_source.is_some() || self.snapshot.is_some() {
+        if !self.has_other_history() || self.is_source_given() {
             return None;
         }
         Some(Refusal::new(
@@ -70,10 +74,7 @@ impl Evidence {
 
     /// Whether the operator has yet to choose between the members' data.
     pub fn needs_choice(&self) -> bool {
-        self.is_split()
-            && self.requested_source.is_none()
-            && self.snapshot.is_none()
-            && self.different_clusters().is_none()
+        self.is_split() && !self.is_source_given() && self.different_clusters().is_none()
     }
 
     /// Whether no member with sound files is at its listed address, so that starting them is no repair.
@@ -96,13 +97,12 @@ impl Evidence {
                 && member.has_sound_files
                 && member.presence == Presence::Running
         });
-        let is_deliberate = self.snapshot.is_some() || self.requested_source.is_some();
         let (sentence, remedy) = if running.len() >= self.quorum().max(1) && !self.is_split() {
             (
                 format!("enough members for a quorum are running with intact data: {}", running.join(", ")),
                 "check the network and the certificates, both between the members and from this machine".to_owned(),
             )
-        } else if intact.clone().count() >= self.quorum().max(1) && !is_deliberate {
+        } else if intact.clone().count() >= self.quorum().max(1) && !self.is_source_given() {
             let best = intact
                 .clone()
                 .filter_map(|m| m.log)
@@ -132,7 +132,7 @@ impl Evidence {
     fn unreachable_majority(&self) -> Option<Refusal> {
         let is_unreachable = |member: &Candidate| member.presence == Presence::Unreachable;
         let names = self.names_where(|member| self.may_vote(member) && is_unreachable(member));
-        // A statement about some of the missing machines is not enough: each one must be named.
+        // Only reached members rule out another quorum. Otherwise `--destroyed` must name every missing one.
         if names.is_empty() || self.covers_every_quorum(|member| member.presence.is_reached()) {
             return None;
         }
@@ -194,7 +194,7 @@ impl Evidence {
             };
             return Some(Refusal::new(RefusalId::NoSource, sentence, remedy));
         };
-        if self.databases_disagree && self.requested_source.is_none() && self.snapshot.is_none() {
+        if self.databases_disagree && !self.is_source_given() {
             return Some(Refusal::new(
                 RefusalId::NoSource,
                 "the members' databases differ, and nothing shows which one is wrong",
@@ -208,7 +208,7 @@ impl Evidence {
         if ahead.is_empty() || accepts_data_loss {
             return None;
         }
-        let unforced = Self {
+        let automatic = Self {
             snapshot: None,
             salvage: None,
             requested_source: None,
@@ -220,9 +220,9 @@ impl Evidence {
         });
         let keep = if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
-        } else if unforced
+        } else if automatic
             .source()
-            .is_some_and(|best| unforced.members_ahead_of(best).is_empty())
+            .is_some_and(|best| automatic.members_ahead_of(best).is_empty())
         {
             "to keep it, omit `--source` and `--snapshot`".to_owned()
         } else if let Some(member) = continuing {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! The conclusions about one member. The *source* is the member whose data a recovery restores.
+
 use serde::{Deserialize, Serialize};
 
 use crate::model::{ClusterId, MemberId, Version};
@@ -36,7 +38,7 @@ pub struct Candidate {
     /// Whether a quorum removed it. It can still count as a voter of an older member list.
     #[serde(skip)]
     pub(super) is_retired: bool,
-    /// Whether its own log ties its database to the source's history.
+    /// Whether its log shares the source's history, and is not known to end before its database's state.
     #[serde(skip)]
     pub(super) is_database_verified: bool,
     /// The index of the last write that its log, even a damaged one, shows to be committed.
@@ -48,7 +50,7 @@ pub struct Candidate {
     /// Whether its database differs from the source's, although their logs agree.
     #[serde(skip)]
     pub(super) has_other_database: bool,
-    /// Whether the log of the requested member has every write that its own log has.
+    /// Whether the log of the `--source` member has every write that its own log has.
     #[serde(skip)]
     pub(super) is_log_in_source: bool,
     /// An estimate of how much has been written to it, for comparing different histories.
@@ -133,7 +135,7 @@ pub struct Log {
     pub is_complete: bool,
 }
 
-/// How far a database has come.
+/// The last log entry that a database has applied, and the resulting revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Database {
     pub applied_index: u64,

@@ -16,16 +16,14 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
         let member = &evidence.candidates[position];
         // Its log alone would not say which of the databases is meant.
         let is_ambiguous = evidence.databases_disagree && member.database.is_none();
-        (!is_ambiguous).then(|| {
-            (
-                position,
-                member,
-                evidence,
-                evidence.members_ahead_of(source),
-            )
-        })
+        if is_ambiguous {
+            return None;
+        }
+        let lost = evidence.members_ahead_of(source);
+        Some((position, member, evidence, lost))
     });
-    // Within one history, the most advanced log is better than the largest database.
+    // Each history is represented by the member that loses the fewest other members' writes, and then by
+    // the most advanced log, which is a better guide than the size of the database.
     let mut usable: Vec<_> = usable.collect();
     usable.sort_by_key(|(_, member, _, lost)| (lost.len(), Reverse(member.log.map(|log| log.end))));
     let mut chosen: Vec<(&Candidate, &Evidence, Vec<String>)> = Vec::new();
@@ -40,6 +38,7 @@ pub fn choices(outcomes: &[Evidence], command: impl Fn(&str) -> String) -> Vec<C
             chosen.push((member, evidence, lost));
         }
     }
+    // The choices that lose nothing come first, and then those with the most data.
     chosen.sort_by_key(|(member, _, lost)| (!lost.is_empty(), Reverse(member.extent)));
     let choice = |(member, evidence, lost): (&Candidate, &Evidence, Vec<String>)| {
         let others = evidence

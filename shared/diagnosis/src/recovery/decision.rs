@@ -67,6 +67,7 @@ impl Evidence {
                 None => Some(alone(BaseData::Snapshot)),
             };
         }
+        // The order is reversed so that the first member wins a tie in `max_by_key`.
         let members =
             (0..self.candidates.len())
                 .rev()
@@ -94,7 +95,7 @@ impl Evidence {
     /// histories, and is never better than the replay of the best log on a sound database.
     pub fn may_gain_from_salvage(&self) -> bool {
         let is_best = |source: Source| match self.is_split() {
-            // A sound database is the data that was chosen. The log beside it may be of a later start.
+            // The user chose this member's database. Its log may come from a later start, so it is optional.
             true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
             false => source.log.is_some() && self.members_ahead_of(source).is_empty(),
         };
@@ -135,6 +136,7 @@ impl Evidence {
                 let rank = (owner.is_database_verified, other == member, applied, other);
                 (fits && is_related).then_some(rank)
             });
+        // Prefer a verified database, then a replay of the whole log, and only then an unverified database.
         match fitting.max() {
             Some((true, .., other)) => Some(source(BaseData::Member(other))),
             _ if log.has_full_history => Some(source(BaseData::Empty)),
@@ -272,27 +274,23 @@ impl Evidence {
         let chosen = chosen.filter(|_| self.salvage.is_none());
         let is_incomparable = |member: &Candidate| {
             // The remains of a damaged log can be too short to show that there are several.
-            let may_be_split = self.is_split()
-                || end.is_none() && member.log.is_some() && member.history == Lineage::Unverified;
+            let has_unverified_log = member.log.is_some() && member.history == Lineage::Unverified;
+            let may_be_split = self.is_split() || (end.is_none() && has_unverified_log);
             chosen.filter(|_| may_be_split).is_some_and(|chosen| {
-                chosen.name != member.name && [chosen.history, member.history] != [Lineage::Same; 2]
+                let both_same = chosen.history == Lineage::Same && member.history == Lineage::Same;
+                chosen.name != member.name && !both_same
             })
         };
+        let is_past_base = |member: &Candidate| {
+            let log = member.log;
+            log.is_some_and(|log| log.end.index > base.applied_index)
+                || databases_of(member).any(|database| database.revision > base.revision)
+        };
+        // `end` is the end of the log that is replayed, or `None` if the base is restored alone.
         self.names_where(|member| match end {
             _ if member.has_own_writes && is_incomparable(member) => true,
             // Writes that it shares with the source's log are kept only if that log is replayed.
-            None if is_incomparable(member)
-                && member
-                    .log
-                    .is_some_and(|log| log.end.index > base.applied_index) =>
-            {
-                true
-            }
-            None if is_incomparable(member)
-                && databases_of(member).any(|it| it.revision > base.revision) =>
-            {
-                true
-            }
+            None if is_incomparable(member) && is_past_base(member) => true,
             _ if is_different(member) != is_source_different => member.has_own_writes,
             _ if member.has_other_database
                 && member.has_own_writes
@@ -319,13 +317,7 @@ impl Evidence {
                     || member.last_committed_write > end.index
                     || databases_of(member).any(|database| database.applied_index > end.index)
             }
-            None => {
-                member
-                    .log
-                    .is_some_and(|log| log.end.index > base.applied_index)
-                    || member.last_committed_write > base.applied_index
-                    || databases_of(member).any(|database| database.revision > base.revision)
-            }
+            None => is_past_base(member) || member.last_committed_write > base.applied_index,
         })
     }
 

@@ -19,6 +19,7 @@ pub(super) struct Lineages {
 
 impl Survey<'_> {
     pub(super) fn lineages(&self) -> Lineages {
+        // The order is reversed so that the first member wins a tie in `max_by_key`.
         let with_log = (0..self.members.len())
             .rev()
             .filter_map(|member| Some((member, self.members[member].history()?)));
@@ -41,24 +42,24 @@ impl Survey<'_> {
     /// A member shares the history if it has an entry in common with one that does, and
     /// contradicts none of them.
     fn relative_to(&self, reference: Option<usize>) -> Lineages {
-        let mut of = vec![Lineage::Unverified; self.members.len()];
+        let mut by_member = vec![Lineage::Unverified; self.members.len()];
         let mut accepted = Vec::from_iter(reference);
         for member in &accepted {
-            of[*member] = Lineage::Same;
+            by_member[*member] = Lineage::Same;
         }
         let mut compared = 0;
         while let Some(known) = accepted.get(compared).map(|member| &self.members[*member]) {
             compared += 1;
             for (member, facts) in self.members.iter().enumerate() {
-                if of[member] != Lineage::Unverified {
+                if by_member[member] != Lineage::Unverified {
                     continue;
                 }
-                of[member] = facts.compare(known);
+                by_member[member] = facts.compare(known);
                 let mut others = accepted.iter().map(|other| &self.members[*other]);
-                if of[member] != Lineage::Same {
+                if by_member[member] != Lineage::Same {
                     continue;
                 } else if others.any(|other| facts.compare(other) == Lineage::Different) {
-                    of[member] = Lineage::Different;
+                    by_member[member] = Lineage::Different;
                 } else {
                     accepted.push(member);
                 }
@@ -66,7 +67,7 @@ impl Survey<'_> {
         }
         Lineages {
             reference,
-            by_member: of,
+            by_member,
         }
     }
 }
@@ -165,7 +166,7 @@ fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {
     }
 }
 
-/// Whether raft cannot have written `log` in the history in which `other` was committed.
+/// Whether `log` conflicts with the entries of `other`, so that one raft cluster cannot have written both.
 fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
     let (end, commit) = (log.end(), other.commit());
     // A leader has every entry that was committed up to its term, and passes them on before its own.
@@ -173,14 +174,16 @@ fn contradicts(log: &WalHistory, other: &WalHistory) -> bool {
         true => commit.index,
         false => commit.index.min(log.commit().index),
     };
-    // It also writes only one entry for each index.
+    // A leader also writes only one entry for each index.
     let is_replaced = |(index, own): (u64, LogEntry)| {
         let theirs = other.entry(index).filter(|theirs| *theirs != own);
         theirs.is_some_and(|theirs| theirs.term == own.term || index <= last_final_index)
     };
-    (end.term > commit.term && end.index <= commit.index) || log.entries().any(is_replaced)
+    let ends_too_early = end.term > commit.term && end.index <= commit.index;
+    ends_too_early || log.entries().any(is_replaced)
 }
 
+/// `Generic` entries do not count, because unrelated histories can have identical ones.
 fn share_an_entry(a: &WalHistory, b: &WalHistory) -> bool {
     a.entries()
         .any(|(index, entry)| entry.kind != EntryKind::Generic && b.entry(index) == Some(entry))

@@ -6,11 +6,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What can be said about acknowledged writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Loss {
-    /// It is proved that none is missing.
+    /// It is proved that no acknowledged write is missing.
     None,
     AtLeast {
         revisions: u64,
@@ -20,7 +19,7 @@ pub enum Loss {
     },
 }
 
-/// Why there is no proof. The names are those of members.
+/// Why a loss cannot be ruled out. Each list holds the names of the members concerned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Uncertainty {

@@ -10,7 +10,7 @@ use super::lineage::Lineages;
 use super::survey::{DatabaseFacts, MemberFacts, Survey};
 use crate::model::{ListedMember, MemberId};
 
-/// The member list of the reference history.
+/// The member list of the reference history, which is the one that the recovery follows.
 pub(super) struct Membership<'s> {
     survey: &'s Survey<'s>,
     /// The newest sound database of that history.
@@ -113,6 +113,8 @@ impl<'s> Membership<'s> {
         changes
     }
 
+    /// Updates the database's member list with the changes in the logs. A change is *pending* if the
+    /// database has not applied it.
     fn apply_changes(&mut self) {
         let applied = self.database.map(|database| database.state.applied_index);
         let changes = self.changes();
@@ -155,7 +157,7 @@ impl<'s> Membership<'s> {
                 ChangeKind::Update => true,
                 ChangeKind::AddLearner => !is_pending,
                 ChangeKind::AddVoter if self.entries.len() <= 2 => {
-                    !is_pending || self.has_log_of_first(id)
+                    !is_pending || self.joined_sole_member(id)
                 }
                 _ => !is_pending && !is_last,
             };
@@ -170,7 +172,7 @@ impl<'s> Membership<'s> {
         let has_new_voters = self.changes().last().is_some_and(|change| {
             change.position.term != BOOTSTRAP_TERM
                 && match change.kind {
-                    ChangeKind::AddVoter => !self.has_log_of_first(MemberId(change.member_id)),
+                    ChangeKind::AddVoter => !self.joined_sole_member(MemberId(change.member_id)),
                     kind => kind == ChangeKind::Remove,
                 }
         });
@@ -179,7 +181,7 @@ impl<'s> Membership<'s> {
 
     /// Whether `added` has joined a single member whose log is whole. That member is part of every
     /// quorum, before and after the change.
-    fn has_log_of_first(&self, added: MemberId) -> bool {
+    fn joined_sole_member(&self, added: MemberId) -> bool {
         let others: Vec<_> = self
             .entries
             .iter()
@@ -231,6 +233,7 @@ impl<'s> Membership<'s> {
         changes.any(|change| change.kind == ChangeKind::ForcedRemove && change.member_id == id.0)
     }
 
+    /// The member whose log was written under this entry's id.
     fn holder_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
         let mut members = self.survey.members.iter();
         members.find(|member| member.wal_member_id() == Some(entry.id))
@@ -274,6 +277,7 @@ impl<'s> Membership<'s> {
             }
         }
         // A configuration often still names a machine that was removed, or that a recovery left out.
+        // Each removed id without a known address can account for one such machine.
         let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
         let unplaced = self.removed.iter().filter(|id| {
             let mut members = self.survey.members.iter();

@@ -31,7 +31,8 @@ pub use crate::view::REVISION_BUMP;
 use crate::view::majority_leader;
 
 /// Whether a cluster at revision `new` is the recovered successor of one at revision `old` that
-/// shares an address with it. The margin allows for writes that the old one has accepted since.
+/// shares an address with it. A recovery adds `REVISION_BUMP` to the revision. Only half of that is
+/// required, because the old cluster may have accepted writes since.
 pub fn supersedes(new: i64, old: i64) -> bool {
     new >= REVISION_BUMP && new.saturating_sub(old) > REVISION_BUMP / 2
 }

@@ -10,7 +10,8 @@ use super::survey::{MemberFacts, Survey};
 use crate::view::list_matches_nodes;
 
 impl Survey<'_> {
-    /// The members whose databases list only themselves, if there are several and no other kind.
+    /// The members whose databases list only themselves. Empty unless there are at least two, and no
+    /// database lists more than one member.
     pub(super) fn separately_restored(&self) -> Vec<usize> {
         let size = |member: &MemberFacts<'_>| member.database.as_ref().map(|db| db.members.len());
         let alone = self.member_indexes_where(|_, member| {
@@ -76,9 +77,10 @@ impl Survey<'_> {
     pub(super) fn is_unchanged_copy(&self, member: usize, source: usize) -> bool {
         let (member, source) = (&self.members[member], &self.members[source]);
         let state = member.since_restore().zip(source.since_restore());
-        // A write raises the revision by at most one, so the source was restored to no less than this.
-        state.is_some_and(|((own_writes, own), (writes, revision))| {
-            own_writes == 0 && own == revision - writes
+        // A write raises the revision by at most one, so the source was restored to at least
+        // `source_revision - source_writes`.
+        state.is_some_and(|((writes, revision), (source_writes, source_revision))| {
+            writes == 0 && revision == source_revision - source_writes
         })
     }
 }

@@ -43,10 +43,11 @@ impl Survey<'_> {
         });
         let lists = |db: &DatabaseFacts, id: MemberId| db.members.iter().any(|it| it.id == id);
         let databases = self.members.iter().filter_map(MemberFacts::sound_database);
-        let mut later = databases.clone().filter(|db| db.removed.contains(&id));
-        // A database also records forced removals, but those leave only one of the earlier members.
+        let mut after_removal = databases.clone().filter(|db| db.removed.contains(&id));
+        // A database also records removals by `--force-new-cluster`, which leaves only one member. If
+        // several of the earlier members remain, a quorum made the removal.
         is_logged
-            || later.any(|later| {
+            || after_removal.any(|later| {
                 databases.clone().any(|earlier| {
                     let remaining = earlier.members.iter().filter(|it| lists(later, it.id));
                     lists(earlier, id) && remaining.count() > 1

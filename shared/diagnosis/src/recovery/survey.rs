@@ -41,7 +41,7 @@ pub struct MemberFacts<'a> {
     pub live: Option<Database>,
     /// The positions of the members of its cluster whose data differed from its own while both ran.
     pub differs_from: Vec<usize>,
-    /// The revision up to which hashes showed that the requested member has all of its writes.
+    /// The revision up to which hashes showed that the `--source` member has all of its writes.
     pub shared_revision: Option<i64>,
     /// Whether its data directory was read and is not empty.
     pub has_files: bool,
@@ -81,9 +81,9 @@ pub struct SalvageFacts {
     /// The last log entry that it contains.
     pub applied_index: u64,
     pub members: Vec<ListedMember>,
-    /// Whether a complete tree was found, and nothing contradicts it.
+    /// Whether a complete bbolt tree was found, and nothing contradicts it.
     pub is_complete: bool,
-    /// A lower bound of the revisions on the pages that it lacks.
+    /// At least this many revisions appear in the damaged files, but not in the rebuilt database.
     pub missing_revisions: u64,
     /// Whether a log holds writes that it lacks.
     pub leaves_out_writes: bool,
@@ -94,7 +94,8 @@ impl MemberFacts<'_> {
         self.peer_urls.iter().any(|url| peer_urls.contains(url))
     }
 
-    /// Whether its entry leads somewhere else. A host name may still resolve to its new address.
+    /// Whether `entry` lists only addresses that this node lacks. A host name other than localhost never
+    /// counts as lacking, because it may resolve to the new address.
     pub(super) fn has_moved_from(&self, entry: &ListedMember) -> bool {
         let is_elsewhere = |host: &String| {
             (host == "localhost" || host.parse::<IpAddr>().is_ok())
@@ -127,6 +128,7 @@ impl MemberFacts<'_> {
     }
 
     /// Whether its own log reaches the state of its database. Only that ties a database to a history.
+    /// A log whose end is unreadable is assumed to reach it.
     pub(super) fn has_log_of_database(&self) -> bool {
         let pair = self.log.zip(self.sound_database());
         pair.is_some_and(|(log, database)| {

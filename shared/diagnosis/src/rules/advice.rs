@@ -121,9 +121,9 @@ impl<'a> ClusterView<'a> {
                 }
                 (text, vec![command])
             }
-            Some(Err(owner)) if owner.id == RefusalId::NotOursToChange => (
-                format!("Only if the machine is permanently gone: {}", owner.remedy),
-                owner.commands,
+            Some(Err(it)) if it.id == RefusalId::NotOursToChange => (
+                format!("Only if the machine is permanently gone: {}", it.remedy),
+                it.commands,
             ),
             _ => return finding,
         };
@@ -142,6 +142,7 @@ impl<'a> ClusterView<'a> {
         use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
         let has_no_kubelet = match &member.observed.node {
             Some(node) => node.ready.is_none(),
+            // If other members have a Node object, this member's may have been deleted.
             None => self
                 .listed()
                 .any(|(_, other)| other.observed.node.is_some()),
@@ -176,6 +177,7 @@ impl<'a> ClusterView<'a> {
             return None;
         }
         broken.push(member);
+        // A member that still has its data comes first, so that `--also-remove` names only the others.
         broken.sort_by_key(|m| (m.has_lost_its_data(), m.label()));
         let (first, rest) = broken.split_first()?;
         let mut candidate = self.candidate(first);
@@ -240,6 +242,7 @@ impl<'a> ClusterView<'a> {
 fn first_blocker(candidate: &Candidate<'_>) -> Option<Refusal> {
     // `--watch` requests no hashes. The replacement will.
     let has_hashes = candidate.view.observation.hash_revision.is_some();
+    // If the majority may have lost its data, even the blockers that only ask for consent count.
     let is_outvoted = candidate
         .member()
         .is_some_and(|m| candidate.view.majority_data_loss_evidence(m).is_some());

@@ -9,7 +9,7 @@ use super::{ClusterView, MemberView, rank};
 use crate::model::{Evidence, Finding, MemberId};
 use crate::view::log_reading::concerns_other_members;
 
-/// The number of such lines in one finding. More would only repeat them.
+/// The most log lines of other members that one finding quotes. More would only repeat them.
 const MAX_LINES: usize = 2;
 
 /// Adds the healthy members' messages about an unhealthy member to its finding.
@@ -48,12 +48,14 @@ fn peer_complaints<'a>(
     about: &MemberView<'_>,
 ) -> Vec<(&'a MemberView<'a>, &'a LogFinding)> {
     let about = about.subject();
+    // A member that answers counts as healthy here, so its connection errors are about its peers.
+    let is_healthy = true;
     view.members
         .iter()
         .filter(|m| m.observed.answered() && m.subject() != about)
         .filter_map(|m| m.log().map(|log| (m, log)))
         .flat_map(|(m, log)| log.all_findings().map(move |f| (m, f)))
-        .filter(|(_, f)| concerns_other_members(f, true) && f.id != RESTART_LOOP)
+        .filter(|(_, f)| concerns_other_members(f, is_healthy) && f.id != RESTART_LOOP)
         .collect()
 }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Only current slowness is a warning. Earlier slowness is reported in the past tense, with its time.
+//!
+//! A *measurement* is the few seconds for which a check samples a member after a sign of slowness.
 
 use base::human::human_time;
 use etcd_logs::Finding as LogFinding;
@@ -58,8 +60,7 @@ fn past_tense_text(id: &str) -> Option<&'static str> {
         .map(|(_, text)| *text)
 }
 
-/// Returns the finding for slowness in a healthy member's log, unless the log is the best evidence
-/// of the present.
+/// Reports slowness in a healthy member's log as past. `None` if the line should count as current instead.
 pub(super) fn from_log(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -74,7 +75,7 @@ pub(super) fn from_log(
                 && (!is_old || member.responds_slowly())
         }
         "overload" => !is_old,
-        // These name no cause, and lead to a measurement while they continue.
+        // The other signatures name no cause. If they continue, a measurement reports the slowness.
         _ => false,
     };
     let when = found
@@ -120,6 +121,7 @@ pub(super) fn check_each_period(
             _ => {}
         }
     }
+    // The second period runs from the previous check's cached sample to the start of the measurement.
     if let (Some(before), Some(_)) = (&metrics.before, &metrics.earlier) {
         let period = Metrics {
             now: before.clone(),

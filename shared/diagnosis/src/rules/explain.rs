@@ -167,6 +167,7 @@ fn fold_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         match target {
             Some(target) if target != index => {
                 let consequence = findings.remove(index);
+                // The removal has moved every later finding down by one.
                 let target = if target > index { target - 1 } else { target };
                 if let Some(cause) = findings.get_mut(target) {
                     absorb(cause, consequence);
@@ -204,29 +205,15 @@ fn deduplicate(finding: &mut Finding) {
 
 /// Worst first; among equals the better explanation, then cluster before members before nodes.
 fn sort(findings: &mut [Finding]) {
-    findings.sort_by_key(sort_key);
-}
-
-fn sort_key(
-    finding: &Finding,
-) -> (
-    Reverse<crate::model::Severity>,
-    Reverse<u8>,
-    u8,
-    String,
-    String,
-) {
-    let subject_order = match finding.subject {
-        Subject::Cluster => 0,
-        Subject::Member { .. } => 1,
-        Subject::Node { .. } => 2,
-        Subject::Access => 3,
-    };
-    (
-        Reverse(finding.severity),
-        Reverse(finding.rank),
-        subject_order,
-        finding.subject.to_string(),
-        finding.id.to_string(),
-    )
+    findings.sort_by_key(|finding| {
+        let subject_order = match finding.subject {
+            Subject::Cluster => 0,
+            Subject::Member { .. } => 1,
+            Subject::Node { .. } => 2,
+            Subject::Access => 3,
+        };
+        let importance = Reverse((finding.severity, finding.rank));
+        let names = (finding.subject.to_string(), finding.id.to_string());
+        (importance, subject_order, names)
+    });
 }

@@ -15,7 +15,7 @@ pub const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrit
     configuration, so do not reset the cluster by hand. Copy every data directory, then restore an \
     etcd snapshot from the cluster's page in Rancher. Writes made after that snapshot are lost";
 
-/// The file that a replacement also uses for its join. It sorts after the usual configuration files.
+/// The drop-in file that sets `server` during a join. It sorts after the usual files, and so overrides them.
 pub const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
 /// This path and the next are relative to the server's `data-dir`.
 pub const ETCD_DATA_PATH: &str = "server/db/etcd";
@@ -35,7 +35,7 @@ pub struct Server {
     pub drop_in_directory: String,
     /// `etcd-snapshot-dir`, if it is set.
     pub snapshot_directory: Option<String>,
-    /// The `server` setting and its origin, if it overrides the join file.
+    /// The `server` setting and its origin, if it overrides [`JOIN_CONFIG`].
     pub fixed_server: Option<(String, String)>,
     pub reset_command: Vec<String>,
     /// The settings that `reset_command` omits, because they can hold credentials.
@@ -54,7 +54,7 @@ impl Server {
     }
 
     fn step(&self, action: &str, commands: &[String]) -> String {
-        let commands = indented(&chain(commands.iter().cloned()), 7);
+        let commands = indented(&chain(commands.iter().cloned()), "     $ ".len());
         format!(
             "On {} ({}), {action}:\n     $ {commands}",
             self.host, self.name
@@ -84,7 +84,7 @@ impl Server {
             &self.path(ETCD_DATA_PATH),
             &self.backup_path(ETCD_DATA_PATH),
         ]);
-        // This fails on a second run, which would overwrite the copy with the reset data.
+        // `mkdir` fails on a second run, and so keeps the reset data from overwriting the copy.
         let reserve = sudo(&["mkdir", &self.backup_path(ETCD_DATA_PATH)]);
         self.step(
             &action,
@@ -159,7 +159,7 @@ pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<V
     let stop = |server: &&Server| server.step("stop the server", &[server.systemctl("stop")]);
     steps.extend(servers.iter().map(stop));
     steps.push(first.reset_step());
-    // A flag usually names the first server of the old cluster, so that server has to join earlier.
+    // Servers with a fixed `server` join last, because the server that they name must be back first.
     let mut others = servers.to_vec();
     others.retain(|server| server.name != best);
     others.sort_by_key(|server| server.fixed_server.is_some());
@@ -174,7 +174,8 @@ pub fn steps(best: &str, members: &[Candidate], servers: &[&Server]) -> Option<V
     Some(steps)
 }
 
-/// The procedure for nodes whose settings are unknown. `flags` are added to the reset.
+/// The procedure for nodes whose settings are unknown. `flags` are added to the reset command, and must
+/// start with a space, because they follow a `--server=` that is deliberately empty.
 pub fn general_steps(distribution: Distribution, flags: &str) -> Vec<String> {
     let program = distribution.name().to_lowercase();
     vec![
@@ -206,6 +207,7 @@ pub fn restore_steps(distribution: Distribution, path: &str) -> Vec<String> {
         let unpack = bash(&[format!(
             "umask 077; unzip -p {path} > {file}.part; mv {file}.part {file}"
         )]);
+        // The snapshot is unpacked before the step that stops the servers.
         steps.insert(
             1,
             step(

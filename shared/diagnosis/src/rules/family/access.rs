@@ -139,7 +139,7 @@ const FROM_CACHE: Rule = Rule {
     reference: "docs/guides/access.md",
 };
 
-/// Failures that indicate an access problem if every member shows them.
+/// Failures that indicate an access problem if no member responds.
 const RULES_BY_ERROR_KIND: &[(&[ProbeErrorKind], &Rule)] = &[
     (&[ProbeErrorKind::ClientCertificate], &CLIENT_CERT),
     (&[ProbeErrorKind::UnknownCa], &WRONG_CA),
@@ -171,6 +171,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(no_endpoint_connects(view));
 }
 
+/// `None` unless a login failed. It is only a warning if the quorum could still be confirmed.
 fn rejected_user(view: &ClusterView<'_>) -> Option<Finding> {
     view.login_error()?;
     let mut finding = match view.quorum_holds() {
@@ -211,7 +212,7 @@ fn login_timeout(view: &ClusterView<'_>) -> Option<Finding> {
     Some(finding).filter(|finding| !finding.evidence.is_empty())
 }
 
-/// Returns one access finding if no member responds and they fail in the same way.
+/// Returns one finding for all members that fail with one of `kinds`. Only called if no member responds.
 fn shared_failure(
     view: &ClusterView<'_>,
     kinds: &[ProbeErrorKind],

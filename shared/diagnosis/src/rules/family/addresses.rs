@@ -74,7 +74,7 @@ fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
     if member.health.is_healthy() {
         finding = finding.with_severity(Severity::Warning);
     }
-    // Damaged data needs a repair of its own.
+    // An independent finding does not absorb the member's others. Damaged data needs a repair of its own.
     if member.health.is_healthy() || member.has_lost_its_data() {
         finding.rank = rank::INDEPENDENT;
     }
@@ -83,7 +83,9 @@ fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
 
 fn separate_restore_finding(view: &ClusterView<'_>) -> Option<Finding> {
     let members = view.separately_restored();
-    members.first()?;
+    if members.is_empty() {
+        return None;
+    }
     let cause = format!(
         "{} each list only themselves, as they do after separate restores, and their data diverges \
          with every write",

@@ -81,8 +81,9 @@ fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Findin
     let sync_share = latency
         .slow_fsync()
         .map_or(0.0, |syncs| syncs.seconds / latency.seconds);
-    // The throttling must also be enough to explain half of the time spent in slow syncs.
-    if !latency.is_delayed() || limit.throttled_share < (sync_share.min(1.0) / 2.0).max(0.25) {
+    // The throttling must reach 25%, and explain at least half of the time spent in slow syncs.
+    let min_throttled_share = (sync_share.min(1.0) / 2.0).max(0.25);
+    if !latency.is_delayed() || limit.throttled_share < min_throttled_share {
         return None;
     }
     let cause = format!(
@@ -176,7 +177,8 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
                 .with_severity(severity),
         );
     }
-    // Several threads wait for a CPU at once, and only one of them syncs.
+    // A lack of CPU can explain the slow writes. The wait is summed over all threads, of which only one
+    // syncs, so it must be three times the write time. Stolen CPU time must be half of the write time.
     let share = timing.seconds / latency.seconds;
     let lacks_cpu = latency.node.is_some_and(|node| {
         node.cpu_wait_share >= Some(share * 3.0) || node.steal_share >= Some(share / 2.0)
@@ -250,7 +252,7 @@ fn describe_writer(writer: &DiskWriter) -> String {
 fn expensive_requests(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     let slow = latency.slow_requests().filter(|count| *count > 0.0)?;
     let sent = latency.sent_bytes_per_second()?;
-    // The log was read before the initial observation, and a large list takes seconds.
+    // Look 15 s further back, because the log was read before the measurement and a large list takes seconds.
     let lines = logged_within(view, latency.member, latency.seconds + 15.0);
     let trace = lines.iter().find(|line| line.id == "expensive-read");
     let is_frequent = slow >= (latency.seconds / 2.0).max(3.0);
@@ -299,12 +301,8 @@ pub(super) fn node_checks(latency: &Latency<'_, '_>) -> [(&'static str, bool); 3
 /// Lists the causes that were ruled out and those that were not checked, to follow a sentence.
 pub(super) fn describe_exclusions(checks: &[(&str, bool)]) -> String {
     let list = |(label, wanted): (&str, bool)| {
-        let names = Vec::from_iter(
-            checks
-                .iter()
-                .filter(|check| check.1 == wanted)
-                .map(|check| check.0),
-        );
+        let matching = checks.iter().filter(|(_, is_read)| *is_read == wanted);
+        let names = Vec::from_iter(matching.map(|(name, _)| *name));
         (!names.is_empty()).then(|| format!("; {label}: {}", names.join(", ")))
     };
     [("ruled out", true), ("not checked", false)]
