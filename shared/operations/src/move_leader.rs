@@ -32,6 +32,7 @@ pub struct LeaderMove {
     observation: Observation,
     /// The leader when this process began.
     previous_leader: Option<String>,
+    /// False if this is a new run and the selected member already leads.
     has_work: bool,
     /// The other run that holds the lock in etcd, if any.
     foreign_lock: Option<LockHolder>,
@@ -44,7 +45,7 @@ impl LeaderMove {
         let observation = observe_twice(&cluster).await?;
         let view = ClusterView::new(&observation);
         let successor = match name {
-            // The refusal explains more than an unknown name would.
+            // Skip the lookup, so that the user learns of the lost quorum instead of an unknown name.
             Some(_) if view.quorum.healthy_voters == 0 => None,
             Some(name) => {
                 let located = target::find(&observation, name, false)?;
@@ -200,7 +201,7 @@ impl Operation for LeaderMove {
         };
         let effect = "Check every member. This changes nothing.".to_owned();
         let mut steps: Steps<Self> = vec![Box::new(Observe { effect })];
-        // The pods' etcdctl cannot hold the lock.
+        // The lock cannot be held if etcd is only reached by running etcdctl in its pods.
         if self.context.cluster.etcdctl().is_none() {
             steps.push(Box::new(Lock { data_dir: None }));
         }
@@ -259,8 +260,8 @@ impl ClusterOperation for LeaderMove {
             .collect()
     }
 
-    /// A hash reads the whole database, which would add load to a slow cluster.
-    async fn observe(&mut self, _: bool) -> Result<(), Failure> {
+    /// Never asks for hashes. They read the whole database, which would add load to a slow cluster.
+    async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
         self.observation = self.context.observe(false).await?;
         Ok(())
     }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Opens the node of a member, for operations that can also work without it.
 
-//! Reaches the node of a member, for operations that can also work without it.
+//! Opens the node of a member, for operations that can also work without it.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -44,7 +43,7 @@ pub fn open_request<'a>(
     }
 }
 
-/// Opens the member's node. Returns `None` if the access in use does not lead to the member's process.
+/// Opens the member's node. Returns `None` if the user's access flags give no way to manage its process.
 /// A privileged helper pod is only started with `may_use_pod`.
 pub async fn try_open(
     context: &Context,

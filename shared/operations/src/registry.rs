@@ -57,7 +57,8 @@ impl Unfinished<'_> {
         environment: Environment,
         continuation: Continuation,
     ) -> Result<u8, ShownError> {
-        self.reopen(environment, continuation, continuation).await
+        let driver = continuation;
+        self.reopen(environment, continuation, driver).await
     }
 
     pub(crate) async fn reopen<D: Driver>(
@@ -79,7 +80,7 @@ impl Unfinished<'_> {
             ));
         }
         if continuation != Continuation::Resume {
-            // A rollback reads nothing from that directory, which may be gone.
+            // A rollback reads nothing from `--aside-dir`, which may be gone.
             environment.options.aside_dir = None;
         }
         match run.map(|run| (run.operation, run)) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Removes a rehearsal's disposable cluster from the Docker engine. `id` is the rehearsal's id.
 
 use std::time::Duration;
@@ -60,11 +61,7 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut empty_passes = 0;
     for _ in 0..MAX_PASSES {
         match removal_pass(engine, id).await {
-            Ok(Removed {
-                containers: 0,
-                networks: 0,
-                volumes: 0,
-            }) => empty_passes += 1,
+            Ok(in_this_pass) if in_this_pass.count() == 0 => empty_passes += 1,
             Ok(in_this_pass) => {
                 empty_passes = 0;
                 removed.containers += in_this_pass.containers;
@@ -92,7 +89,8 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
 async fn removal_pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
     for container in container_ids(engine, id).await? {
-        match engine.remove_container(&container, true, true).await {
+        let (volumes, force) = (true, true);
+        match engine.remove_container(&container, volumes, force).await {
             Ok(()) | Err(EngineError::NotFound { .. }) => removed.containers += 1,
             Err(error) => return Err(error),
         }
@@ -131,7 +129,7 @@ async fn container_ids(engine: &Engine, id: &str) -> Result<Vec<String>, EngineE
 }
 
 /// Returns whether a listed container belongs to the rehearsal. A helper lacks the rehearsal's
-/// label, but its run id contains the member's name.
+/// label, but its `CONTAINER_LABEL` holds a run id, which contains the member's name.
 pub fn belongs_to(entry: &Value, id: &str) -> bool {
     let labels = &entry["Labels"];
     labels[names::LABEL].as_str() == Some(id)

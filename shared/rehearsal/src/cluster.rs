@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Creates and starts a rehearsal's disposable etcd cluster. `id` is the rehearsal's id.
 
 use std::collections::BTreeMap;
@@ -137,6 +138,7 @@ pub async fn wait_healthy(
     }
 }
 
+/// Says how many members answer, and quotes the last log line of each.
 async fn describe_failure(engine: &Engine, id: &str, healthy: usize, members: usize) -> String {
     let mut why = format!("{healthy} of {members} members answer");
     for number in 1..=members {

@@ -19,37 +19,39 @@ impl ReplacementState {
         // Only its files show whether a stopped member was restored from a later backup.
         let is_stopped_member =
             self.node.runtime == RuntimeState::Stopped && self.data_matches_entry();
-        // A wiped first member serves clients alone, and panics once the leader reaches it.
+        // A member whose settings name no peers serves clients alone after its data is wiped. It panics once
+        // the leader reaches it.
         let may_have_run_alone = self.node.runtime == RuntimeState::CrashLooping
             && self.data_matches_entry()
             && self.view().initial_peers(&self.node.settings) == InitialPeers::None;
         let may_differ = is_stopped_member
             || may_have_run_alone
             || self.view().responder(&self.target) == Responder::OtherCluster;
-        let identity = self.node.data.identity.filter(|identity| {
-            may_differ
-                || Some(identity.cluster) != self.observation.cluster_id
-                || self.view().member(identity.member).is_none()
-        });
-        let Some(identity) = identity.filter(|_| self.unfinished_run.is_none()) else {
+        let (Some(identity), None) = (self.node.data.identity, &self.unfinished_run) else {
             return;
         };
+        let is_of_other_cluster = Some(identity.cluster) != self.observation.cluster_id;
         let resolved = ResolvedTarget {
             target: self.target.clone(),
             process: None,
         };
-        if may_differ || Some(identity.cluster) != self.observation.cluster_id {
+        if may_differ || is_of_other_cluster {
             let data =
                 read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
             let live_revision = self
                 .target_observation()
                 .and_then(|seen| Some(seen.header()?.revision));
             self.file_summary = Some(DivergedFileSummary {
+                // An empty database is at revision 1.
                 has_answered_empty: live_revision == Some(1),
                 ..data.unwrap_or_default()
             });
             return;
         }
+        if self.view().member(identity.member).is_some() {
+            return;
+        }
+        // The files belong to a member that was removed from this cluster.
         match unreplicated_writes(context, &self.observation, (&resolved, identity.member), Rc::clone(node)).await {
             Some(count) => self.unreplicated_writes = count,
             None => self.node.notes.push(

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
+//! The observed state of a member that is being replaced or removed, and what follows from it.
 //!
 //! That member is the target, and its entry is its item in etcd's member list. The successor is the
 //! new member that a replacement adds on the same node.
-
-//! The observed state of a member that is being replaced or removed, and what follows from it.
 
 use std::sync::Arc;
 
@@ -134,8 +134,8 @@ impl ReplacementState {
     pub(crate) fn candidate(&self, options: &Options) -> Candidate<'_> {
         let is_unlisted = self.node.data.identity.is_some_and(|identity| {
             // A member that was wiped and started alone usually gets another cluster id.
-            let is_new_here = self.unfinished_run.is_none() && self.entry().is_none();
-            (Some(identity.cluster) == self.observation.cluster_id || is_new_here)
+            let is_new_run_without_entry = self.unfinished_run.is_none() && self.entry().is_none();
+            (Some(identity.cluster) == self.observation.cluster_id || is_new_run_without_entry)
                 && self.view().member(identity.member).is_none()
                 && self.unfinished_run.as_ref().and_then(|run| run.old_id) != Some(identity.member)
         });
@@ -183,7 +183,7 @@ impl ReplacementState {
             RuntimeState::Stopped => ProcessState::Stopped,
             RuntimeState::CrashLooping => ProcessState::CrashLooping,
             RuntimeState::Paused => ProcessState::RunningSilent,
-            // A single restart counts as a crash loop if the previous run ended with a fatal error.
+            // A single restart counts as a crash loop if etcd last exited with a fatal error.
             RuntimeState::Running => match self.view().responder(&self.target) {
                 Responder::ThisCluster => ProcessState::RunningAsMember,
                 Responder::OtherCluster => ProcessState::RunningForeign,
@@ -233,7 +233,8 @@ impl ReplacementState {
         self.id_to_remove().is_none() && self.data_matches_entry()
     }
 
-    /// The target's entry, unless that is already the new member and can continue.
+    /// The id of the target's entry. `None` if the entry can be kept, because it has never started or is a
+    /// successor that can continue.
     pub(crate) fn id_to_remove(&self) -> Option<MemberId> {
         let entry = self.entry()?;
         if !entry.is_started() || (self.entry_is_successor() && self.can_continue(entry)) {
@@ -274,9 +275,9 @@ impl ReplacementState {
     /// Whether the entry is the one that this run added, rather than the one it set out to remove.
     pub(crate) fn entry_is_successor(&self) -> bool {
         match (self.entry(), &self.unfinished_run) {
-            (Some(entry), Some(earlier)) => {
-                earlier.old_id.is_some_and(|old| old != entry.id)
-                    || (earlier.old_id.is_none() && entry.is_started())
+            (Some(entry), Some(run)) => {
+                // A run without an `old_id` found no started entry, so any started entry is new.
+                run.old_id.map_or(entry.is_started(), |old| old != entry.id)
             }
             _ => false,
         }
@@ -304,6 +305,7 @@ impl ReplacementState {
         initial_cluster(&self.candidate(options))
     }
 
+    /// The settings with which the successor starts.
     pub(crate) fn new_start(&self, options: &Options) -> node::JoinSettings {
         node::JoinSettings {
             initial_cluster: self.initial_cluster(options),
@@ -315,10 +317,9 @@ impl ReplacementState {
     /// forbidden flag.
     pub(crate) fn has_join_settings(&self) -> bool {
         let sorted_peers = |text: &str| {
-            let mut sorted_peers: Vec<String> =
-                text.split(',').map(|p| p.trim().to_owned()).collect();
-            sorted_peers.sort();
-            sorted_peers
+            let mut peers: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
+            peers.sort();
+            peers
         };
         let settings = &self.node.settings;
         self.node.has_current_definition

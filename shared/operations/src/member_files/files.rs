@@ -44,6 +44,7 @@ impl CopyDirectory {
                 .file_name()
                 .to_string_lossy()
                 .starts_with(COPIES_PREFIX);
+            // If its lock can be taken, the process that created the directory has ended.
             if is_copy_directory && matches!(lock(&entry.path(), false), Ok(Some(_))) {
                 let _ = fs::remove_dir_all(entry.path());
             }
@@ -83,11 +84,11 @@ pub(crate) struct MemberFiles {
 
 /// The files that etcd reads when it starts.
 pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, ShownError> {
-    let places = &workspace.paths;
+    let paths = &workspace.paths;
     let mut listing = Listing::new();
     for (kind, directory) in [
-        ("snap", format!("{}/snap", places.member_dir())),
-        ("wal", places.wal()),
+        ("snap", format!("{}/snap", paths.member_dir())),
+        ("wal", paths.wal()),
     ] {
         for (name, metadata) in workspace.list_files(&directory).await? {
             let is_plain = name
@@ -149,9 +150,11 @@ impl MemberFiles {
         self.read_errors.clear();
         for (name, file) in listing {
             let copy = self.directory.join(&name);
-            if previous.remove(&name).as_ref() != Some(&file)
+            let (path, metadata) = &file;
+            let has_changed = previous.remove(&name).as_ref() != Some(&file);
+            if has_changed
                 && let Err(error) = workspace
-                    .download(&file.0, file.1.size_bytes, &copy, progress)
+                    .download(path, metadata.size_bytes, &copy, progress)
                     .await?
             {
                 self.read_errors
@@ -161,6 +164,7 @@ impl MemberFiles {
                 self.listing.insert(name, file);
             }
         }
+        // What remains in `previous` is gone from the node, or was only partly copied.
         for outdated in previous.keys().map(|name| self.directory.join(name)) {
             fs::remove_file(&outdated).map_err(local_error(&outdated))?;
         }
@@ -173,12 +177,13 @@ impl MemberFiles {
     async fn detect_database_writes(&mut self, workspace: &Workspace) -> Result<(), ShownError> {
         let now = workspace.metadata(&workspace.paths.database()).await?;
         let listed = self.listing.get("snap/db");
-        self.is_changing = listed.is_some_and(|file| Some(file.1) != now);
+        self.is_changing = listed.is_some_and(|(_, metadata)| Some(*metadata) != now);
         Ok(())
     }
 
     /// Makes the next check read the end of the log, which a coarse timestamp may show as unchanged.
     pub(crate) fn forget_last_segment(&mut self) {
+        // The listing is sorted by path, so the newest file in `wal/` comes last.
         self.listing.pop_last();
     }
 
@@ -197,7 +202,7 @@ impl MemberFiles {
     }
 }
 
-/// Rejects a summary of other files than the listed ones, which are all that a recovery can use.
+/// Rejects a summary that relies on a file outside `listing`, because a recovery can only use listed files.
 fn check_against_listing(
     summary: MemberSummary,
     listing: &Listing,
@@ -246,7 +251,7 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
     let append = |path: &Path| {
         let mut file = fs::File::options().read(true).append(true).open(path)?;
         let mut hasher = Sha256::new();
-        io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut hasher)?;
+        io::copy(&mut BufReader::with_capacity(256 * 1024, &file), &mut hasher)?;
         file.write_all(&hasher.finalize())?;
         file.sync_all()
     };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the files of a member that has left the cluster, before `node` sets them aside.
+//! Reads the files of a member that has left the cluster, before an operation sets them aside.
 
 use diagnosis::model::{ListedMember, MemberId, Observation};
 use diagnosis::recovery::writes_lost_by_force;
@@ -95,7 +95,8 @@ pub async fn unreplicated_writes(
     )
     .await?;
     let mut lost_writes = None;
-    // Only the forced member is certain to have the removal in its log.
+    let may_use_pod = false;
+    // Every voter is read, because only the one that was started with that flag must have logged the removal.
     for member in ClusterView::new(observation)
         .voters()
         .filter(|member| member.health.is_healthy())
@@ -104,7 +105,7 @@ pub async fn unreplicated_writes(
         if let Ok(Some(node)) = nodes::try_open(
             context,
             &nodes::open_request(context, observation, &resolved),
-            false,
+            may_use_pod,
         )
         .await
             && let Some(log) = read_log(context, node, &copies).await
@@ -125,9 +126,10 @@ async fn read_log(
         .ok()?
 }
 
+/// Opens the files only for reading, so the timestamp that would name a scratch directory is left empty.
 async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     let view = node.manager.observe().await.ok()?;
-    let places = DataPaths {
+    let paths = DataPaths {
         data_dir: view.data.data_dir,
         wal_dir: view.data.wal_dir,
         ..DataPaths::from_config(&view.settings, "/")
@@ -137,7 +139,7 @@ async fn open_workspace(node: &ReachedNode) -> Option<Workspace> {
     Some(Workspace::new(
         container.or(node.machine.clone())?,
         is_container,
-        places,
+        paths,
         "",
     ))
 }

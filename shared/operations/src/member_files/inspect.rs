@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Runs the inspector, an embedded program that checks a member's files on its node. It runs from
 //! memory and changes nothing.
-
-//! Runs the inspector, which checks files on their node. It runs from memory and changes nothing.
 
 use base::error::ShownError;
 use etcd_files::{DatabaseSummary, MemberSummary, WalHistory};
@@ -70,6 +69,7 @@ impl Workspace {
     async fn run_inspector(&self, arguments: &[&str]) -> Result<Vec<u8>, String> {
         let binary = (self.inspector_binary().await)
             .ok_or("this build has no inspector for the node's architecture")?;
+        // `HELPER_INPUT` makes the node helper execute the bytes that it is sent, which are `binary`.
         let command = [&["exec", HELPER_INPUT], arguments].concat();
         let output = with_io_timeout(self.machine.run_helper(&command, &binary)).await;
         let output = output.map_err(|error| error.to_string())?;

@@ -30,7 +30,7 @@ pub(crate) struct Workspace {
     pub machine: Arc<dyn Machine>,
     pub is_container: bool,
     pub paths: DataPaths,
-    /// The scratch directory. The node helper only deletes directories whose names end like this one.
+    /// The scratch directory. The node helper only deletes directories whose names end in `.before-STAMP`.
     pub scratch_dir: String,
 }
 
@@ -38,15 +38,15 @@ impl Workspace {
     pub fn new(
         machine: Arc<dyn Machine>,
         is_container: bool,
-        places: DataPaths,
+        paths: DataPaths,
         stamp: &str,
     ) -> Self {
-        let scratch = places.in_data_dir(&format!("{RECOVERY_DIRECTORY}.before-{stamp}"));
+        let scratch_dir = paths.in_data_dir(&format!("{RECOVERY_DIRECTORY}.before-{stamp}"));
         Self {
             machine,
             is_container,
-            paths: places,
-            scratch_dir: scratch,
+            paths,
+            scratch_dir,
         }
     }
 
@@ -137,8 +137,9 @@ impl Workspace {
             .truncate(true)
             .open(to);
         let mut file = file.map_err(local_error(to))?;
-        let end = self.helper_stdout(&["data-end", from], &[]).await.ok();
-        let end = end
+        // The zeros at the end of a file are not transferred. `set_len` adds them again below.
+        let reply = self.helper_stdout(&["data-end", from], &[]).await.ok();
+        let end = reply
             .and_then(|bytes| bytes.try_into().ok())
             .map_or(size, u64::from_le_bytes);
         progress.inc_length(end);
@@ -216,7 +217,7 @@ impl Workspace {
         to: &str,
         progress: &ProgressBar,
     ) -> Result<(), ShownError> {
-        // One half is copied while the other waits for its sync.
+        // Even and odd parts are copied concurrently, so that one is written while the other is synced.
         let every_other_part = async |start: u64| {
             for offset in (start..size).step_by(2 * COPY_BYTES as usize) {
                 let length = COPY_BYTES.min(size - offset);

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Finds backups on this machine and on the nodes, verifies them, and suggests the best one to
 //! restore.
-
-//! Backups as the distributions write them: where they are, and how they become a plain snapshot.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -67,9 +66,9 @@ impl Backup {
     fn age(&self) -> String {
         let minutes = Timestamp::now().duration_since(self.modified).as_mins();
         match minutes.max(0).unsigned_abs() {
-            minutes @ ..120 => pluralize(minutes, "minute"),
-            minutes @ ..2880 => pluralize(minutes / 60, "hour"),
-            minutes => pluralize(minutes / 1440, "day"),
+            minutes if minutes < 2 * 60 => pluralize(minutes, "minute"),
+            minutes if minutes < 48 * 60 => pluralize(minutes / 60, "hour"),
+            minutes => pluralize(minutes / (24 * 60), "day"),
         }
     }
 }
@@ -268,7 +267,8 @@ impl Recovery {
         }
         let report = self.check_backup(&path, copy).await;
         if backup.node.is_some() {
-            // An archive is not kept, because that of RKE1 holds private keys.
+            // `copy` exists if the download was an archive. The archive is then deleted, because those of
+            // RKE1 hold private keys.
             let moved = if copy.exists() {
                 fs::remove_file(&path)
             } else {
@@ -293,11 +293,13 @@ impl Recovery {
         Ok(database.revision)
     }
 
-    /// Whether a backup shares an id or address with the members. The user did not choose it, so it must.
+    /// Whether a backup shares a member id or a peer URL with this cluster. A search can also find the
+    /// backups of other clusters.
     fn is_backup_of_this_cluster(&self, report: &DatabaseSummary) -> bool {
         report.identity.as_ref().is_some_and(|identity| {
             let mut members = self.members.iter();
             members.any(|member| {
+                // `is_of_this_cluster` accepts every database if no log was read.
                 (member.files.log_owner().is_some() && self.is_of_this_cluster(identity))
                     || identity
                         .members
@@ -314,11 +316,12 @@ impl Recovery {
                 .installation
                 .map(|installation| installation.config)
                 .unwrap_or_default();
-            let places = DataPaths::from_config(&config, "/");
+            let paths = DataPaths::from_config(&config, "/");
+            let is_container = false;
             Some(Rc::new(Workspace::new(
                 node.machine.ok()?,
-                false,
-                places,
+                is_container,
+                paths,
                 &self.record.stamp,
             )))
         });

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Checks the preconditions of a recovery, in the snapshot and on the nodes, before any change.
 
-//! What a recovery requires of the snapshot and the nodes. All of it is checked before any change.
+//! Checks the preconditions of a recovery, in the snapshot and on the nodes, before any change.
 
 use base::human::human_bytes;
 use base::shell::quote;
@@ -52,8 +51,8 @@ impl Recovery {
             let version = identity.storage_version.as_ref();
             version.or(identity.cluster_version.as_ref())?.parse().ok()
         });
-        let minors = written_by.zip(self.first_member().version);
-        match minors.map(|(a, b): (Version, Version)| (a.minor_pair(), b.minor_pair())) {
+        let versions = written_by.zip(self.first_member().version);
+        match versions.map(|(a, b): (Version, Version)| (a.minor_pair(), b.minor_pair())) {
             Some((snapshot, member)) if snapshot > member => refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,
                 format!(
@@ -191,7 +190,7 @@ impl Recovery {
             .flat_map(|member| &self.members[member].files.listing);
         let log_bytes: u64 = files
             .filter(|(name, _)| name.starts_with("wal/"))
-            .map(|(_, file)| file.1.size_bytes)
+            .map(|(_, (_, metadata))| metadata.size_bytes)
             .sum();
         for (position, member) in self
             .members
@@ -200,13 +199,10 @@ impl Recovery {
             .filter(|(_, member)| rejoins(member))
         {
             let view = &member.node_and_workspace()?.0.view;
-            let needed = 2 * database_bytes
-                + NEW_LOG_BYTES
-                + if position == self.record.first {
-                    log_bytes
-                } else {
-                    0
-                };
+            let replays_here = position == self.record.first;
+            let copied_log_bytes = if replays_here { log_bytes } else { 0 };
+            // The database exists twice while it is restored or received.
+            let needed = 2 * database_bytes + NEW_LOG_BYTES + copied_log_bytes;
             if view.data.free_bytes < needed && !self.context.options.overrides(RefusalId::NoRoom) {
                 return refuse(Refusal::new(
                     RefusalId::NoRoom,
@@ -223,7 +219,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Refuses a replay that lacks a needed password. It has no TLS, so a certificate is not enough.
+    /// Refuses if the etcd that replays the log needs a password and none was given. That etcd runs without
+    /// TLS, so a client certificate cannot log in.
     pub(crate) fn check_login(&self) -> Result<(), Failure> {
         let mut identities = (self.databases().chain(&self.snapshot_summary))
             .flat_map(|database| &database.identity);

@@ -35,6 +35,7 @@ pub(crate) async fn read_server(
     let settings = settings.await.ok()?;
     let mut endpoint = Endpoint::parse(target.peer_urls.first()?, true).ok()?;
     (endpoint.tls, endpoint.port) = (true, settings.join_port());
+    // The printed procedure writes this file to tell the server which other server to join.
     let join_file = SettingSource::File(format!("{}/{JOIN_CONFIG}", settings.drop_in_directory));
     // Sources sort by precedence, so this `server` setting would override the join file.
     let server_override = settings
@@ -83,19 +84,19 @@ pub(crate) fn refusal<'a>(
         "{} manages this cluster and has its own recovery procedure",
         distribution.name()
     );
-    let refusal = |remedy: String| Refusal::new(RefusalId::NotOursToChange, sentence, remedy);
+    let refusal_with = |remedy: String| Refusal::new(RefusalId::NotOursToChange, sentence, remedy);
     let servers: Vec<&Server> = servers.into_iter().collect();
     if servers
         .iter()
         .any(|server| server.is_provisioned_by_rancher)
     {
-        return Some(refusal(reset::RESTORE_IN_RANCHER.to_owned()));
+        return Some(refusal_with(reset::RESTORE_IN_RANCHER.to_owned()));
     }
     let best = evidence.best_intact_member();
     let source_advice = match best {
         Some(best) => format!("{} is the most advanced member with intact files", best.name),
         None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
-            let mut refusal = refusal("no member that was read has intact files, so restore a backup with that procedure".to_owned());
+            let mut refusal = refusal_with("no member that was read has intact files, so restore a backup with that procedure".to_owned());
             if distribution.joins_automatically() {
                 refusal.steps = reset::restore_steps(distribution, "UNCOMPRESSED_SNAPSHOT");
             }
@@ -106,7 +107,7 @@ pub(crate) fn refusal<'a>(
     let remedy = format!(
         "{source_advice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {steps}"
     );
-    let mut refusal = refusal(remedy).with_commands(commands);
+    let mut refusal = refusal_with(remedy).with_commands(commands);
     if distribution.joins_automatically() {
         refusal.steps = best
             .and_then(|best| reset::steps(&best.name, &evidence.candidates, &servers))

@@ -29,7 +29,7 @@ impl Recovery {
     pub(crate) async fn read_members(&mut self) -> Result<(), Failure> {
         let mut unread_members = self.observed_list();
         let view = ClusterView::new(&self.observation);
-        // The list of a restored or forced member leaves out the nodes that have the other data.
+        // A restore or `--force-new-cluster` drops members from the list, but their data must also be read.
         if has_quorum(&self.observation) || view.has_diverged() || view.quorum.voters == 1 {
             unread_members.extend(view.unlisted_related_members());
         }
@@ -60,7 +60,8 @@ impl Recovery {
             if unread_members.is_empty() {
                 break;
             }
-            // `--destroyed` must be able to name an earlier address of a member that has moved.
+            // A member that has moved appears again at its earlier address. That entry is named by its id, so
+            // that `--destroyed` can tell the two apart.
             for entry in &mut unread_members {
                 if self.members.iter().any(|m| m.name() == entry.name) {
                     entry.name = entry.id.to_string();
@@ -120,17 +121,18 @@ impl Recovery {
         let (mut copies, mut largest) = (0, 0);
         for member in &self.members {
             let files = &member.files;
-            let is_uncopied = files.is_copied && files.summary.is_none();
+            let awaits_copy = files.is_copied && files.summary.is_none();
             let listing = match &member.workspace {
-                Some(workspace) if is_uncopied => &files::list_member_files(workspace).await?,
+                Some(workspace) if awaits_copy => &files::list_member_files(workspace).await?,
                 _ => &files.listing,
             };
             for (_, metadata) in listing.values() {
-                copies += if is_uncopied { metadata.size_bytes } else { 0 };
+                copies += if awaits_copy { metadata.size_bytes } else { 0 };
                 largest = largest.max(metadata.size_bytes);
             }
         }
-        // The recovered snapshot and its bumped copy. A salvage also keeps that of the replay.
+        // This machine stores the recovered snapshot and a copy with a raised revision. A salvage also stores
+        // the snapshot that its replay produces.
         let snapshots = if self.record.choices.salvage { 3 } else { 2 };
         let directory = &self.context.options.snapshot_dir();
         let needed = copies + snapshots * largest;
@@ -157,6 +159,7 @@ impl Recovery {
 
     pub(crate) fn evidence(&self) -> Result<Evidence, ShownError> {
         if let Some(name) = &self.record.choices.source {
+            // This fails if `--source` names an unknown member.
             self.member_index(name)?;
         }
         Ok(self.survey().evidence())
@@ -248,7 +251,8 @@ impl Recovery {
         }
     }
 
-    /// Whether a database, which records no cluster id, has ever listed the owner of one of the logs.
+    /// Whether a database has ever listed a member whose log was read. A database records no cluster id to
+    /// compare instead. Also true if no log was read.
     pub(crate) fn is_of_this_cluster(&self, database: &Identity) -> bool {
         let ids = || {
             database
@@ -293,6 +297,7 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     let replay = log.replay.as_ref();
     let lacks_segment = files.read_errors.iter().any(|error| error.contains("wal/"));
     let oldest_start = replay.and_then(|replay| Some(replay.starts.first()?.index));
+    // Some releases can only replay from the log's last snapshot record, even if older snapshots exist.
     let only_start = log.last_snapshot.filter(|_| {
         let version = member.version;
         version.is_some_and(|version| IGNORES_SNAPSHOT_FILES.contains(version))

@@ -22,9 +22,8 @@ enum Response {
 }
 
 impl Recovery {
-    /// Refuses if the cluster has a quorum, unless that may have formed without the cluster's data. The
-    /// observation or `--source` must suggest this before the files are read, and `evidence` must show
-    /// it afterwards.
+    /// Refuses if the cluster has a quorum, unless members outside that quorum may hold different data.
+    /// Before the files are read, `evidence` is `None`, and a suspicion or `--source` is enough to pass.
     pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
         let view = ClusterView::new(&self.observation);
         let may_be_split = match evidence {
@@ -35,7 +34,7 @@ impl Recovery {
                     || self.record.choices.source.is_some()
             }
         };
-        // A single member has a quorum at any address.
+        // A cluster of one keeps its quorum when its address changes, but may still be recovered.
         let has_moved_alone = view.quorum.voters == 1 && view.have_all_moved();
         if !has_quorum(&self.observation) || may_be_split || has_moved_alone {
             return Ok(());
@@ -50,7 +49,8 @@ impl Recovery {
             },
             "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first",
         );
-        // Health cannot read the files, so it would only advise this dry run again.
+        // If `etcd-health` suspects that a member has data which the majority lost, it would only advise
+        // `recover --dry-run` again. The refusal then gives the command that replaces that member.
         let minority_member = self.members.iter().find(|member| {
             let observed = view.member_of(&member.record.target);
             evidence.is_some()
@@ -135,7 +135,8 @@ impl Recovery {
             let Ok(client) = self.context.cluster.connect(&url).await else {
                 return Response::None;
             };
-            match client.read(false).await {
+            let serializable = false;
+            match client.read(serializable).await {
                 Ok(_) => Response::HasQuorum,
                 // etcd checks the login only after a quorum has confirmed the read.
                 Err(error) if error.probe_error_kind() == ProbeErrorKind::Auth => {
@@ -159,7 +160,7 @@ impl Recovery {
             host: peer.host,
             ..known
         });
-        // A loopback URL would lead to whichever node the connection is made from.
+        // Only URLs on the peer host are used. A loopback URL would lead to the node that connects.
         let stored_urls = member.record.target.client_urls.iter();
         let stored_urls = stored_urls.filter(|url| {
             let host = Endpoint::parse(url, true).map(|endpoint| endpoint.host);

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Handles members that hold different data. It compares the running members, and builds the
 //! commands with which the operator chooses a source and accepts a loss.
 //!
 //! A history is a group of running members whose data is not known to differ.
-
-//! What a recovery adds when the members hold different data: the comparison of the running
-//! members, and the commands with which the operator chooses and consents.
 
 use base::shell::quote;
 use diagnosis::model::{Refusal, RefusalId};
@@ -50,8 +48,8 @@ impl Recovery {
         let view = ClusterView::new(&self.observation);
         let histories = view.histories();
         let own_history = self.history_of(&histories, member)?;
-        let source = self.history_of(&histories, &self.members[source])?;
-        (!std::ptr::eq(own_history, source) && source.has_all_writes_of(own_history))
+        let source_history = self.history_of(&histories, &self.members[source])?;
+        (!std::ptr::eq(own_history, source_history) && source_history.has_all_writes_of(own_history))
             .then(|| own_history.revision())
     }
 
@@ -98,7 +96,7 @@ impl Recovery {
         )
     }
 
-    /// This command again, with changed flags.
+    /// Builds the command line for `verb` with the flags of this recovery, after `change` has edited them.
     pub(super) fn rerun_command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
         let mut flags = self.record.choices.clone();
         change(&mut flags);

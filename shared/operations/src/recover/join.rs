@@ -24,8 +24,8 @@ use super::Recovery;
 use super::member::Member;
 use crate::replace::{Joiner, Replacement};
 
-/// If the snapshot is downloaded within this time, ending the API server's restart back-off is left
-/// to the next step. Doing it in both steps would restart the kubelet twice.
+/// `wait_ready` may restart the kubelet to end the API server's restart back-off. It is only called during
+/// the snapshot's download if that takes longer than this, because the next step calls it too.
 const SHORT_DOWNLOAD: Duration = Duration::from_secs(2);
 
 impl Recovery {
@@ -104,7 +104,7 @@ impl Recovery {
             saved = self.save_and_remove_scratch() => saved?,
             never = end_api_server_backoff => match never {},
         }
-        // This also replaces the cached topology, which would make the new cluster look like an accident.
+        // This also updates the cached member list. With the old one, the new cluster would look unintended.
         self.observe_new_cluster().await?;
         self.members[self.record.first].record.has_joined = true;
         Ok(())
@@ -198,18 +198,16 @@ impl Recovery {
                 report = execute(&mut replacement) => report.map_err(|halt| halt.failure)?,
                 never = self.wait_for_joined_nodes().then(|_| pending::<Infallible>()) => match never {},
             };
-            report
-                .warnings
-                .iter()
-                .for_each(|warning| self.context.warn(warning));
+            for warning in &report.warnings {
+                self.context.warn(warning);
+            }
         }
         let member = &mut self.members[position];
         member.record.has_joined = true;
         // The replacement has released the lock.
-        member
-            .node
-            .iter_mut()
-            .for_each(|node| node.view.lock = None);
+        if let Some(node) = &mut member.node {
+            node.view.lock = None;
+        }
         Ok(self.save_record()?)
     }
 
@@ -245,9 +243,9 @@ impl Recovery {
     }
 
     pub(crate) fn endpoint_of(&self, member: &Member) -> Result<Endpoint, ShownError> {
-        let known = member
+        let observed_url = member
             .find_in(&self.observation)
-            // A member that has moved was asked at its old address.
+            // Ignore the observed endpoint if it may be the old address of a member that has moved.
             .filter(|observed| {
                 observed.answered()
                     || observed
@@ -256,7 +254,7 @@ impl Recovery {
                         .any(|entry| member.has_any_peer_url(&entry.peer_urls))
             })
             .and_then(|observed| observed.endpoint.as_ref());
-        let url = known.or(member.record.target.client_urls.first());
+        let url = observed_url.or(member.record.target.client_urls.first());
         Ok(Endpoint::parse(url.map_or("", String::as_str), true)?)
     }
 

@@ -16,7 +16,8 @@ use node::JoinSettings;
 use super::Recovery;
 use super::member::Member;
 
-/// A member that was restarted without a quorum answers nothing, so only silence shows that state.
+/// The quorum counts as lost if no member answers for this long. A member that was restarted without a quorum
+/// cannot report that, because it answers nothing.
 const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Recovery {
@@ -70,7 +71,7 @@ impl Recovery {
         })
     }
 
-    /// The list of the first member of the new cluster that answers. A learner gives none.
+    /// Returns the local member list of any member of the new cluster that answers. Learners do not serve it.
     async fn member_list(&self) -> Option<(EtcdClient, Vec<ListedMember>)> {
         for (position, node) in self.reached_nodes() {
             if self.has_new_data(node)
@@ -105,14 +106,14 @@ impl Recovery {
 
     /// Ends the run and returns the error that says how to continue.
     async fn close_without_quorum(&mut self, list: &[ListedMember]) -> Result<ShownError, Failure> {
-        let (mut waiting, mut has_source) = (Vec::new(), false);
+        let (mut waiting, mut has_voter_with_new_data) = (Vec::new(), false);
         for (position, node) in self.reached_nodes() {
             let member = &self.members[position];
             let mut learners = list.iter().filter(|entry| entry.is_learner);
             if self.has_new_data(node)
                 && !learners.any(|entry| member.has_any_peer_url(&entry.peer_urls))
             {
-                has_source = true;
+                has_voter_with_new_data = true;
             } else if node.is_locked_by(&self.context.lock_holder.run) {
                 self.leave_waiting(position).await?;
                 waiting.push(quote(member.name()));
@@ -127,7 +128,7 @@ impl Recovery {
             .filter(|member| self.was_destroyed_during_run(member));
         let lost: Vec<_> = lost.map(|member| quote(member.name())).collect();
         let mut command = "recover".to_owned();
-        if !has_source {
+        if !has_voter_with_new_data {
             let snapshot = self.recovered_data()?.snapshot.to_string_lossy();
             command += &format!(" --snapshot {}", quote(&snapshot));
         }
@@ -141,7 +142,7 @@ impl Recovery {
             self.recovered_data()?.loss,
             self.context.options.command(&command)
         ));
-        if has_source && !waiting.is_empty() {
+        if has_voter_with_new_data && !waiting.is_empty() {
             let joins = waiting.iter().map(|name| format!("node {name}"));
             let joins: Vec<_> = joins
                 .map(|words| self.context.options.command(&words))
@@ -163,6 +164,7 @@ impl Recovery {
         let member = &self.members[position];
         let (node, _) = member.node_and_workspace()?;
         node.manager.stop().await?;
+        // The run's timestamp is already in the name of the old data, so new data needs another.
         let stamp = match self.has_new_data(node) {
             true => engine::stamp(jiff::Timestamp::now()),
             false => self.record.stamp.clone(),

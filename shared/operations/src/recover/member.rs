@@ -49,8 +49,8 @@ pub(crate) struct Node {
     pub address: String,
 }
 
-/// A listed member at the peer URLs of its own settings, with which it would be started. The list
-/// can come from another member's outdated configuration.
+/// Returns `entry` with the peer URLs from the member's own settings, which it would start with. The listed
+/// URLs can come from another member's outdated configuration.
 pub(crate) fn with_advertised_urls(entry: &ListedMember, seen: &MemberObservation) -> ListedMember {
     ListedMember {
         peer_urls: Target::new(Some(entry), seen.process.as_ref()).peer_urls,
@@ -86,6 +86,7 @@ impl Member {
                 ..Self::default()
             });
         };
+        // With `true`, a member that was not observed has no process instead of causing an error.
         let process = target::find(observation, url, true)?.process;
         let request = NodeRequest {
             settings: recovery.context.cluster.settings(),
@@ -144,12 +145,9 @@ impl Member {
             }
             let installation = discovered.and_then(|node| node.installation);
             self.workspace = machine.zip(installation).map(|(machine, installation)| {
-                Workspace::new(
-                    machine,
-                    false,
-                    DataPaths::from_config(&installation.config, "/"),
-                    stamp,
-                )
+                let paths = DataPaths::from_config(&installation.config, "/");
+                let is_container = false;
+                Workspace::new(machine, is_container, paths, stamp)
             });
             return Ok(());
         }
@@ -186,7 +184,7 @@ impl Member {
             self.unreachable_reason = Some(view.runtime_text);
             return Ok(());
         }
-        let places = DataPaths {
+        let paths = DataPaths {
             data_dir: view.data.data_dir.clone(),
             wal_dir: view.data.wal_dir.clone(),
             ..DataPaths::from_config(&view.settings, "/")
@@ -205,8 +203,8 @@ impl Member {
             ));
         } else {
             self.workspace = match manager.helper_container().await? {
-                Some(container) => Some(Workspace::new(container, true, places, stamp)),
-                None => machine.map(|machine| Workspace::new(machine, false, places, stamp)),
+                Some(container) => Some(Workspace::new(container, true, paths, stamp)),
+                None => machine.map(|machine| Workspace::new(machine, false, paths, stamp)),
             };
         }
         self.node = Some(Node {
@@ -249,16 +247,11 @@ impl Member {
         let mut addresses: Vec<_> = urls
             .filter_map(|url| Some(Endpoint::parse(&url, true).ok()?.host))
             .collect();
-        let host = self
-            .process
-            .iter()
-            .flat_map(|process| &process.host)
-            .filter(|_| !addresses.is_empty());
-        let host_addresses: Vec<_> = host
-            .flat_map(|host| &host.addresses)
-            .map(|interface| interface.address.to_string())
-            .collect();
-        addresses.extend(host_addresses);
+        if !addresses.is_empty() {
+            let host = self.process.iter().flat_map(|process| &process.host);
+            let interfaces = host.flat_map(|host| &host.addresses);
+            addresses.extend(interfaces.map(|interface| interface.address.to_string()));
+        }
         addresses
     }
 

@@ -44,7 +44,7 @@ impl Recovery {
             pin_addresses(&mut environment.settings, &record.members);
         }
         let mut context = environment.context(environment.cluster(), run.clone());
-        // Opening a node takes over the run's helpers, so no other process may be using them.
+        // Lock out other processes of the run first, because opening a node takes over their helpers.
         context.open_journal()?;
         let mut recovery = Self::observe(context, record).await?;
         recovery
@@ -130,7 +130,8 @@ impl Recovery {
     }
 }
 
-/// Uses the recorded addresses, because midway neither the member list nor the API lists all nodes.
+/// Replaces the ssh or Docker hosts in `settings` with the recorded ones. In the middle of a recovery,
+/// neither etcd's member list nor the Kubernetes API shows all nodes.
 fn pin_addresses(settings: &mut Settings, members: &[MemberRecord]) {
     let addresses = members
         .iter()

@@ -79,6 +79,7 @@ impl Operation for Recovery {
     }
 
     fn checkpoint(&mut self, next: StepId) -> Result<(), ShownError> {
+        // A resumed run begins with `Observe`, which must not overwrite how far the recovery had got.
         if next != StepId::Observe {
             self.record.step = next;
         }
@@ -100,7 +101,7 @@ impl Operation for Recovery {
         Ok((Outcome::RolledBack, sentence.to_owned()))
     }
 
-    /// A resumed run stays unfinished, because the user may only have to add a flag.
+    /// Undoes a new run after a refusal. A resumed run is kept, because the user may only have to add a flag.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
         let undoes = !self.is_resumed && !self.has_new_cluster_started();
         if undoes {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-//!
-//! The source is the database and log to restore. The first member starts the new cluster alone.
 
 //! Chooses the source and the first member, and builds the plan that the user confirms.
+//!
+//! The source is the database and log to restore. The first member starts the new cluster alone.
 
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
@@ -43,13 +43,8 @@ impl Recovery {
         let mut plan = Plan::default();
         match self.prepare(&mut plan).await {
             Ok(()) => {
-                self.context.run_mut().place = self
-                    .first_member()
-                    .node_and_workspace()?
-                    .0
-                    .view
-                    .place
-                    .clone()
+                let (node, _) = self.first_member().node_and_workspace()?;
+                self.context.run_mut().place = node.view.place.clone();
             }
             Err(Failure::Refused(refusals)) => {
                 plan.refusals = self.with_backup_advice(refusals).await
@@ -89,7 +84,8 @@ impl Recovery {
         self.check_nodes()?;
         self.check_certificates(&evidence)?;
         plan.salvage = self.expected_salvage()?;
-        // The flags that these refusals suggest must not be offered while the cluster is running.
+        // An unreached member that still responds is reported first. Otherwise a refusal could suggest
+        // `--destroyed` or `--accept-data-loss` while the old cluster is running.
         let source = match self.choose_source(&evidence) {
             Err(failure) if !is_about_unreached(&failure) => return Err(failure),
             source => self.check_unreached_are_silent().await.and(source)?,
@@ -178,7 +174,7 @@ impl Recovery {
         {
             // Each restore changes the ids, so an older backup only has the addresses in common.
             let entries = &snapshot.identity.as_ref()?.members;
-            // The other members are only known from the snapshot itself.
+            // Skip members that are only known from the snapshot, because they would always match it.
             let mut known = self.members.iter().filter(|member| {
                 member.node.is_some() || member.find_in(&self.observation).is_some()
             });
@@ -223,8 +219,10 @@ impl Recovery {
             .enumerate()
             .filter_map(|(position, member)| {
                 let view = &member.node.as_ref()?.view;
+                // An unknown version ranks last.
                 let version = view.etcd_version.map_or((u32::MAX, 0), Version::minor_pair);
-                let rank = (version, source.base != BaseData::Member(position), position);
+                let lacks_database = source.base != BaseData::Member(position);
+                let rank = (version, lacks_database, position);
                 (rejoins(member) && view.data.wal_dir.is_none()).then_some(rank)
             });
         match possible.min() {
@@ -254,7 +252,7 @@ impl Recovery {
     }
 }
 
-/// Whether a refusal could be replaced by what the members that were not reached respond.
+/// Whether a refusal may be caused by members whose nodes were not reached.
 fn is_about_unreached(failure: &Failure) -> bool {
     let Failure::Refused(refusals) = failure else {
         return false;

@@ -19,6 +19,7 @@ use super::member::Member;
 use super::record::Choices;
 use crate::member_files::workspace::{Workspace, with_io_timeout};
 
+/// Where to look for programs. The empty entry stands for the root directory.
 const BINARY_DIRECTORIES: [&str; 7] = [
     "/usr/local/bin",
     "/usr/bin",
@@ -31,7 +32,7 @@ const BINARY_DIRECTORIES: [&str; 7] = [
 /// etcd's release binaries are about 25 MB each.
 const MAX_BINARY_BYTES: u64 = 100 << 20;
 const IMAGE_MOUNT: &str = "/run/kubectl-etcd-image";
-/// The searches for the two programs take turns at the mount point.
+/// Guards `IMAGE_MOUNT`, because etcd and the restore tool are searched for concurrently.
 static MOUNT_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// The programs of a recovery. They are found and tested, without changes, before anything is stopped.
@@ -109,6 +110,7 @@ impl Program {
     ) -> io::Result<CommandOutput> {
         let mut command = vec!["exec"];
         if !workspace.is_container {
+            // The shell gets `directory` as `$0`, and the rest of the command as `$@`.
             let script = r#"cd "$0" && exec "$@""#;
             command.extend(["/bin/sh", "-c", script, directory]);
         }
@@ -158,10 +160,10 @@ impl Programs {
             })
         };
         let (restore, for_replay) = tokio::join!(find_restore_tool(member, choices), for_replay);
-        let ((restore, can_bump), for_replay) = (restore?, for_replay?);
+        let ((restore, tool_can_bump), for_replay) = (restore?, for_replay?);
         Ok(Self {
             restore,
-            can_restore_on_node: can_bump && for_replay.can_restore_on_node,
+            can_restore_on_node: tool_can_bump && for_replay.can_restore_on_node,
             ..for_replay
         })
     }
@@ -183,6 +185,7 @@ fn replay_flags(help: &str, settings: &EtcdConfig) -> Vec<String> {
 
 /// The version in the output of `etcd --version`, `etcdctl version` or `etcdutl version`.
 pub fn parse_version_output(text: &str) -> Option<Version> {
+    // etcd prints "Version:", and the other two print "version:".
     let lines = text.lines().filter(|line| line.starts_with("etcd"));
     lines
         .filter_map(|line| line.split_once("ersion:")?.1.parse().ok())
@@ -257,8 +260,8 @@ async fn find_replay_etcd(
     if let Some(refusal) = too_old_refusal(member.name(), installed, needs.oldest_etcd) {
         return refuse(refusal);
     }
-    let required_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
-    let required_fix = |version| required_fix(version).filter(|_| needs.replays_a_learner);
+    let learner_fix = |version| FORCE_PANICS_ON_LEARNER.fixed_in(version);
+    let required_fix = |version| learner_fix(version).filter(|_| needs.replays_a_learner);
     for program in candidate_programs(member, choices.etcd_binary.as_deref(), &["etcd"]).await? {
         let version = parse_version_output(&program.output_text(workspace, &["--version"]).await?);
         if version
@@ -281,7 +284,8 @@ async fn find_replay_etcd(
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
-/// Refuses an etcd that would misread the log. That can happen because the first member has the oldest.
+/// Refuses an etcd that would misread the log. The member with the oldest etcd does the replay, so the log
+/// may come from a newer release.
 fn too_old_refusal(
     name: &str,
     installed: Version,

@@ -100,7 +100,7 @@ impl Recovery {
             let segments = log.segments.get(start.first_segment..)?;
             Some((owner, replay, start, segments, segments.last()?))
         };
-        let (log, replay, start, segments, last) =
+        let (log_owner, replay, start, segments, last_segment) =
             parts().ok_or_else(|| ShownError::failed("the log does not continue the database"))?;
         let staged = |name: &str| workspace.scratch_path(&format!("member/{name}"));
         for directory in ["", "snap", "wal"] {
@@ -108,13 +108,14 @@ impl Recovery {
         }
         let segments = segments
             .iter()
-            .map(|segment| (log, format!("wal/{}", segment.name), segment.used_bytes));
+            .map(|segment| (log_owner, format!("wal/{}", segment.name), segment.used_bytes));
+        // Each item is the position of the member that has the file, its name, and the most bytes to copy.
         let mut files_to_copy: Vec<_> = segments.collect();
         files_to_copy.extend(
             start
                 .raft_snapshot
                 .iter()
-                .map(|name| (log, format!("snap/{name}"), u64::MAX)),
+                .map(|name| (log_owner, format!("snap/{name}"), u64::MAX)),
         );
         let progress = self
             .context
@@ -149,11 +150,11 @@ impl Recovery {
                 workspace
                     .copy(original, size, &staged(&name), &progress)
                     .await?;
-            } else if let Some(source) = &self.members[owner].workspace
+            } else if let Some(owner_workspace) = &self.members[owner].workspace
                 && !files.is_copied
             {
                 workspace
-                    .relay((source, original), size, &staged(&name), &progress)
+                    .relay((owner_workspace, original), size, &staged(&name), &progress)
                     .await?;
             } else {
                 workspace
@@ -168,7 +169,7 @@ impl Recovery {
         }
         workspace
             .append(
-                &staged(&format!("wal/{}", last.name)),
+                &staged(&format!("wal/{}", last_segment.name)),
                 &replay.commit_record,
             )
             .await?;
@@ -210,6 +211,7 @@ impl Recovery {
         };
         let tls = Arc::new(net::client_config(&unused)?);
         let dialer = Dialer::new(tls, timeout).with_tunnel(Arc::new(socket));
+        // The address is a placeholder, because the dialer always opens the socket.
         let endpoint = Endpoint::parse("http://replay:2379", false)?;
         let mut client = self
             .context
@@ -228,6 +230,7 @@ impl Recovery {
             client.authenticate(&login.name, &login.password).await?;
         }
         match client.status().await?.raft_applied_index {
+            // etcd appends entries of its own when it starts, so a complete replay passes `end`.
             applied if applied > end => Ok(client),
             applied => Err(workspace.error(
                 "replay the log",
@@ -257,6 +260,7 @@ struct UnixSocket(Arc<dyn Machine>, String);
 
 impl UnixSocket {
     fn of_replay(workspace: &Workspace) -> Self {
+        // etcd creates the socket in its working directory, which is `/` in a container.
         let directory = match workspace.is_container {
             true => "",
             false => &workspace.scratch_dir,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Builds the plan summary and the final report of a recovery.
 
-//! What the plan and the report say about a recovery.
+//! Builds the plan summary and the final report of a recovery.
 
 use base::error::ShownError;
 use base::human::pluralize;
@@ -82,6 +81,7 @@ impl Recovery {
                 .collect()
         };
         let members = names(|member| member.record.has_joined);
+        // A member that was removed before the recovery is only mentioned if its node was reached.
         let left_out = names(|member| {
             !member.record.has_joined
                 && (member.record.role != Role::Removed || member.node.is_some())
@@ -148,12 +148,8 @@ impl Recovery {
     }
 }
 
-fn salvage_facts(
-    Salvaged {
-        summary,
-        review_file,
-    }: &Salvaged,
-) -> [(&'static str, String); 2] {
+fn salvage_facts(salvaged: &Salvaged) -> [(&'static str, String); 2] {
+    let (summary, review_file) = (&salvaged.summary, &salvaged.review_file);
     let mut claims = summary.claims();
     claims.extend(review_file.iter().map(|file| summary.review_advice(file)));
     let resources = summary.resources.iter();

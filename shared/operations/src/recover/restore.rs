@@ -58,7 +58,7 @@ impl Recovery {
                 }
                 Ok((path, base.revision))
             }
-            // The unpacked copy would disappear with the other copies.
+            // Move the unpacked snapshot out of `copy_directory`, which is deleted at exit.
             (None, _) if self.unpacked_snapshot().exists() => {
                 fs::rename(self.unpacked_snapshot(), &path).map_err(local_error(&path))?;
                 Ok((path, base.revision))
@@ -130,21 +130,20 @@ impl Recovery {
         }
         let (_, workspace) = self.first_member().node_and_workspace()?;
         adopt_ownership(workspace).await?;
+        // The new cluster id is at the start of the first log segment, which has sequence number and index 0.
         let segment = workspace.scratch_path(&format!(
             "{RESTORED_MEMBER_DIR}/wal/{0:016x}-{0:016x}.wal",
             0
         ));
         let head = workspace.machine.read_range(&segment, 0, 4096).await;
         let identity = head
-            .and_then(|head| etcd_files::parse_wal_identity(&head).map_err(std::io::Error::other));
-        Ok(ClusterId(
-            identity
-                .map_err(|error| workspace.error("read the restored log", error))?
-                .cluster_id,
-        ))
+            .and_then(|head| etcd_files::parse_wal_identity(&head).map_err(std::io::Error::other))
+            .map_err(|error| workspace.error("read the restored log", error))?;
+        Ok(ClusterId(identity.cluster_id))
     }
 
-    /// Restores the replayed database. Unless that fails, the snapshot `path` is saved after the start.
+    /// Restores the replayed database. On failure, it is saved as the snapshot `path` at once. Otherwise
+    /// `save_and_remove_scratch` saves it after the new cluster has started.
     async fn restore_replayed(
         &self,
         replayed: &DatabaseSummary,
@@ -204,10 +203,8 @@ impl Recovery {
 
     /// Applies the `--snapshot-dir` of a resumed run, which may differ because the first one was full.
     pub(super) async fn update_snapshot_path(&mut self) -> Result<(), ShownError> {
-        let ((_, workspace), path) = (
-            self.first_member().node_and_workspace()?,
-            self.snapshot_path(""),
-        );
+        let (_, workspace) = self.first_member().node_and_workspace()?;
+        let path = self.snapshot_path("");
         let staged = workspace
             .metadata(&workspace.scratch_path(STAGED_DATABASE))
             .await?;
@@ -296,15 +293,16 @@ impl Recovery {
 /// Gives the restored files the owner and SELinux label of the old ones, and syncs them. They hold
 /// every Secret, so only the owner gets access, whatever the old modes were.
 async fn adopt_ownership(workspace: &Workspace) -> Result<(), ShownError> {
-    let places = &workspace.paths;
+    let paths = &workspace.paths;
     let existing =
         async |path: String| Ok::<_, ShownError>(workspace.metadata(&path).await?.map(|_| path));
-    let old_directory = existing(places.member_dir())
+    let old_directory = existing(paths.member_dir())
         .await?
-        .unwrap_or_else(|| places.data_dir.clone());
-    let old_file = existing(places.database())
+        .unwrap_or_else(|| paths.data_dir.clone());
+    let old_file = existing(paths.database())
         .await?
         .unwrap_or_else(|| old_directory.clone());
+    // The helper's `like A B` gives B the owner and label of A. The empty name is the member directory.
     for name in ["/snap", "/wal", ""] {
         let directory = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}{name}"));
         for (file, _) in workspace.list_files(&directory).await? {

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Rolls a recovery back. That is possible until the new cluster accepts a write, or later if its
 //! only member was destroyed.
-
-//! Rolls a recovery back.
 
 use base::error::ShownError;
 use base::shell::quote;
@@ -51,7 +50,8 @@ impl Recovery {
             let complete_history = history.filter(|history| history.offset() == 0);
             Ok::<_, ShownError>(complete_history.is_some_and(|history| !history.has_writes()))
         };
-        // The first check leaves a cluster that is in use running. Only the second proves anything.
+        // Checking before the stop avoids stopping a cluster that is in use. The check is repeated
+        // afterwards, because a write may have arrived in between.
         if !self.has_new_data(node) || !is_unused().await? {
             return Ok(());
         }
@@ -154,6 +154,7 @@ impl Recovery {
 
     /// Lists this run's snapshots. They are kept, because one may be the only sound copy of the data.
     fn report_kept_snapshots(&self) {
+        // These are the name suffixes of snapshots of running members. The recovered data has no suffix.
         let live = (0..self.members.len()).map(|position| format!("-live-{position}"));
         let paths = live.chain([String::new()]).map(|s| self.snapshot_path(&s));
         for path in paths.filter(|path| path.exists()) {
@@ -171,7 +172,7 @@ impl Recovery {
         if self.record.step == StepId::Swap && !is_gone {
             let (node, workspace) = self.first_member().node_and_workspace()?;
             if self.has_new_data(node) {
-                // It is kept, because somebody may have started it by hand and written to it.
+                // The restored data is kept, because somebody may have started etcd and written to it.
                 node.manager.stop().await?;
                 // The name must differ from that of the old data, even within the run's first second.
                 let later = Timestamp::now() + SignedDuration::from_secs(1);

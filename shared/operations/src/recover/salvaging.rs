@@ -37,7 +37,7 @@ impl Recovery {
             replay: Replay::Possible,
             auth_was_off: self.record.choices.auth_was_off,
         };
-        let read = move |watch: ProgressCallback<'_>| Ok(Salvage::read(&paths, options, watch));
+        let read = move |on_progress: ProgressCallback<'_>| Ok(Salvage::read(&paths, options, on_progress));
         self.salvage = Some(match self.run_with_progress(read).await? {
             Ok(salvage) => Ok(salvage),
             Err(error) => Err(refusal_of(error)?),
@@ -59,8 +59,10 @@ impl Recovery {
         let mut paths = Vec::new();
         for (_, (member, candidate)) in members {
             let files = &member.files;
-            // A CORRUPT alarm disqualifies a database whose pages look sound.
-            if files.database().and_then(state_if_sound).is_none() || candidate.database.is_some() {
+            // A CORRUPT alarm disqualifies a database whose pages look sound. Only its log is used then.
+            let looks_sound = files.database().and_then(state_if_sound).is_some();
+            let is_disqualified = looks_sound && candidate.database.is_none();
+            if !is_disqualified {
                 paths.push(files.directory.clone());
             } else if files.log_owner().is_some() {
                 paths.push(files.directory.join("wal"));
@@ -111,8 +113,8 @@ impl Recovery {
         summary
     }
 
-    /// Replaces a refusal of the source by the reason that the salvage failed, or adds the command
-    /// that tries one.
+    /// If the salvage failed, returns the reason. If none was tried and one could help, adds the command to
+    /// `blocker`. A blocker that is not about missing data is returned unchanged.
     pub(super) fn with_salvage_advice(
         &self,
         blocker: Option<Refusal>,
@@ -150,6 +152,7 @@ impl Recovery {
         let accepts_data_loss = self.record.choices.accept_data_loss;
         let draft = self.copy_directory.path.join("salvaged.db");
         let (mut salvage, mut summary) = self.write_draft(salvage, &draft).await?;
+        // If the result failed its verification, `retry` looks for a later point to replay from.
         if summary.differing_records > 0 && accepts_data_loss && salvage.retry() {
             (salvage, summary) = self.write_draft(salvage, &draft).await?;
         }
@@ -176,13 +179,13 @@ impl Recovery {
         mut salvage: Salvage,
         draft: &Path,
     ) -> Result<(Salvage, Summary), ShownError> {
-        let replayed = salvage.needs_replay();
-        let replayed = replayed.then(|| self.copy_directory.path.join("replayed.db"));
+        let needs_replay = salvage.needs_replay();
+        let replayed = needs_replay.then(|| self.copy_directory.path.join("replayed.db"));
         if let Some(replayed) = &replayed {
             let local = self.copy_directory.path.join("staged");
             let directory = local.clone();
             let stage =
-                move |watch: ProgressCallback<'_>| Ok((salvage.stage(&directory, watch)?, salvage));
+                move |on_progress: ProgressCallback<'_>| Ok((salvage.stage(&directory, on_progress)?, salvage));
             let end;
             (end, salvage) = self.run_with_progress(stage).await?;
             self.upload_staged(&local).await?;
@@ -190,8 +193,8 @@ impl Recovery {
             self.replay_to_snapshot(end, replayed).await?;
         }
         let draft = draft.to_owned();
-        self.run_with_progress(move |watch| {
-            let summary = salvage.finish(replayed.as_deref(), &draft, None, watch)?;
+        self.run_with_progress(move |on_progress| {
+            let summary = salvage.finish(replayed.as_deref(), &draft, None, on_progress)?;
             Ok((salvage, summary))
         })
         .await

@@ -37,7 +37,7 @@ impl Recovery {
         Ok(self.check_first_is_reachable()?)
     }
 
-    /// Locks every node and saves its definition.
+    /// Locks every node and saves its definition: the container, manifest or unit that runs etcd.
     pub(super) async fn lock(&mut self) -> Result<(), Failure> {
         for (position, node) in self.reached_nodes() {
             node.manager.lock(&self.context.lock_holder).await?;
@@ -45,7 +45,7 @@ impl Recovery {
                 &self.member_runs_dir(position),
                 &self.context.lock_holder.run,
             )?;
-            // A second definition would be that of a member which this run has stopped.
+            // A resumed run keeps the saved definition, because stopping the member may have changed it.
             if self.saved_definition(position)?.is_none() {
                 journal.save_definition(&node.manager.definition(&self.new_start(node)).await?)?;
             }
@@ -182,7 +182,8 @@ impl Recovery {
 
     pub(crate) async fn has_log_changed(&self, position: usize) -> Result<bool, ShownError> {
         let member = &self.members[position];
-        Ok(member.node_and_workspace()?.1.log_modified().await? != member.record.log_modified)
+        let (_, workspace) = member.node_and_workspace()?;
+        Ok(workspace.log_modified().await? != member.record.log_modified)
     }
 
     pub(crate) async fn set_aside(&self, position: usize) -> Result<(), Failure> {
@@ -249,6 +250,7 @@ impl Recovery {
             .is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
     }
 
+    /// The settings with which the first member starts the new cluster.
     pub(crate) fn new_start(&self, node: &Node) -> JoinSettings {
         JoinSettings {
             initial_cluster: self.first_member().initial_cluster_entries(),
@@ -292,12 +294,10 @@ impl Recovery {
 
     pub(crate) fn save_record(&mut self) -> Result<(), ShownError> {
         if self.record.step == StepId::Lock {
-            for member in self
-                .members
-                .iter_mut()
-                .filter(|member| member.node.is_some())
-            {
-                member.record.address = member.node.as_ref().map(|node| node.address.clone());
+            for member in &mut self.members {
+                if let Some(node) = &member.node {
+                    member.record.address = Some(node.address.clone());
+                }
             }
         }
         self.record.members = self
@@ -314,12 +314,11 @@ impl Recovery {
         client: &EtcdClient,
         path: &Path,
     ) -> Result<Database, ShownError> {
-        let (from, partial) = (
-            client.endpoint().to_string(),
-            self.copy_directory.path.join("snapshot.db.part"),
-        );
+        let from = client.endpoint().to_string();
+        let partial = self.copy_directory.path.join("snapshot.db.part");
         let saved = save_snapshot(&self.context, client, &from, &partial, path).await;
-        state_if_sound(&(&saved.map_err(Failure::into_error)?.report).into())
+        let report = &saved.map_err(Failure::into_error)?.report;
+        state_if_sound(&report.into())
             .ok_or_else(|| ShownError::failed(format!("the snapshot from {from} has no revision")))
     }
 }

@@ -50,8 +50,8 @@ impl Removal {
         let stored = stored_endpoint(&self.context).await;
         let mut endpoints =
             Vec::from_iter(stored.map(|url| (url, "the kubeadm-config ConfigMap".to_owned())));
-        let mut hosts = String::new();
-        // Some installers point the files of each control-plane node at that node itself.
+        let mut hosts_files = String::new();
+        // Only other nodes are read, because some installers point each node's files at that node itself.
         for other in self.context.cluster.settings().nodes.all() {
             let is_target = node
                 .addresses
@@ -59,15 +59,16 @@ impl Removal {
                 .chain([&node.name])
                 .any(|name| other.has_name(name));
             if let (false, Ok(machine)) = (is_target, other.machine) {
-                hosts += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
+                hosts_files += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
                 let config = machine.read_text(ADMIN_CONFIG).await.unwrap_or_default();
                 let source = format!("{ADMIN_CONFIG} on {}", machine.name());
                 endpoints.extend(node::kubeconfig_server(&config).map(|url| (url, source)));
             }
         }
+        // Without any control-plane endpoint, the clients are unknown.
         endpoints.first()?;
         for (url, source) in endpoints {
-            if node::leads_to_node(&url, &hosts, &node, server.port()).await {
+            if node::leads_to_node(&url, &hosts_files, &node, server.port()).await {
                 return Some(ApiClients::All { url, source });
             }
         }
@@ -139,6 +140,7 @@ impl Removal {
 
     fn is_member_url(&self, server: &ApiServer, url: &str) -> bool {
         let hosts = self.member_hosts();
+        // A node that was reached over ssh can be named `USER@HOST`.
         let server_host = server.node.rsplit('@').next().unwrap_or_default();
         let is_on_same_node =
             server_host == self.record.node || hosts.iter().any(|host| host == server_host);
@@ -181,13 +183,11 @@ async fn find_api_servers(context: &Context, observation: &Observation) -> Optio
         .iter()
         .flat_map(|kubernetes| &kubernetes.api_servers);
     let mut servers: Vec<_> = listed.cloned().collect();
+    if !servers.is_empty() {
+        return Some(servers);
+    }
     let nodes = context.cluster.settings().nodes.all().into_iter();
-    for machine in nodes.filter_map(|node| node.machine.ok()).filter(|_| {
-        observation
-            .kubernetes
-            .iter()
-            .all(|k| k.api_servers.is_empty())
-    }) {
+    for machine in nodes.filter_map(|node| node.machine.ok()) {
         for pid in machine
             .process_ids(&["kube-apiserver"])
             .await

@@ -36,7 +36,7 @@ pub(super) struct Record {
     pub target: Target,
     /// The Kubernetes name of its node.
     pub node: String,
-    /// Whether the member is stopped on its node.
+    /// Whether the run stops the member, which requires access to its node.
     pub stops_member: bool,
     /// Whether the member was a healthy voter, so that the user wants a smaller cluster.
     #[serde(default)]
@@ -73,15 +73,14 @@ impl Removal {
             observation = cluster.observe_without_hashes().await?;
         }
         let candidate = Candidate::new(ClusterView::new(&observation), resolved.target.clone());
-        let label = candidate.entry().map(|entry| match entry.is_started() {
-            true => entry.name.clone(),
-            false => entry.id.to_string(),
-        });
+        let member = match candidate.entry() {
+            Some(entry) if entry.is_started() => entry.name.clone(),
+            Some(entry) => entry.id.to_string(),
+            None if resolved.target.name.is_empty() => name.to_owned(),
+            None => resolved.target.name.clone(),
+        };
         let run = Run {
-            member: label
-                .or(Some(resolved.target.name.clone())
-                    .filter(|member_name| !member_name.is_empty()))
-                .unwrap_or_else(|| name.to_owned()),
+            member,
             cluster: observation
                 .cluster_id
                 .map(|id| id.to_string())
@@ -136,7 +135,7 @@ impl Removal {
         check_destroyed(&observation, &resolved, &run.named, destroyed)?;
         let mut context = environment.context(cluster, run.clone());
         context.open_journal()?;
-        // Until the member is removed, a newer snapshot is a better one.
+        // Forget the snapshot, so that a new one is taken, if the member is still listed or the file is gone.
         let is_listed = observation
             .listed()
             .any(|(entry, _)| Some(entry.id) == run.old_id);
@@ -146,10 +145,12 @@ impl Removal {
             .take_if(|path| is_listed || !path.is_file());
         let mut removal = Self::new(context, observation, record).await;
         removal.state.continue_run(run);
+        // The journal has a restart policy only once the step `Save` has finished.
         removal.definition = load_definition(&run.folder)?.filter(|_| run.restart_policy.is_some());
         if removal.record.stops_member {
+            let (may_use_pod, is_optional) = (destroyed.is_empty(), false);
             removal
-                .open_node(&resolved, destroyed.is_empty(), false)
+                .open_node(&resolved, may_use_pod, is_optional)
                 .await?;
         }
         if removal.machine == MachineAccess::Unreachable

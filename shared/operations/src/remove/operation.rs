@@ -31,7 +31,7 @@ pub struct Removal {
     pub(super) machine: MachineAccess,
     /// False if the member's vote is needed for its own removal, as in a cluster of two.
     pub(super) stops_first: bool,
-    /// Whether a node has Cluster API's files. That shows the owner without the Kubernetes API.
+    /// Whether a node has Cluster API's files. They show that Cluster API manages the machines.
     pub(super) has_cluster_api: bool,
     pub(super) definition: Option<MemberDefinition>,
     pub(super) snapshot_stamp: String,
@@ -76,13 +76,13 @@ impl Operation for Removal {
         if let Some(node) = node {
             let stop = Stop { node: node.clone() };
             steps.push(Box::new(Save { node: node.clone() }));
-            let after = self.stops_first.then(|| stop.clone());
-            let mut stop_and_remove: Steps<Self> =
-                vec![Box::new(stop), Box::new(RemoveMembers { after })];
-            if !self.stops_first {
-                stop_and_remove.reverse();
+            if self.stops_first {
+                steps.push(Box::new(stop.clone()));
+                steps.push(Box::new(RemoveMembers { after: Some(stop) }));
+            } else {
+                steps.push(Box::new(RemoveMembers { after: None }));
+                steps.push(Box::new(stop));
             }
-            steps.extend(stop_and_remove);
             steps.push(Box::new(SetAside {
                 node,
                 stamp: run.stamp,
@@ -112,10 +112,10 @@ impl Operation for Removal {
         // A list that no quorum confirmed may be older than the removal.
         let is_confirmed =
             self.state.observation.has_current_list() || run.furthest < Some(StepId::Remove);
-        let is_listed = run.old_id.is_none() || (is_confirmed && !self.removals().is_empty());
+        let is_nothing_removed = run.old_id.is_none() || (is_confirmed && !self.removals().is_empty());
         let sentence = "the member may already be removed, and etcd never accepts its id again";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the removal instead.");
-        (!is_listed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)
+        (!is_nothing_removed || run.furthest >= Some(StepId::SetAside)).then_some(refusal)
     }
 
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
@@ -188,7 +188,7 @@ impl ClusterOperation for Removal {
         )
     }
 
-    async fn observe(&mut self, _: bool) -> Result<(), Failure> {
+    async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
         self.state.observation = self.context.observe(false).await?;
         if let Some(node) = &self.context.node {
             self.state.node = node.observe().await?;
@@ -282,6 +282,7 @@ impl Step<Removal> for Verify {
                 Ok(list) if list.iter().any(|entry| Some(entry.id) == old_id) => {
                     ShownError::failed("the member is still listed")
                 }
+                // Another attempt must confirm that the disarmed alarm is gone.
                 Ok(_) if has_disarmed => ShownError::failed("the member's alarm is still active"),
                 Ok(_) => return Ok(None),
                 Err(error) => error,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Builds the plan summary and the final report of a removal.
 
-//! What the plan and the report say about a removal.
+//! Builds the plan summary and the final report of a removal.
 
 use base::human::pluralize;
 use diagnosis::blockers::MachineAccess;
@@ -121,7 +120,7 @@ impl Removal {
         report.warnings.extend(self.rejoin_warning());
         let stale = self.stale_api_servers();
         match &stale {
-_ if self.member_hosts().is_empty() => {}
+            _ if self.member_hosts().is_empty() => {}
             None => report.next.push(format!(
                 "No API server's flags could be read. Check that `--etcd-servers` no longer has {}.",
                 self.member_hosts().join(" or ")
@@ -138,11 +137,12 @@ _ if self.member_hosts().is_empty() => {}
             ..3 => "To get back to three members",
             _ => "To add a member in its place",
         };
-        let steps = (1..).zip(match self.record.is_shrink {
+        let instructions = match self.record.is_shrink {
             true => candidate.steps_to_retire(&self.record.node),
             false => candidate.steps_after_removal(&self.record.node),
-        });
-        let mut steps: String = steps
+        };
+        let mut steps: String = (1..)
+            .zip(instructions)
             .map(|(number, step)| format!("\n  {number}. {step}"))
             .collect();
         if !self.record.is_shrink && !steps.contains(&candidate.join_command()) {
@@ -167,7 +167,7 @@ _ if self.member_hosts().is_empty() => {}
         report
     }
 
-    /// Warns that a removed k3s or RKE2 server writes a tombstone, and discards its data at its next start.
+    /// Warns that a removed k3s or RKE2 server which was not stopped joins again at its next start.
     fn rejoin_warning(&self) -> Option<String> {
         let distribution = self.state.observation.distribution()?;
         (distribution.joins_automatically() && self.machine != MachineAccess::Reached).then(|| format!(

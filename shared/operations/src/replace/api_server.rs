@@ -13,8 +13,8 @@ use kubernetes::{KubeTarget, is_ready};
 /// How long the API server may take to reconnect.
 const READY_TIMEOUT_SECONDS: u32 = 20;
 
-/// Polls `/readyz` if a kubeconfig is in use, and returns a sentence, as an error if the server is not
-/// ready. A server that did not respond before the run is asked only once.
+/// Polls `/readyz` and describes the result: `Ok` if the server is ready, `Err` if not, and `None` if no
+/// kubeconfig is in use. A server that did not respond before the run is asked only once.
 pub(crate) async fn readiness(
     cluster: &Cluster,
     stop: &StopFlag,
@@ -40,7 +40,7 @@ pub(crate) async fn readiness(
     }
 }
 
-/// Quotes the failed checks from a `/readyz` response, which has a line for each check.
+/// Quotes the failed checks from a `/readyz` response, which marks their lines with `[-]`.
 fn describe_failed_checks(server: &str, response: &str) -> String {
     let failed: Vec<&str> = response
         .lines()

@@ -57,6 +57,7 @@ impl Step<Replacement> for Add {
 
     async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
         let learner = replacement.candidate().adds_learner();
+        // `Ok(Some(problem))` repeats the attempt, and `Ok(None)` means success.
         engine::poll(replacement, ADD_SECONDS, async |replacement| {
             let (context, target) = (&replacement.context, &replacement.state.target);
             context.check_before_change().await?;
@@ -99,12 +100,8 @@ impl Step<Replacement> for Recreate {
         StepId::Recreate
     }
 
-    fn is_done(
-        &self,
-        Replacement {
-            state, definition, ..
-        }: &Replacement,
-    ) -> bool {
+    fn is_done(&self, replacement: &Replacement) -> bool {
+        let (state, definition) = (&replacement.state, &replacement.definition);
         let is_started = matches!(
             state.node.runtime,
             RuntimeState::Running | RuntimeState::CrashLooping
@@ -167,7 +164,7 @@ impl Step<Replacement> for Recreate {
     }
 }
 
-/// A kubelet starts a new manifest's pod within seconds.
+/// When to warn that the member has not started. A kubelet normally starts a pod within seconds.
 const START_WARNING_DELAY: Duration = Duration::from_secs(45);
 
 /// After this time, the absence of a leader is no longer explained by an election.
@@ -245,7 +242,7 @@ async fn wait_until_voter(
                     Err(other) => return Err(other),
                 }
             }
-            // The server has yet to add itself, or tries again after its leader dropped the learner.
+            // An RKE2 or k3s server has yet to add itself, or tries again after the leader dropped it.
             None if replacement.state.node.joins_itself => stop_if_separate(replacement).await?,
             None if is_current => {
                 return Err(Failure::failed(

@@ -46,7 +46,8 @@ impl Repair {
     /// A working learner is promoted, unless it is part of an unfinished replacement or the user
     /// insists on replacing it.
     pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
-        let found = LocatedMember::locate(environment.clone(), name, false).await?;
+        let takes_over = false;
+        let found = LocatedMember::locate(environment.clone(), name, takes_over).await?;
         let candidate = Candidate::new(
             ClusterView::new(&found.observation),
             found.located.target.clone(),
@@ -59,7 +60,7 @@ impl Repair {
                 Promotion::new(environment, found.cluster, found.observation, run).await;
             return Ok(Self::Promote(Box::new(promotion)));
         }
-        let replacement = Replacement::from_located(found, name, false).await?;
+        let replacement = Replacement::from_located(found, name, takes_over).await?;
         let mut replacement = replacement
             .restart_if_finished_elsewhere(environment, name)
             .await?;
@@ -83,6 +84,7 @@ struct LocatedMember {
 }
 
 impl LocatedMember {
+    /// With `takes_over`, an unfinished run called `name` decides which member is meant.
     async fn locate(
         mut environment: Environment,
         name: &str,
@@ -94,7 +96,7 @@ impl LocatedMember {
         let cluster = environment.cluster();
         let resumed_run = same_name().find(|_| takes_over);
         let hint = |observation: &Observation| {
-            // Both the entry and the container can be gone, if somebody has pruned the engine.
+            // Both the entry and the container can be gone, for example after `docker system prune`.
             let is_of_this_cluster =
                 |run: &&Run| matches_cluster(&run.cluster, observation.cluster_id);
             let run = resumed_run.filter(|_| observation.has_current_list());
@@ -181,7 +183,7 @@ impl Replacement {
         }
     }
 
-    /// Opens a replacement that runs as a step of `parent`, with its journal in `options.runs`.
+    /// Opens a replacement that runs as a step of `parent`, with its journal in `options.runs_dir`.
     pub(crate) async fn rejoin(
         parent: &Context,
         (cluster, observation): (Cluster, Observation),
@@ -249,12 +251,8 @@ impl Replacement {
         name: &str,
         takes_over: bool,
     ) -> Result<Self, ShownError> {
-        Self::from_located(
-            LocatedMember::locate(environment, name, takes_over).await?,
-            name,
-            takes_over,
-        )
-        .await
+        let found = LocatedMember::locate(environment, name, takes_over).await?;
+        Self::from_located(found, name, takes_over).await
     }
 
     async fn from_located(
@@ -373,14 +371,16 @@ fn update_run(
     state: &ReplacementState,
 ) -> Result<Option<MemberDefinition>, ShownError> {
     if was_continued_elsewhere(run, state.node.lock.as_ref()) {
+        // The other machine may have reached any step, so assume the last one.
         run.furthest = Some(StepId::Verify);
     }
-    // Until something is removed, a newer snapshot is a better one.
+    // Forget the snapshot, so that a new one is taken, if nothing is removed yet or the file is gone.
     let can_be_renewed = state.id_to_remove().is_some()
         || (run.old_id.is_none() && run.furthest < Some(StepId::SetAside));
     run.snapshot
         .take_if(|path| can_be_renewed || !path.is_file());
-    // If the step was interrupted before it was recorded, the record on the node may be missing.
+    // The journal has a restart policy once the step `Save` has finished. Until then, the local definition is
+    // ignored, because the step may still have to write the record on the node.
     let stored = match run.restart_policy {
         Some(_) => load_definition(&run.folder)?,
         None => None,
@@ -433,6 +433,7 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
 
 /// How to re-create a process that disappeared during a run, from the definition in the journal.
 fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
+    // The scripts exist only if this machine has the run's journal, with a saved definition.
     run.last_at?;
     load_definition(&run.folder).ok()??;
     let script = if is_listed {

@@ -29,6 +29,7 @@ pub struct Replacement {
     pub context: Context,
     pub node: Rc<dyn MemberManager>,
     pub state: ReplacementState,
+    /// The container, manifest or unit that ran the old member, once it is saved.
     pub(super) definition: Option<MemberDefinition>,
     /// Whether the member joins a recovered cluster, so that it must never run its old settings again.
     pub(super) is_rejoin: bool,
@@ -91,6 +92,7 @@ impl Operation for Replacement {
         let is_stored = run.restart_policy.is_some() || self.is_rejoin;
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
             self.context.journal()?.save_definition(definition)?;
+            // A run that was taken over from another machine has no journal entries to follow yet.
             if run.last_at.is_some() {
                 self.context.write_event(Event::saved(definition))?;
             }

@@ -230,10 +230,8 @@ impl Step<Promotion> for Promote {
     }
 
     fn describe(&self, promotion: &Promotion) -> StepText {
-        let (candidate, arguments) = (
-            promotion.candidate(),
-            format!("member promote {}", promotion.id),
-        );
+        let candidate = promotion.candidate();
+        let arguments = format!("member promote {}", promotion.id);
         StepText::new(
             format!(
                 "Make {} a voting member. It keeps running with its data. This cannot be rolled back.",
@@ -255,6 +253,7 @@ impl Step<Promotion> for Promote {
                 return Ok(None);
             }
             match request_promotion(promotion, promotion.id).await {
+                // `Ok(Some(_))` makes `poll` try again.
                 Err(failure @ Failure::Failed(_)) => Ok(Some(failure)),
                 result => result.map(|()| None),
             }
@@ -302,7 +301,8 @@ impl Step<Promotion> for Verify {
 
     async fn run(&self, promotion: &mut Promotion) -> Result<(), Failure> {
         engine::poll(promotion, STEP_TIMEOUT_SECONDS, async |promotion| {
-            promotion.observe(true).await?;
+            let with_hashes = true;
+            promotion.observe(with_hashes).await?;
             // A refusal closes the run, so that its lock does not block the repair.
             let candidate = promotion.candidate();
             if candidate.view.has_wrong_data(promotion.id) {

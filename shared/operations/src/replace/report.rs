@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Builds the plan summary and the final report of a replacement.
 
-//! What the plan and the report say about a replacement.
+//! Builds the plan summary and the final report of a replacement.
 
 use diagnosis::blockers::CLUSTER_API_WARNING;
 use diagnosis::model::RefusalId;
@@ -18,12 +17,10 @@ impl Replacement {
     pub(super) fn describe_plan(&self) -> Summary {
         let (state, candidate, new) = (&self.state, self.candidate(), self.new_start());
         let (view, name) = (&state.node, &state.target.name);
-        let (healthy, others) = (
-            candidate.survivors().count(),
-            candidate.other_voters().count(),
-        );
+        let healthy = candidate.survivors().count();
+        let others = candidate.other_voters().count();
         let now = candidate.view.quorum.tolerance;
-        // A voter counts towards the quorum before it has started.
+        // A new voter counts towards the quorum before it has started. A learner does not.
         let during = tolerance(healthy, others + usize::from(!candidate.adds_learner()));
         let after = tolerance(healthy + 1, others + 1);
         let format_tolerance = |tolerance: i64| match tolerance {
@@ -93,7 +90,7 @@ impl Replacement {
         let place = &self.state.node.place;
         let effect = format!("Check every member and {place}. This changes nothing.");
         let mut with_unknown_config = self.state.others();
-        // Once a configuration file was read, its content replaces the flag that names it.
+        // `config-file` remains in the settings only if that file was not read.
         with_unknown_config.retain(|member| {
             let process = member.observed.process.as_ref();
             process.is_none_or(|process| process.config.get("config-file").is_some())

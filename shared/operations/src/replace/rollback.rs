@@ -49,7 +49,8 @@ impl Replacement {
         if self.is_rejoin {
             return Ok(false);
         }
-        // The last observation may be older than the removal.
+        // Once the removal has begun, a new observation is required, because the last may still list the
+        // member.
         if let Err(failure) = self.observe(false).await
             && self.has_begun(StepId::Remove)
         {
@@ -110,7 +111,7 @@ impl Replacement {
             return refuse(refusal.with_commands([self.context.resume_command()]));
         }
         if let Some(voter) = entry.as_ref().filter(|e| e.is_started() && !e.is_learner) {
-            // The run is closed even so, because a new replacement checks every refusal.
+            // The run is closed even if the voter is unhealthy. A new run can replace it, with all checks.
             if let Some(reason) = self.state.target_health().as_ref().and_then(|h| h.reason()) {
                 let name = base::shell::quote(&voter.name);
                 self.context.warn(&format!(

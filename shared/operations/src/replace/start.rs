@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Maps the state of a member's list entry and process to the first step of its replacement. The
 //! result appears in the JSON plan and in the generated reference.
-
-//! The table of where a replacement starts.
 
 use diagnosis::model::RefusalId;
 use serde::Serialize;

@@ -73,9 +73,10 @@ impl Step<Replacement> for Verify {
 async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     let progress = replacement.context.progress("checking the members", None);
     engine::poll(replacement, VERIFY_TIMEOUT_SECONDS, async |replacement| {
-        replacement.observe(true).await?;
+        let with_hashes = true;
+        replacement.observe(with_hashes).await?;
         if disarm_stale_alarms(replacement).await? {
-            // Only now are writes accepted again.
+            // Poll again to confirm that the alarms are gone. The message is shown only after a timeout.
             let message = "the alarms of removed members could not be disarmed";
             return Ok(Some(ShownError::failed(message)));
         }

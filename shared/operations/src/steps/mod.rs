@@ -62,6 +62,7 @@ pub(crate) trait ClusterOperation: Operation {
                 Err(Failure::Refused(all)) if !all.iter().all(can_be_waited_out) => {
                     Err(Failure::Refused(all))
                 }
+                // `poll` tries again after `Ok(Some(_))`, and stops at once after `Err`.
                 checked => Ok(checked.err()),
             }
         })
@@ -114,7 +115,7 @@ pub(crate) fn is_temporary(refusal: &Refusal, candidate: &Candidate<'_>) -> bool
         // A member whose data differs looks healthy while its hash cannot be compared.
         RefusalId::TargetHealthy => {
             let groups = candidate.view.compare_hashes(|_| true).groups;
-            let mut compared = groups.into_iter().flat_map(|group| group.1);
+            let mut compared = groups.into_iter().flat_map(|(_, members)| members);
             !compared.any(|member| member.listed() == candidate.entry())
         }
         _ => false,

@@ -15,7 +15,7 @@ use node::{MemberDefinition, MemberManager, NodeStep};
 
 use super::{ClusterOperation, MemberOperation};
 
-/// An older observation is repeated, because the user may have taken a long time to confirm.
+/// The cluster is observed again after this time, because the user may have been slow to confirm.
 const MAX_OBSERVATION_AGE: SignedDuration = SignedDuration::from_secs(10);
 
 /// Checks every refusal.
@@ -123,10 +123,8 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
         let Some(successor) = self.successor(operation) else {
             return StepText::default();
         };
-        let (view, arguments) = (
-            operation.candidate().view,
-            format!("move-leader {}", successor.id()),
-        );
+        let view = operation.candidate().view;
+        let arguments = format!("move-leader {}", successor.id());
         StepText::new(
             format!("Transfer the leadership to {}.", successor.label()),
             [view.commands().etcdctl(self.from, &arguments)],
@@ -189,6 +187,7 @@ impl<O: MemberOperation> Step<O> for Save {
         let (context, run) = (operation.context(), operation.context().run());
         context.check_before_change().await?;
         let mut definition = self.node.definition(&operation.new_start()).await?;
+        // An earlier run may have stopped the member and disabled its restarts. Save the original policy.
         if !definition.was_running && !operation.view().restarts_by_itself {
             let runs = load_runs(&context.options.runs_dir)?;
             let is_same = |other: &&Run| other.member == run.member && other.cluster == run.cluster;

@@ -79,7 +79,7 @@ impl<O: MemberOperation> Step<O> for Stop {
 
 /// Removes entries from the member list.
 pub struct RemoveMembers {
-    /// The earlier step that stopped the member, which must still hold.
+    /// The earlier step that stopped the member. It is repeated if its effect has been undone.
     pub after: Option<Stop>,
 }
 
@@ -153,6 +153,7 @@ async fn is_listed(operation: &mut impl ClusterOperation, id: MemberId) -> Resul
     let mut list = Vec::new();
     engine::poll(operation, CONFIRMATION_SECONDS, async |operation| {
         let agreed = operation.context().agreed_member_list().await;
+        // Store the list, or return the error as `Some`, which makes `poll` try again.
         Ok(agreed.map(|agreed| list = agreed).err())
     })
     .await?;
@@ -173,10 +174,8 @@ pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
 
 /// Disarms the alarms of removed members, which still block writes. Returns whether there were any.
 pub async fn disarm_stale_alarms(operation: &impl ClusterOperation) -> Result<bool, Failure> {
-    let (context, stale) = (
-        operation.context(),
-        stale_alarms(&operation.candidate().view),
-    );
+    let context = operation.context();
+    let stale = stale_alarms(&operation.candidate().view);
     for alarm in &stale {
         context.check_before_change().await?;
         context.survivor_client().await?.disarm(*alarm).await?;
@@ -240,7 +239,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
         }
         if context.options.aside_dir.is_some() {
             self.move_to_aside_dir(context).await?;
-            // If the disk was full, it has space for these files only now.
+            // If the disk was full, it has space for the lock file and the record only now.
             self.node.lock(&context.lock_holder).await?;
             if let Some(record) = operation
                 .definition()
@@ -256,6 +255,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
 impl SetAside {
     async fn move_to_aside_dir(&self, context: &Context) -> Result<(), Failure> {
         let progress = context.progress("copying the old data", Some(0));
+        // The copy continues while this returns true.
         let on_progress = |done, all| {
             progress.set_length(all);
             progress.set_position(done);

@@ -25,6 +25,7 @@ const PART_DEADLINE: Duration = Duration::from_secs(120);
 /// etcd sends parts of 32 KiB, so at most 8 MiB wait for the disk.
 const QUEUED_PARTS: usize = 256;
 const MB: u64 = 1_000_000;
+const SPARE_BYTES: u64 = 16 * MB;
 
 /// Takes a snapshot of the most advanced healthy member.
 pub struct Snapshot {
@@ -119,10 +120,8 @@ pub async fn save_snapshot(
                 other => other,
             }
         })?;
-    let (_progress, began) = (
-        context.progress("checking the snapshot", None),
-        Instant::now(),
-    );
+    let _progress = context.progress("checking the snapshot", None);
+    let began = Instant::now();
     let (copy, trailer) = (partial.to_owned(), sum.trailer.clone());
     let check = move || check_streamed(&copy, trailer);
     let report = tokio::task::spawn_blocking(check).await;
@@ -188,10 +187,11 @@ async fn download(
         .map_err(|error| Failure::failed(error.to_string()))
 }
 
-/// Refuses if the snapshot does not fit. If that is unknown, the write fails, also before any change.
+/// Refuses if the snapshot does not fit. Unknown free space is accepted, because a failed write also stops
+/// the run before any change.
 pub fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
     let free = free_bytes(directory).map_err(|error| unwritable_refusal(directory, &error))?;
-    let Some(free) = free.filter(|free| *free <= needed.saturating_add(16 * MB)) else {
+    let Some(free) = free.filter(|free| *free <= needed.saturating_add(SPARE_BYTES)) else {
         return Ok(());
     };
     refuse(Refusal::new(

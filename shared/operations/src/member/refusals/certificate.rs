@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Refuses a member whose certificate is outside its validity, lacks its address or has another CA.
 
 use diagnosis::model::RefusalId;
@@ -32,17 +33,18 @@ pub(super) fn check(state: &ReplacementState) -> Option<Refusal> {
     ))
 }
 
-/// Reports a certificate of another CA, if the CA in use is known to be the survivors' for that port.
+/// Reports a certificate that the CA in `state.ca_verifier` did not sign.
 fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Option<String> {
     let settings = &state.node.settings;
-    let has_peer_ca = certificate.setting == "peer-cert-file"
+    let has_separate_peer_ca = certificate.setting == "peer-cert-file"
         && settings.get("peer-trusted-ca-file") != settings.get("trusted-ca-file");
     let survivor = state.most_advanced()?.observed;
-    let tls = if has_peer_ca {
+    let tls = if has_separate_peer_ca {
         &survivor.peer_tls
     } else {
         &survivor.client_tls
     };
+    // Give up unless our CA verified a healthy member on the same port, because it may be the wrong CA.
     tls.value()?.verified.as_ref().ok()?;
     let chain: Vec<_> = certificate
         .chain
@@ -50,13 +52,12 @@ fn issuer_problem(certificate: &OwnCertificate, state: &ReplacementState) -> Opt
         .cloned()
         .map(CertificateDer::from)
         .collect();
-    let (leaf, rest) = chain.split_first()?;
-    // The issuer is verified before the name, which `validity_problem` checks.
-    let (ca, name) = (
-        state.ca_verifier.as_ref()?,
-        ServerName::try_from("localhost").ok()?,
-    );
-    match ca.verify_server_cert(leaf, rest, &name, &[], UnixTime::now()) {
+    let (leaf, intermediates) = chain.split_first()?;
+    let ca = state.ca_verifier.as_ref()?;
+    // Any name will do, because rustls verifies the issuer first. `validity_problem` checks the names.
+    let name = ServerName::try_from("localhost").ok()?;
+    let ocsp_response = &[];
+    match ca.verify_server_cert(leaf, intermediates, &name, ocsp_response, UnixTime::now()) {
         Err(rustls::Error::InvalidCertificate(
             UnknownIssuer | BadSignature | UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
         )) => Some(format!(

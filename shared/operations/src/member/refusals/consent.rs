@@ -42,7 +42,7 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
     }
     let is_alone = matches!(&data.members[..], [only] if only.id == member);
     if is_same_cluster {
-        // A wiped first member creates its cluster again, with the same ids.
+        // If the member that founded the cluster is wiped, it founds another with the same ids.
         let has_split_off = (is_alone && data.is_database_sound)
             || state.view().responder(&state.target) == Responder::OtherCluster;
         if !has_split_off {
@@ -52,17 +52,18 @@ fn describe_diverged_data(state: &ReplacementState) -> Option<String> {
         && !data.is_restored
         && supersedes(cluster_revision, data.revision.unwrap_or(0))
     {
-        // A recovery has already decided against the data of the members that it left out.
+        // The running cluster comes from a recovery, which already chose not to keep this member's data.
         return None;
     }
     let live_revision = state
         .target_observation()
         .and_then(|seen| Some(seen.header()?.revision));
-    // An empty log says nothing about what a restored database holds.
+    // An empty database is at revision 1, and an unknown revision also passes this comparison. A restored
+    // database never counts as empty, because its log does not show what it holds.
     let is_empty = live_revision.max(data.revision) <= Some(1) && !data.is_restored;
-    let is_covered = is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
+    let cluster_has_its_data = is_empty || (data.is_contained_in_cluster && live_revision <= data.revision);
     match data.writes {
-        Some(0) if is_covered => None,
+        Some(0) if cluster_has_its_data => None,
         // Its files could not be read, but it reported that it has never stored a key.
         None if is_empty && data.has_answered_empty => None,
         Some(0) | None => Some(format!(

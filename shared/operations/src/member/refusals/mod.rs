@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Collects the reasons to refuse the replacement or removal of a member, called the target.
 //!
 //! Blockers come from the state of the cluster, and obstacles from the target's node.
-
-//! The cluster's blockers, and the refusals that need facts from the target's node.
 
 pub(crate) mod certificate;
 mod consent;
@@ -30,7 +29,7 @@ pub fn check(state: &ReplacementState, options: &Options) -> Vec<Refusal> {
     .into_iter()
     .flatten()
     .collect();
-    // If both find the same fault, the node has the more specific message.
+    // If a blocker and an obstacle report the same fault, the obstacle has the more specific message.
     let obstacles = &state.node.obstacles;
     let is_obstacle = |blocker: &Refusal| obstacles.iter().any(|o| o.refusal == blocker.id);
     found.extend(candidate.blockers().into_iter().filter(|b| !is_obstacle(b)));
@@ -80,7 +79,7 @@ pub(crate) fn check_removal(
         found.retain(|other| other.id != refusal.id);
         found.push(consent::with_choices(refusal, state, options, "remove"));
     }
-    // These only concern a new start.
+    // These only prevent starting etcd, which a removal does not do.
     let irrelevant = [
         RefusalId::WouldFail,
         RefusalId::JoinServer,

@@ -24,7 +24,8 @@ pub(super) fn check_other_run(state: &ReplacementState, options: &Options) -> Op
     let mut refusal = holders
         .find(|holder| Some(&holder.run) != own_run)?
         .refusal();
-    // Taking over needs the record, which is written before anything is stopped.
+    // A run writes its record to the node before it stops anything. Without that record, no other machine can
+    // take the run over, so the user may have to delete its lock file.
     if state.foreign_lock.is_none()
         && node.record.is_none()
         && !matches!(node.runtime, RuntimeState::Stopped | RuntimeState::Absent)
@@ -113,7 +114,8 @@ pub(super) fn check_disk_space(state: &ReplacementState) -> Option<Refusal> {
     {
         return refusal(data.wal_dir.as_deref().unwrap_or_default(), free, WAL_BYTES);
     }
-    // A resumed run may be in the middle of moving the old data away.
+    // The free space is unknown inside a container or if the disk reported no size. It is also not final
+    // while a resumed run is moving the old data away.
     if data.in_container_layer
         || data.total_bytes == 0
         || (!data.member_present && state.unfinished_run.is_some())

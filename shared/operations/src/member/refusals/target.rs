@@ -62,7 +62,8 @@ fn was_checked_by_this_run(state: &ReplacementState) -> bool {
     lock.is_some_and(|(lock, earlier)| lock.run == earlier.run)
 }
 
-/// The evidence against a process that neither the list nor its data ties to this cluster.
+/// Describes why the process seems to belong to another cluster. Returns `None` if its peer URL is in this
+/// cluster's member list, or its data has this cluster's id.
 fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -> Option<String> {
     let (node, cluster) = (&state.node, state.observation.cluster_id?);
     let listed: Vec<_> = view
@@ -82,7 +83,7 @@ fn evidence_of_other_cluster(state: &ReplacementState, view: &ClusterView<'_>) -
                 "its `--initial-cluster` names {url}, which is not listed"
             ));
         }
-        // A member that formed its own cluster names only itself. It must resemble the others.
+        // A member that formed its own cluster names only itself. Its token and port decide.
         InitialPeers::None => {}
     }
     let token = node
@@ -124,13 +125,15 @@ fn evidence_of_other_member(state: &ReplacementState, candidate: &Candidate<'_>)
         seen.header()
             .is_some_and(|h| h.cluster_id == identity.cluster)
     });
-    let list = (live.and_then(|seen| seen.member_list.value()))
-        .or(state.file_summary.as_ref().map(|data| &data.members));
+    let live_list = live.and_then(|seen| seen.member_list.value());
+    let stored_list = state.file_summary.as_ref().map(|data| &data.members);
+    let list = live_list.or(stored_list);
     if was_checked_by_this_run(state)
         || list.is_some_and(|list| candidate.view.is_list_of_these_nodes(list, &state.target))
     {
         return None;
     }
+    // The data is still the target's if its own settings created that cluster and no other member is in it.
     let is_self_bootstrapped = state.node.bootstrap_cluster_id() == Some(identity.cluster);
     let mut headers = state.observation.members.iter().filter_map(|m| m.header());
     let has_others =
