@@ -20,7 +20,7 @@ pub async fn confirm(
         .with_hint("add `--yes` to continue without confirmation"));
     }
     printer.prompt(&format!("{question} [y/N] "));
-    let (sender, answer) = tokio::sync::oneshot::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     // The read cannot be cancelled, so it runs on a thread that is never joined.
     std::thread::spawn(move || {
         let mut line = String::new();
@@ -34,7 +34,7 @@ pub async fn confirm(
             printer.prompt("\n");
             return Err(ShownError::new(Kind::Interrupted, "stopped: nothing was changed"));
         }
-        answer = answer => answer,
+        answer = receiver => answer,
     };
     match answer {
         Ok(Ok(line)) if matches!(line.trim().to_lowercase().as_str(), "y" | "yes") => Ok(()),

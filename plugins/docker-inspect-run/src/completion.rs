@@ -56,6 +56,7 @@ fn container_candidates(words: &[OsString]) -> Vec<CompletionCandidate> {
 
 /// Parses only the engine's options, because an unfinished command line is usually invalid.
 fn engine_args(words: &[OsString]) -> Option<EngineArgs> {
+    // The last word is the incomplete one at the cursor.
     let before = words.iter().take(words.len().saturating_sub(1));
     let argv = std::iter::once(OsString::from("docker-inspect-run")).chain(before.cloned());
     let lenient = Cli::command().ignore_errors(true);

@@ -41,7 +41,7 @@ pub fn acquire(engine: &str, container: &str) -> Result<ContainerLock, ShownErro
     }
 }
 
-/// Returns an eight-digit id of this machine, which records where a run began.
+/// Returns an id of this machine in eight hex digits. A run stores it to show where it began.
 pub fn local_machine_id() -> String {
     let id = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
     format!("{:08x}", hash(&(id.trim(), machine_name())) & 0xffff_ffff)

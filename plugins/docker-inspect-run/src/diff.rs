@@ -22,7 +22,7 @@ pub async fn show(
         ));
     };
     let changes = cli.change.changes()?;
-    let left = source.clone();
+    let original = source.clone();
     let mut prepared = edit_container(source, &changes, cli.output.fresh_volumes)?;
     if changes.image.is_some() && !gather::reads_saved_output(&cli.input) {
         let engine = gather::engine(&cli.engine)?;
@@ -30,13 +30,13 @@ pub async fn show(
     }
     let lines = match other {
         Some(other) => {
-            let right = gather::diff_target(cli, &left, other).await?;
-            diff(&prepared.source, &right)
+            let other_container = gather::diff_target(cli, &original, other).await?;
+            diff(&prepared.source, &other_container)
                 .into_iter()
                 .map(|difference| difference.line)
                 .collect()
         }
-        None => prepared.differences_from(&left, cli.output.fresh_volumes),
+        None => prepared.differences_from(&original, cli.output.fresh_volumes),
     };
     if lines.is_empty() {
         printer.note("no difference");

@@ -27,10 +27,11 @@ pub async fn recover_interrupted_run(
         return Ok(false);
     };
     let mut keeps_new_container = false;
-    let is_remote = leftover_containers
-        .iter()
-        .any(|leftover| leftover.stamp_and_machine().1 != container_lock::local_machine_id());
-    let started_at = first.stamp_and_machine().0;
+    let is_remote = leftover_containers.iter().any(|leftover| {
+        let (_, machine_id) = leftover.stamp_and_machine();
+        machine_id != container_lock::local_machine_id()
+    });
+    let (started_at, _) = first.stamp_and_machine();
     if is_remote {
         require_take_over(name, started_at, cli)?;
     }
@@ -69,8 +70,8 @@ pub async fn recover_interrupted_run(
     Ok(keeps_new_container)
 }
 
-/// Refuses if the run began on another machine, because only the user knows whether it has ended. On
-/// this machine, the lock proves that it has.
+/// Refuses `--yes` without `--take-over`, because only the user knows whether a run on another machine
+/// has ended. For a run on this machine, holding the container's lock proves that it has.
 fn require_take_over(name: &str, started_at: &str, cli: &Cli) -> Result<(), ShownError> {
     if !cli.act.yes || cli.act.take_over {
         return Ok(());

@@ -47,7 +47,7 @@ pub fn install(
             printer.note(&format!("\"{}\" is already this binary", link.display()));
             return Ok(());
         }
-        // A dangling link can be replaced.
+        // `exists` is false for a dangling link, which can be replaced.
         if !is_this_binary && link.exists() && !is_this_plugin(&link) {
             return Err(ShownError::refused(format!(
                 "\"{}\" already exists and is a different binary",
@@ -56,8 +56,8 @@ pub fn install(
             .with_hint("check that file, move it elsewhere, and try again"));
         }
     }
-    let program = stable_link_target(&program, &link, std::env::var_os("PATH").as_deref());
-    link_program(&program, &link).map_err(|error| create_error(&link, error))?;
+    let target = stable_link_target(&program, &link, std::env::var_os("PATH").as_deref());
+    link_program(&target, &link).map_err(|error| create_error(&link, error))?;
     printer.data(&format!("docker {PLUGIN_NAME}: {}", link.display()));
     Ok(())
 }

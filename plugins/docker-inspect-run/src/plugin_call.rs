@@ -15,7 +15,7 @@ pub const METADATA_COMMAND: &str = "docker-cli-plugin-metadata";
 const VENDOR: &str = "kubectl-etcd";
 
 /// Options that docker puts before a plugin's name, with a value in the next word.
-const OPTIONS_WITH_VALUE: [&str; 9] = [
+const OPTIONS_WITH_VALUE: [&str; 10] = [
     "--config",
     "-c",
     "--context",
@@ -25,6 +25,7 @@ const OPTIONS_WITH_VALUE: [&str; 9] = [
     "--log-level",
     "--tlscacert",
     "--tlscert",
+    "--tlskey",
 ];
 
 /// The purpose for which this program was invoked.
@@ -39,7 +40,7 @@ pub enum PluginCall {
 }
 
 /// Parses an invocation by a user, or by docker as its plugin.
-pub fn parse_call(argv: Vec<OsString>) -> PluginCall {
+pub fn parse_call(mut argv: Vec<OsString>) -> PluginCall {
     let words: Vec<String> = argv
         .iter()
         .skip(1)
@@ -49,7 +50,7 @@ pub fn parse_call(argv: Vec<OsString>) -> PluginCall {
         Some(METADATA_COMMAND) => return PluginCall::Metadata,
         Some("__complete" | "__completeNoDesc") => {
             let mut rest: Vec<OsString> = argv.into_iter().skip(2).collect();
-            // The word under the cursor may be the beginning of a container of that name.
+            // Drop the plugin's name unless it is the last word, which may be an incomplete container name.
             if let Some(index) =
                 plugin_name_index(&words[1..]).filter(|index| index + 1 < rest.len())
             {
@@ -63,7 +64,6 @@ pub fn parse_call(argv: Vec<OsString>) -> PluginCall {
         .first()
         .and_then(|program| Path::new(program).file_stem())
         .is_some_and(|name| name == "docker-inspectrun");
-    let mut argv = argv;
     if as_plugin {
         match words.first().map(String::as_str) {
             // `docker help inspectrun`
@@ -73,6 +73,7 @@ pub fn parse_call(argv: Vec<OsString>) -> PluginCall {
             }
             _ => {
                 if let Some(index) = plugin_name_index(&words) {
+                    // Unlike `words`, `argv` begins with the program's path.
                     argv.remove(index + 1);
                 }
             }
@@ -91,7 +92,7 @@ fn plugin_name_index(words: &[String]) -> Option<usize> {
         if !word.starts_with('-') {
             return None;
         }
-        if OPTIONS_WITH_VALUE.contains(&word.as_str()) || word == "--tlskey" {
+        if OPTIONS_WITH_VALUE.contains(&word.as_str()) {
             rest.next();
         }
     }

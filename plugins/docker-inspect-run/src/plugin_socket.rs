@@ -26,6 +26,7 @@ pub fn connect() -> Option<PluginSocket> {
 
 fn open(address: &str) -> std::io::Result<std::os::unix::net::UnixStream> {
     use std::os::unix::net::{SocketAddr, UnixStream};
+    // A leading `@` marks an abstract socket, which has no file.
     let address = match address.strip_prefix('@') {
         #[cfg(target_os = "linux")]
         Some(name) => {
@@ -45,6 +46,7 @@ impl PluginSocket {
             let mut read = ReadBuf::new(&mut bytes);
             match Pin::new(&mut self.0).poll_read(context, &mut read) {
                 Poll::Pending => return Poll::Pending,
+                // Data is discarded. Only the end of the stream or an error ends the wait.
                 Poll::Ready(Ok(())) if !read.filled().is_empty() => {}
                 Poll::Ready(_) => return Poll::Ready(()),
             }

@@ -87,6 +87,7 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
 }
 
 /// Renders one container in any format except Compose, and updates `spec.losses` for that format.
+/// `all_networks` says whether the engine accepts several networks in one create request.
 fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut RunSpec) -> String {
     let verb = if cli.output.create {
         Verb::Create
@@ -95,8 +96,8 @@ fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut Run
     };
     match cli.output.output {
         Format::Argv => {
-            spec.adapt_to_verb(!cli.output.create);
-            visible_json(&argv(spec, cli.output.create), false)
+            spec.adapt_to_verb(verb == Verb::Run);
+            visible_json(&argv(spec, cli.output.create), /* pretty */ false)
         }
         Format::Json => {
             // The JSON request also holds the settings that a command cannot express.
@@ -120,13 +121,14 @@ fn render(cli: &Cli, request: &CreateRequest, all_networks: bool, spec: &mut Run
                     harmless: false,
                 });
             }
-            visible_json(&request.body(all_networks), true)
+            visible_json(&request.body(all_networks), /* pretty */ true)
         }
         _ => {
             let style = ShellStyle {
                 one_line: cli.output.oneline,
                 verb,
             };
+            // A script uses `docker create`, so that it can connect more networks before the start.
             spec.adapt_to_verb(verb == Verb::Run && !spec.needs_script());
             shell(spec, style)
         }

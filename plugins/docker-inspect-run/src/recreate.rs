@@ -36,7 +36,7 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     let plan_printer = if cli.act.yes {
         printer
     } else {
-        Printer::new(false, printer.is_plain())
+        Printer::new(/* quiet */ false, printer.is_plain())
     };
     let _lock = container_lock::acquire(
         &engine_identity(&engine.info().await?, engine.host()),
@@ -92,7 +92,7 @@ fn text<'a>(object: &'a Value, key: &str) -> &'a str {
 }
 
 /// Identifies an engine regardless of how it is reached. podman returns a new ID in every response
-/// (podman `compat/info.go`).
+/// (podman `compat/info.go`), so its address is used instead.
 fn engine_identity(info: &Value, host: &str) -> String {
     let is_podman = info.get("BuildahVersion").is_some();
     match text(info, "ID") {
@@ -179,6 +179,7 @@ async fn warn_of_data_loss(
         ""
     };
     let list = format!("{}{more}", shown.join(", "));
+    // Without `--remove-old`, this function is called only for a container that has `--rm`.
     if cli.act.yes && !plan.remove_old {
         let name = &plan.name;
         return Err(ShownError::refused(format!(

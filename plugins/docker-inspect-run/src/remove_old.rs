@@ -33,7 +33,8 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         ask::confirm(&format!("Remove {}?", names.join(", ")), printer, &stop).await?;
     }
     for name in names {
-        engine.remove_container(&name, false, false).await?;
+        let (volumes, force) = (false, false);
+        engine.remove_container(&name, volumes, force).await?;
         printer.data(&format!("container/{name} removed"));
     }
     Ok(())

@@ -22,14 +22,11 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
     net::install_crypto();
     let name = invoked_name(argv.first().map(OsString::as_os_str));
     if let Some(words) = completion_words(&argv) {
-        return print_completions(&words);
+        return print_reply(&completion::complete(&words));
     }
     let argv = match parse_call(argv) {
-        PluginCall::Metadata => {
-            Printer::new(true, true).raw_data(&metadata());
-            return ExitCode::SUCCESS;
-        }
-        PluginCall::Complete(words) => return print_completions(&words),
+        PluginCall::Metadata => return print_reply(&metadata()),
+        PluginCall::Complete(words) => return print_reply(&completion::complete(&words)),
         PluginCall::Run(argv) => argv,
     };
     // Examples use the invoked name, because krew installs no `docker-inspect-run` command.
@@ -41,6 +38,7 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
     let cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
+            // clap also returns help and version as errors. Only invalid usage goes to stderr.
             let code = if error.use_stderr() { 2 } else { 0 };
             // A closed pipe is all that can go wrong here.
             let _ = error.print();
@@ -90,12 +88,13 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
 
 /// Returns the arguments if the binary was invoked as kubectl's completion helper.
 fn completion_words(argv: &[OsString]) -> Option<Vec<OsString>> {
-    let program_only = argv.get(..1)?;
-    cli::completion::requested_words(program_only)?;
-    cli::completion::requested_words(argv)
+    // Test the program's name alone, because `parse_call` handles an explicit `__complete`.
+    let is_helper = cli::completion::requested_words(argv.get(..1)?).is_some();
+    cli::completion::requested_words(argv).filter(|_| is_helper)
 }
 
-fn print_completions(words: &[OsString]) -> ExitCode {
-    Printer::new(true, true).raw_data(&completion::complete(words));
+/// Prints the reply to a request from docker, kubectl or a shell.
+fn print_reply(text: &str) -> ExitCode {
+    Printer::new(/* quiet */ true, /* plain */ true).raw_data(text);
     ExitCode::SUCCESS
 }

@@ -58,7 +58,7 @@ Exit codes:
   0 healthy, 1 unknown, 2 usage error, 3 warning, 4 degraded, 5 quorum lost
   (logs, db: 0 no problems, 1 unreadable, 2 usage error, 3 warning, 4 damaged)";
 
-/// The command tree, as kubectl's plugin.
+/// Returns the definition of the command line, under the name that kubectl uses for the plugin.
 pub fn command() -> Command {
     App::command()
 }
@@ -69,7 +69,7 @@ pub fn run() -> u8 {
     if let Some(words) = cli::completion::requested_words(&argv) {
         let text =
             cli::completion::complete(completion::with_completers(App::command(), &words), &words);
-        Printer::new(true, true).raw_data(&text);
+        Printer::new(/* quiet */ true, /* plain */ true).raw_data(&text);
         return exit::HEALTHY;
     }
     let name = NAMES.record_invoked_name(argv.first().map(OsString::as_os_str));

@@ -47,7 +47,7 @@ Examples:
 Exit codes:
   0 done and verified, 1 failed (resumable), 2 usage, 3 refused, 4 planned only, 5 stopped by Ctrl-C";
 
-/// The command tree, as kubectl's plugin.
+/// Returns the definition of the command line, under the name that kubectl uses for the plugin.
 pub fn command() -> Command {
     App::command()
 }
@@ -57,7 +57,7 @@ pub fn run() -> u8 {
     let argv: Vec<OsString> = std::env::args_os().collect();
     if let Some(words) = cli::completion::requested_words(&argv) {
         let text = cli::completion::complete(completion::command(App::command(), &words), &words);
-        Printer::new(true, true).raw_data(&text);
+        Printer::new(/* quiet */ true, /* plain */ true).raw_data(&text);
         return exit::DONE;
     }
     let name = NAMES.record_invoked_name(argv.first().map(OsString::as_os_str));

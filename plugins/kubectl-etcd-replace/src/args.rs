@@ -80,7 +80,7 @@ impl ModeArgs {
     }
 }
 
-/// Adds the remaining flags of a replacement as hidden ones, because earlier releases accepted them.
+/// Adds the flags of [`ReplaceArgs`] that `command` lacks, hidden, because earlier releases accepted them.
 pub fn accept_legacy_flags(command: clap::Command) -> clap::Command {
     let all = ReplaceArgs::augment_args(clap::Command::new("node"));
     let mut missing: Vec<_> = all.get_arguments().cloned().collect();
@@ -124,6 +124,7 @@ impl RunArgs {
     }
 }
 
+/// Builds an operation's environment. The timeouts come from `options`, where `resume` has restored them.
 pub fn environment(
     options: Options,
     mut access: AccessArgs,
@@ -152,8 +153,8 @@ pub async fn open_with_spinner<O>(
     cancel_on_interrupt(open(environment)).await
 }
 
-/// An absolute path without trailing slashes. It is text, because the node may run another operating
-/// system than this machine.
+/// Parses an absolute path and removes trailing slashes. It stays a string, because the node may run a
+/// different operating system from this machine.
 pub fn node_directory(text: &str) -> Result<String, String> {
     let directory = text.trim_end_matches('/');
     let mut parts = directory.split('/').skip(1);

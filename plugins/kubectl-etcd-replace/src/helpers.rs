@@ -12,7 +12,7 @@ use node::remove_helper_containers;
 /// After this time, the user is told what the command is waiting for.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);
 
-/// Removes the helper containers and pods of this program, and says which could not be.
+/// Removes the helper containers and pods of this program, and warns about any that remain.
 pub async fn remove_helpers(printer: Printer) {
     tokio::select! {
         failed = remove_helper_containers() => {
@@ -26,6 +26,7 @@ pub async fn remove_helpers(printer: Printer) {
             "a helper container (label io.kubectl-etcd.run) may remain until it times out"
         ),
     }
+    // This never completes, so it does not end the `select!` below.
     let delayed_notice = async {
         tokio::time::sleep(NOTICE_DELAY).await;
         printer.note("removing the helper pod from its node");

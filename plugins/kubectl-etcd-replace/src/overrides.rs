@@ -10,7 +10,7 @@ pub fn flags(refusals: &[RefusalId]) -> Vec<Arg> {
     let flag = |id: &RefusalId| {
         let flag = Arg::new(id.as_str()).long(id.override_flag()?.strip_prefix("--")?);
         let flag = flag.action(ArgAction::SetTrue).help(help(*id)?);
-        // A replacement shares its flags with `resume`, but has no use for this one.
+        // `node` and `resume` share the full list, but only a resumed `defrag` can use `NoMemory`.
         let flag = flag.hide(*id == NoMemory && refusals == RefusalId::ALL);
         Some(flag.help_heading("Overrides (each for exactly one refusal)"))
     };

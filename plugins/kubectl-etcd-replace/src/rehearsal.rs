@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-//!
-//! A rehearsal runs a replacement or a recovery on a disposable cluster in the local Docker engine.
-
-//! Runs a rehearsal, and removes everything that it created even if it fails.
+//! Runs a rehearsal: a replacement or a recovery on a disposable cluster in the local Docker engine.
+//! Unless `--keep` applies, everything that it created is removed, even after a failure.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -58,9 +56,9 @@ pub async fn run_and_clean_up(
         Some(Err(error)) => exit::of_error(error.kind()),
         None => exit::STOPPED,
     };
-    if setup.keep && ending.is_some() && !matches!(ending, Some(Err(_))) {
+    if setup.keep && matches!(ending, Some(Ok(_))) {
         folder.mark_kept()?;
-        drop(folder);
+        drop(folder); // This releases the directory's lock.
         print_kept_note(setup, &id);
         if let Err(error) = disable_restarts(&setup.engine, &id).await {
             let text = format!("its members may come back when the engine starts again: {error}");
@@ -162,7 +160,7 @@ async fn remove_abandoned(setup: &RehearsalSetup) -> Result<(), ShownError> {
     let (engine, printer) = (&setup.engine, setup.printer);
     let found = leftovers(engine, &setup.root).await?;
     for id in found.ended {
-        // It may have been taken by another process meanwhile.
+        // Another process may have locked the directory since it was listed.
         let Ok(folder) = RehearsalDirectory::lock_existing(&setup.root, &id) else {
             continue;
         };
@@ -219,12 +217,8 @@ pub async fn remove(
     printer: Printer,
 ) -> Result<u8, ShownError> {
     let found = leftovers(engine, root).await?;
-    if !found
-        .kept
-        .iter()
-        .chain(&found.ended)
-        .any(|known| known == id)
-    {
+    let mut removable = found.kept.iter().chain(&found.ended);
+    if !removable.any(|known| known == id) {
         let known: Vec<&str> = found.kept.iter().map(String::as_str).collect();
         let error = ShownError::usage(format!("no rehearsal \"{id}\" of yours is kept here"));
         return Err(if known.is_empty() {

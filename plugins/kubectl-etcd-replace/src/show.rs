@@ -10,7 +10,6 @@ use engine::Table;
 use engine::journal::Run;
 pub use engine::output::{Format, print_data, print_refusals};
 
-/// Prints the result of a rehearsal.
 pub fn print_rehearsal(
     printer: Printer,
     format: Format,

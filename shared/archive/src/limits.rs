@@ -21,7 +21,7 @@ pub(crate) struct LimitTracker {
     stored_bytes: Cell<u64>,
     unpacked_bytes: Cell<u64>,
     entries: Cell<u64>,
-    /// The first exceeded limit. Decoders and visitors can replace or ignore a reader's error.
+    /// The first exceeded limit, kept because decoders and visitors can replace or ignore a reader's error.
     exceeded: OnceCell<String>,
 }
 
@@ -90,7 +90,8 @@ pub(crate) struct MeteredReader<R, F>(pub(crate) R, pub(crate) F);
 
 impl<R: Read, F: Fn(u64) -> io::Result<()>> Read for MeteredReader<R, F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let bytes = self.0.read(buffer)?;
-        (self.1)(bytes as u64).map(|()| bytes)
+        let Self(reader, on_read) = self;
+        let bytes = reader.read(buffer)?;
+        on_read(bytes as u64).map(|()| bytes)
     }
 }

@@ -54,6 +54,7 @@ fn unlink_if_possible(
         use std::os::fd::AsRawFd as _;
         let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()));
         if path.exists() {
+            // Dropping `name` unlinks the file.
             return (path, None);
         }
     }

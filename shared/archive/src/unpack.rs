@@ -13,13 +13,14 @@ use flate2::read::{DeflateDecoder, MultiGzDecoder};
 use rawzip::{CompressionMethod, FileReader, ZipArchive, ZipArchiveEntryWayfinder};
 
 type Zip = ZipArchive<FileReader>;
+/// An entry's position in the zip file, and its compression.
 type Entry = (ZipArchiveEntryWayfinder, CompressionMethod);
 
 /// Twice the largest quota that etcd recommends.
 const MAX_BYTES: u64 = 16 << 30;
-/// The distributions write one or two entries.
+/// The snapshot archives of Kubernetes distributions have one or two entries.
 const MAX_ENTRIES: usize = 64;
-/// Enough for both meta pages at the largest page size.
+/// Enough for the two meta pages that begin a bbolt database, at the largest page size.
 const HEAD_BYTES: u64 = 128 << 10;
 const BBOLT_MAGIC: u32 = 0xED0C_DAED;
 
@@ -33,7 +34,9 @@ impl Format {
     /// Detects the format from the file's magic number.
     pub(crate) fn detect(path: &Path) -> Option<Self> {
         // Opening a named pipe would block.
-        fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
+        if !path.is_file() {
+            return None;
+        }
         let mut head = [0; 4];
         File::open(path).ok()?.read_exact(&mut head).ok()?;
         match head {
@@ -90,9 +93,9 @@ pub(crate) fn extract(
         Format::Zip => {
             let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
             let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
-            let entry = snapshot_entry(&zip, &mut buffer)?;
-            space.check(entry.0.uncompressed_size_hint())?;
-            copy_snapshot(open_zip_entry(&zip, entry)?, to, &space)
+            let (wayfinder, method) = snapshot_entry(&zip, &mut buffer)?;
+            space.check(wayfinder.uncompressed_size_hint())?;
+            copy_snapshot(open_zip_entry(&zip, (wayfinder, method))?, to, &space)
         }
     }
 }
@@ -142,10 +145,9 @@ fn copy_snapshot(mut from: impl Read, to: &mut File, space: &FreeSpace<'_>) -> i
     space.check(declared_bytes(&head).ok_or_else(no_snapshot)?)?;
     let limit = space.free.map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
     let mut to = BufWriter::with_capacity(1 << 20, to);
-    space.check(io::copy(
-        &mut head.as_slice().chain(from).take(limit + 1),
-        &mut to,
-    )?)?;
+    // One byte beyond the limit is enough to make the check fail.
+    let mut contents = head.as_slice().chain(from).take(limit + 1);
+    space.check(io::copy(&mut contents, &mut to)?)?;
     to.flush()
 }
 

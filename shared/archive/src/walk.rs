@@ -14,7 +14,7 @@ use rawzip::ZipArchive;
 use crate::limits::{LimitTracker, MeteredReader};
 use crate::unpack::{Format, open_zip_entry};
 
-const START_BYTES: usize = 32 << 10;
+const PEEK_BYTES: usize = 32 << 10;
 /// Enough for the 64 MiB dictionary of `xz -9`.
 const XZ_MEMORY_KIB: u32 = 72 << 10;
 /// The tar crate keeps long names and extended headers in memory.
@@ -26,16 +26,17 @@ pub struct Stream<'r>(io::Chain<Cursor<Vec<u8>>, &'r mut dyn Read>);
 
 impl<'r> Stream<'r> {
     fn new(reader: &'r mut dyn Read) -> io::Result<Self> {
-        let mut start = Vec::with_capacity(START_BYTES);
+        let mut start = Vec::with_capacity(PEEK_BYTES);
         (&mut *reader)
-            .take(START_BYTES as u64)
+            .take(PEEK_BYTES as u64)
             .read_to_end(&mut start)?;
         Ok(Self(Cursor::new(start).chain(reader)))
     }
 
     /// Returns the first 32 KiB without consuming them.
     pub fn peek(&self) -> &[u8] {
-        self.0.get_ref().0.get_ref()
+        let (start, _rest) = self.0.get_ref();
+        start.get_ref()
     }
 }
 
@@ -70,7 +71,7 @@ pub fn walk(input: &Path, visitor: &mut dyn Visitor) -> io::Result<()> {
     let result = if input == Path::new("-") {
         walker.walk_pipe(&mut io::stdin())
     } else if input.is_dir() {
-        walker.walk_directory(input, "", 0)
+        walker.walk_directory(input, "", /* depth */ 0)
     } else if input.is_file() {
         walker.walk_file(input, "")
     } else {
@@ -91,7 +92,7 @@ impl Walker<'_> {
             usage.add_stored(bytes);
             Ok(())
         };
-        self.walk_stream(&mut MeteredReader(reader, count), "", 0)
+        self.walk_stream(&mut MeteredReader(reader, count), "", /* nesting */ 0)
     }
 
     fn walk_directory(&mut self, directory: &Path, path: &str, depth: usize) -> io::Result<()> {
@@ -126,18 +127,19 @@ impl Walker<'_> {
         self.usage.add_stored(bytes);
         match Format::detect(disk_path) {
             Some(Format::Zip) => self.walk_zip(file, path),
-            _ => self.walk_stream(&mut file, path, 0),
+            _ => self.walk_stream(&mut file, path, /* nesting */ 0),
         }
     }
 
     /// Decompresses a stream if necessary, and visits it. `nesting` counts the archives around it.
     fn walk_stream(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
         let stream = Stream::new(reader)?;
+        // These are the magic numbers of gzip and xz.
         let decoder: Box<dyn Read> = match stream.peek() {
             [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(stream)),
             [0xfd, b'7', b'z', b'X', b'Z', ..] => Box::new(XzReader::new_mem_limit(
                 BufReader::new(stream),
-                true,
+                /* allow_multiple_streams */ true,
                 XZ_MEMORY_KIB,
             )),
             _ => return self.walk_decompressed(stream, path, nesting),
@@ -159,11 +161,12 @@ impl Walker<'_> {
             return Ok(());
         }
         self.walk_tar(&mut stream, path, nesting + 1)?;
-        // The decoder verifies its checksum at the end.
+        // Read the rest, because the decoder verifies its checksum only at the end.
         io::copy(&mut stream, &mut io::sink()).map(drop)
     }
 
     fn walk_tar(&mut self, reader: &mut dyn Read, path: &str, nesting: usize) -> io::Result<()> {
+        // To limit the size of headers, each entry permits reading only its own data and one more header.
         let (usage, allowed_bytes) = (self.usage, Cell::new(TAR_HEADER_BYTES));
         usage.check_nesting(nesting)?;
         let mut archive = tar::Archive::new(MeteredReader(reader, |bytes| {
@@ -205,15 +208,11 @@ impl Walker<'_> {
             usage.check_size(bytes)?;
             let path = join(path, record.file_path().as_ref());
             if bytes > 0 && !record.mode().is_symlink() && self.wants(&path) {
-                let result =
-                    open_zip_entry(&zip, (record.wayfinder(), record.compression_method()))
-                        .and_then(|reader| {
-                            self.walk_stream(
-                                &mut MeteredReader(reader, |bytes| usage.add_unpacked(bytes)),
-                                &path,
-                                1,
-                            )
-                        });
+                let entry = (record.wayfinder(), record.compression_method());
+                let result = open_zip_entry(&zip, entry).and_then(|reader| {
+                    let mut reader = MeteredReader(reader, |bytes| usage.add_unpacked(bytes));
+                    self.walk_stream(&mut reader, &path, /* nesting */ 1)
+                });
                 self.report_entry_error(&path, result)?;
             }
         }

@@ -12,7 +12,7 @@ pub fn human_time(time: Timestamp) -> String {
 }
 
 /// Whether `c` is a control character (C0, DEL, C1), a line or paragraph separator, or changes the
-/// direction of text (Unicode's `Bidi_Control`). All of these fit four hex digits.
+/// direction of text (Unicode's `Bidi_Control`). All of these fit in a four-digit JSON escape.
 pub fn controls_terminal(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// The pause between two attempts.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// Allows attempts for a number of seconds, and at least one attempt for every five of them. Fast
+/// Allows attempts for a number of seconds, and at least one attempt for every five seconds. Fast
 /// failures therefore do not shorten the period, and attempts that time out still get repeated.
 #[derive(Debug)]
 pub struct Retry {

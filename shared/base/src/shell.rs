@@ -7,15 +7,17 @@ use std::fmt::Write as _;
 /// Quotes `word` so that a POSIX shell gives back exactly its bytes.
 ///
 /// Control characters other than a newline, and characters that change the reading direction,
-/// come from `printf`: a terminal that shows or pastes the text must not act on them.
-/// A NUL cannot be in a word; the caller has taken it out.
+/// are written as `$(printf ...)`, because a terminal that shows or pastes the text must not act on them.
+/// The caller must remove any NUL, which a shell word cannot hold.
 pub fn quote(word: &str) -> String {
     // Shells leave these placeholders of our own flags alone, so they stay as the user typed them.
     let rest = word.replace("{address}", "").replace("{node}", "");
+    // Shells expand a leading `~`, and zsh also a leading `=`.
     if !word.is_empty() && rest.chars().all(is_safe_unquoted) && !word.starts_with(['~', '=']) {
         return word.to_owned();
     }
     let mut out = String::with_capacity(word.len() + 2);
+    // A segment is a run of characters that either all need `printf` or all do not.
     let mut segment = String::new();
     let mut uses_printf = false;
     for c in word.chars() {

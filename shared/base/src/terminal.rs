@@ -57,6 +57,7 @@ pub fn visible_json(value: &Value, pretty: bool) -> String {
     };
     text.chars()
         .map(|c| match c {
+            // These are DEL and the C1 controls. serde_json has already escaped the other controls.
             '\u{7f}'..='\u{9f}' => format!("\\u{:04x}", u32::from(c)),
             c if changes_text_direction(c) => format!("\\u{:04x}", u32::from(c)),
             c => c.to_string(),

@@ -23,12 +23,10 @@ impl TextWidth {
     /// Wraps text at spaces to fit beside the indentation. Long words stay whole, because a split path
     /// or address cannot be copied.
     pub fn wrap(self, text: &str, indentation: usize) -> Vec<String> {
-        let Some(max_width) = self
-            .0
-            .map(|max_width| max_width.saturating_sub(indentation))
-        else {
+        let Some(columns) = self.0 else {
             return text.lines().map(str::to_owned).collect();
         };
+        let max_width = columns.saturating_sub(indentation);
         text.lines()
             .flat_map(|line| wrap_line(line, max_width))
             .collect()
@@ -52,10 +50,8 @@ fn wrap_line(line: &str, max_width: usize) -> Vec<String> {
             current.push(' ');
             current.push_str(word);
         } else {
-            lines.push(std::mem::replace(
-                &mut current,
-                format!("{hanging_indent}{word}"),
-            ));
+            lines.push(current);
+            current = format!("{hanging_indent}{word}");
         }
     }
     lines.push(current);

@@ -16,7 +16,7 @@ const EXIT_CODE: i32 = 1;
 #[expect(clippy::exit, reason = "after a panic there is nothing to return to")]
 pub fn report_panics() {
     std::panic::set_hook(Box::new(|info| {
-        let printer = Printer::new(false, false);
+        let printer = Printer::new(/* quiet */ false, /* plain */ false);
         if std::io::stderr().is_terminal() {
             // Clear any progress line.
             printer.prompt("\r\x1b[2K");

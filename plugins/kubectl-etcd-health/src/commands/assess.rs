@@ -33,6 +33,7 @@ pub async fn assess_cluster(
         .is_empty()
         .then(|| start_spinner("checking the members"))
         .flatten();
+    // `observe` notifies this when it begins to sample the members' metrics over a period of time.
     let measuring = Arc::new(Notify::new());
     let access = open(settings.clone()).await?;
     let nodes = access.settings.nodes.clone();
@@ -54,6 +55,7 @@ pub async fn assess_cluster(
             }
         }
     };
+    // Observe again if a member may have stopped, started or lost its leader during that period.
     if recheck::is_needed(&observation) {
         let options = ObserveOptions {
             without_hash: !is_thorough,
@@ -62,7 +64,8 @@ pub async fn assess_cluster(
         let second_observation = observe(open(settings).await?, &options).await?;
         observation = recheck::combine(&observation, second_observation);
     }
-    // Cache only a member list that a quorum confirmed, and never overwrite that of a larger cluster.
+    // Cache only a member list that a quorum confirmed. If a smaller cluster now answers at the cached
+    // addresses, keep the list of the earlier one.
     if observation.has_current_list()
         && observation.access.replaced_cluster_note().is_none()
         && let Some(cache) = TopologyCache::in_home()
@@ -71,10 +74,10 @@ pub async fn assess_cluster(
         let _ = cache.save(&observation, &cache_keys);
     }
     let mut assessment = assess(observation);
-    // A watch skips this, because it reads whole files.
+    // `--watch` is not thorough, because gathering this evidence reads whole files.
     if is_thorough {
         let options = PostmortemOptions {
-            copy_bytes: args.read_db.map(|mib| u64::from(mib) << 20),
+            copy_bytes: args.read_db.map(|mib| u64::from(mib) * 1024 * 1024),
             docker_context: args.access.docker.docker_context.clone(),
             nodes,
         };

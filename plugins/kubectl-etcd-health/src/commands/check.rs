@@ -68,7 +68,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
 async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut settings = settings(&args.access)?;
     settings.progress = Some(printer);
-    let mut result = assess_cluster(args, settings.clone(), true).await;
+    let mut result = assess_cluster(args, settings.clone(), /* is_thorough */ true).await;
     if let Ok(assessment) = &mut result
         && args.output != OutputFormat::Prometheus
     {
@@ -76,10 +76,10 @@ async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, Shown
     }
     let options = report_options(args, printer);
     if args.output == OutputFormat::Prometheus {
-        // Also after an error: monitoring has to learn that the verdict is unknown.
+        // Print metrics even after an error, because monitoring has to learn that the verdict is unknown.
         let report = ContextReport::new(
             context_name(&args.access),
-            String::new(),
+            /* command */ String::new(),
             fleet::outcome(result.clone()),
         );
         printer.data(&FleetReport::new(vec![report]).render(options));
@@ -89,12 +89,13 @@ async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, Shown
     Ok(exit_code(result?.verdict, args.fail_on))
 }
 
-/// Reads the keys of a full database, because the advice for its alarm depends on them.
+/// Reads the keys of a database that fills its quota, because the advice for NOSPACE depends on them.
 async fn add_database_contents(assessment: &mut Assessment, settings: Settings) {
     const TIMEOUT: Duration = Duration::from_secs(30);
     if !ClusterView::new(&assessment.observation).needs_contents() {
         return;
     }
+    // Only the keys are needed, so this samples no writes and shows no progress.
     let read = cluster::top::read_cluster(settings, Duration::ZERO, &|_| {});
     if let Ok(Ok(report)) = tokio::time::timeout(TIMEOUT, read).await {
         let mut observation = assessment.observation.clone();
@@ -115,7 +116,8 @@ fn context_name(access: &AccessArgs) -> String {
         .unwrap_or_default()
 }
 
-/// Waits for a signal if a helper pod must be removed before the exit. A watch handles signals itself.
+/// Waits for a signal, so that the helper pod can be removed before the exit. Never returns if no helper
+/// pod is used, or with `--watch`, which handles signals itself.
 async fn wait_for_interrupt(args: &CheckArgs) {
     let creates_pods = matches!(args.access.via(), Some(ViaArg::ApiHelper));
     if !creates_pods || args.watch.is_some() {

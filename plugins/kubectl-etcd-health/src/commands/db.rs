@@ -82,15 +82,13 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
     let report = inspect(path, &options, &progress_callback(&bar));
     bar.finish_and_clear();
     let mut report = report?;
+    // Show the user's path instead of the temporary file.
     report.path = args.path.display().to_string();
     if let Some(target) = args.upgrade_to {
-        let report =
+        let upgrade_report =
             upgrade::check_inspected_files(&args.path, args.wal_dir.as_deref(), &report, target);
-        return Ok(upgrade::print(
-            &report,
-            args.output == DbFormat::Json,
-            printer,
-        ));
+        let as_json = args.output == DbFormat::Json;
+        return Ok(upgrade::print(&upgrade_report, as_json, printer));
     }
     match args.output {
         DbFormat::Text => printer.text(&render(&report)),

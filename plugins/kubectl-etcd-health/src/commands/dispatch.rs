@@ -25,7 +25,8 @@ pub enum Command {
     Completion(CompletionCommand),
 }
 
-/// Runs a subcommand, or the check.
+/// Runs a subcommand, or the health check if there is none. `binary` is this program's file name,
+/// which is the same with and without kubectl.
 pub fn run(
     command: Option<Command>,
     check: &CheckArgs,

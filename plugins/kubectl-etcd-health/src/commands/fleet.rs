@@ -70,6 +70,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     }
     let report = FleetReport::new(reports);
     printer.data(&report.render(report_options(args, printer)));
+    // The verdicts are sorted worst first.
     let mut codes = report
         .verdicts()
         .map(|verdict| exit_code(verdict, args.fail_on));
@@ -99,7 +100,7 @@ fn validate(args: &CheckArgs) -> Result<(), ShownError> {
             "for multiple contexts, use `-o table`, `wide`, `json`, `yaml` or `prometheus`",
         ));
     }
-    // Otherwise one cluster would be reported under the name of every context.
+    // Reject flags such as `--endpoints`, which would report one cluster under the name of every context.
     let mut access = args.access.clone();
     access.kube = KubeArgs::default();
     if !targets_kube_context(&access, &Environment::default()) {
@@ -184,14 +185,14 @@ async fn check_in_thread(
     printer: Printer,
 ) -> Result<Assessment, ShownError> {
     let limit = args.fleet.context_timeout;
-    let (sender, mut result) = oneshot::channel();
+    let (sender, mut receiver) = oneshot::channel();
     let stop = wait_for_stop(limit, cancelled.clone());
     let check = move || {
         let settings = settings(&args.access)?;
         let runtime = runtime()?;
         let result = runtime.block_on(async {
             let result = tokio::select! {
-                result = assess_cluster(&args, settings, true) => result,
+                result = assess_cluster(&args, settings, /* is_thorough */ true) => result,
                 error = stop => Err(error),
             };
             remove_helper_pods(printer).await;
@@ -211,10 +212,11 @@ async fn check_in_thread(
                 .with_hint("use a lower `--concurrency`")
         })?;
     let error = tokio::select! {
-        Ok(result) = &mut result => return result,
+        Ok(result) = &mut receiver => return result,
         error = wait_for_stop(limit, cancelled) => error,
     };
-    match timeout(CLEANUP_TIMEOUT, result).await {
+    // The thread stops for the same reason. Give it time to clean up.
+    match timeout(CLEANUP_TIMEOUT, receiver).await {
         Ok(Ok(result)) => result,
         _ => Err(error),
     }

@@ -35,6 +35,7 @@ Exit codes:
 
 /// A watch pauses for at least this multiple of the time that it spent reading keys.
 const PAUSE_FACTOR: u32 = 4;
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -86,10 +87,11 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
 
 fn read_file(path: &Path) -> Result<Report, ShownError> {
     let source_name = path.display().to_string();
+    let unknown_quota = None;
     let mut report = match archive::TemporarySnapshot::unpack(path)? {
-        None => usage::read_file(path, None)?,
+        None => usage::read_file(path, unknown_quota)?,
         // The error must not name the temporary file.
-        Some(file) => usage::read_file(file.path(), None).map_err(|error| {
+        Some(file) => usage::read_file(file.path(), unknown_quota).map_err(|error| {
             ShownError::unknown(format!("cannot read the etcd database in {source_name:?}"))
                 .caused_by(error.causes().join(": "))
                 .with_hint(format!(
@@ -118,7 +120,7 @@ async fn run_rounds(
 ) -> Result<u8, ShownError> {
     loop {
         let spinner = LazyCell::new(|| printer.progress("finding the members", None));
-        // Before the login, a spinner would erase the password prompts of ssh and sudo.
+        // The spinner appears at its first use. With ssh, it would erase password prompts if shown now.
         if settings.ssh.is_empty() {
             spinner.tick();
         }
@@ -136,13 +138,10 @@ async fn run_rounds(
         let Some(seconds) = args.watch.filter(|_| !is_usage_error) else {
             return result;
         };
-        last_exit_code.set(Some(
-            result
-                .inspect_err(|error| printer.error(error))
-                .unwrap_or(exit::UNKNOWN),
-        ));
-        tokio::time::sleep(Duration::from_secs(seconds).max(read_duration.get() * PAUSE_FACTOR))
-            .await;
+        let result = result.inspect_err(|error| printer.error(error));
+        last_exit_code.set(Some(result.unwrap_or(exit::UNKNOWN)));
+        let pause = Duration::from_secs(seconds).max(read_duration.get() * PAUSE_FACTOR);
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -154,7 +153,7 @@ fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer)
     } else {
         let text = usage::render(&report, printer.stdout_columns(), printer.is_plain());
         let clear_or_separator = match args.watch {
-            Some(_) if printer.stdout_is_terminal() && !printer.is_plain() => "\x1b[H\x1b[2J",
+            Some(_) if printer.stdout_is_terminal() && !printer.is_plain() => CLEAR_SCREEN,
             Some(_) => "\n",
             None => "",
         };

@@ -20,7 +20,6 @@ use super::assess::assess_cluster;
 use super::check_args::CheckArgs;
 use crate::exit;
 
-/// Checks the running cluster.
 pub async fn check_running_cluster(
     args: &CheckArgs,
     target: UpgradeTarget,
@@ -36,13 +35,13 @@ pub async fn check_running_cluster(
         );
     }
     let report = check_cluster(
-        &assess_cluster(args, settings(&args.access)?, true).await?,
+        &assess_cluster(args, settings(&args.access)?, /* is_thorough */ true).await?,
         target,
     );
     Ok(print(&report, args.output == OutputFormat::Json, printer))
 }
 
-/// Checks the files that `db` has inspected.
+/// Checks the files that the `db` command has inspected.
 pub fn check_inspected_files(
     path: &Path,
     wal_dir: Option<&Path>,
@@ -102,6 +101,7 @@ pub fn print(report: &UpgradeReport, as_json: bool, printer: Printer) -> u8 {
                 out,
                 "\n{kind}: {}\n  {}",
                 printable(&item.title),
+                // Each later step of the remedy starts a new line.
                 item.remedy.replace(". Then", ".\n  Then")
             );
             if let Some(command) = &item.command {

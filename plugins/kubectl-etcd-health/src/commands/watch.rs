@@ -15,19 +15,23 @@ use super::assess::{assess_cluster, exit_code, report_options};
 use super::check_args::CheckArgs;
 use crate::exit;
 
+/// Moves the cursor to the top, and erases the screen and the scrollback.
+const CLEAR_TERMINAL: &str = "\x1b[H\x1b[2J\x1b[3J";
+
 /// Repeats the check until Ctrl-C; the exit code is that of the last round.
 pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<u8, ShownError> {
     let redraw = printer.stdout_is_terminal()
         && !printer.is_plain()
         && matches!(args.output, OutputFormat::Table | OutputFormat::Wide);
+    let shows_changes = !matches!(args.output, OutputFormat::Json | OutputFormat::Yaml);
     let mut previous_facts: Option<BTreeSet<String>> = None;
     let mut code = exit::UNKNOWN;
-    // Its clones share the ssh connections, so the user logs in only once.
+    // Clones of the settings share the ssh connections, so the user logs in only once.
     let settings = cluster::access::settings(&args.access)?;
     loop {
         let round = async {
             // A watch skips the hashes, because they make etcd read the whole database.
-            let result = assess_cluster(args, settings.clone(), false).await;
+            let result = assess_cluster(args, settings.clone(), /* is_thorough */ false).await;
             let text = match &result {
                 Ok(assessment) => {
                     code = exit_code(assessment.verdict, args.fail_on);
@@ -37,9 +41,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
                         .as_ref()
                         .map(|previous_facts| changes(previous_facts, &current_facts));
                     previous_facts = Some(current_facts);
-                    match changes
-                        .filter(|_| !matches!(args.output, OutputFormat::Json | OutputFormat::Yaml))
-                    {
+                    match changes.filter(|_| shows_changes) {
                         Some(changes) if !changes.is_empty() => format!("{text}\n{changes}"),
                         _ => text,
                     }
@@ -53,7 +55,7 @@ pub async fn run(args: &CheckArgs, pause: Duration, printer: Printer) -> Result<
                 }
             };
             // Clear the screen only when the new text is ready, so that it is never blank.
-            let clear = if redraw { "\x1b[H\x1b[2J\x1b[3J" } else { "" };
+            let clear = if redraw { CLEAR_TERMINAL } else { "" };
             printer.data(&format!("{clear}{text}"));
             tokio::time::sleep(pause).await;
             Ok(())

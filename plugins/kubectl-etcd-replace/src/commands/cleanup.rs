@@ -74,12 +74,8 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         ));
         return Ok(exit::DONE);
     }
-    let unknown: Vec<_> = args
-        .confirm
-        .iter()
-        .filter(|name| !leftovers.iter().any(|leftover| leftover.name == **name))
-        .collect();
-    if let Some(name) = unknown.first() {
+    let is_set_aside = |name: &str| leftovers.iter().any(|leftover| leftover.name == name);
+    if let Some(name) = args.confirm.iter().find(|name| !is_set_aside(name)) {
         let known: Vec<_> = leftovers.iter().map(|l| l.name.as_str()).collect();
         return Err(
             ShownError::usage(format!("nothing named \"{name}\" is set aside"))
@@ -112,7 +108,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     })
 }
 
-/// The `--aside-dir` of an earlier run, unless that flag is given.
+/// Returns the `--aside-dir` of an earlier run for this member, or `None` if this command has its own.
 fn earlier_aside_dir(replacement: &Replacement) -> Result<Option<String>, ShownError> {
     if replacement.context.options.aside_dir.is_some() {
         return Ok(None);
@@ -123,24 +119,22 @@ fn earlier_aside_dir(replacement: &Replacement) -> Result<Option<String>, ShownE
     Ok(runs.find_map(|run| run.aside_dir))
 }
 
-/// Refuses while a run still needs the old data. A recovery does until all members have joined.
+/// Refuses while a run still needs the old data. A recovery needs it until all members have joined.
 fn unfinished_run_refusal(replacement: &Replacement) -> Result<Option<Refusal>, ShownError> {
-    let (options, view) = (&replacement.context.options, &replacement.state.node);
+    let (options, node) = (&replacement.context.options, &replacement.state.node);
     let mut runs = load_runs(&options.runs_dir)?
         .into_iter()
         .filter(Run::is_unfinished);
     let uses_this_node = |run: &Run| {
-        run.run == replacement.context.lock_holder.run
-            || view
-                .data
-                .set_aside
-                .iter()
-                .any(|path| path.ends_with(&run.stamp))
+        let is_same_run = run.run == replacement.context.lock_holder.run;
+        // A path that was set aside ends with the timestamp of its run.
+        let mut set_aside = node.data.set_aside.iter();
+        is_same_run || set_aside.any(|path| path.ends_with(&run.stamp))
     };
     // A run that another machine started shows only in its lock file.
     let run = runs
         .find(uses_this_node)
-        .or_else(|| view.lock.as_ref().map(|_| replacement.context.run()));
+        .or_else(|| node.lock.as_ref().map(|_| replacement.context.run()));
     Ok(run.map(|run| {
         Refusal::new(
             RefusalId::Unfinished,
@@ -160,10 +154,10 @@ fn unhealthy_refusal(replacement: &Replacement) -> Option<Refusal> {
     // A member that was removed on purpose is not expected to run.
     let view = ClusterView::new(&replacement.state.observation);
     let runs = load_runs(&replacement.context.options.runs_dir).unwrap_or_default();
-    let last = runs
+    let latest_run = runs
         .iter()
         .find(|run| run.member == *name && run.cluster == replacement.context.run().cluster);
-    let is_removed = last.is_some_and(|run| run.outcome == Some(Outcome::Removed))
+    let is_removed = latest_run.is_some_and(|run| run.outcome == Some(Outcome::Removed))
         && replacement.state.entry().is_none()
         && view.quorum.healthy_voters == view.quorum.voters;
     (!healthy && !is_removed).then(|| {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Declares the subcommands, and dispatches each to its module.
 
-//! One file per command and the list of them.
-
 mod cleanup;
 mod defrag;
 mod history;
@@ -89,6 +87,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
             Command::Status(args) => status::run(&args, printer).await,
             Command::Resume(args) => resume::run(&args, printer).await,
             Command::Rollback(args) => rollback::run(&args, printer).await,
+            // These need no runtime, and have returned above.
             Command::History(_) | Command::Completion(_) => Ok(exit::DONE),
             Command::Cleanup(args) => cleanup::run(&args, printer).await,
             Command::Rehearse(args) => rehearse::run(&args, printer).await,

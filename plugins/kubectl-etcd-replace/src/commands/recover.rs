@@ -70,7 +70,7 @@ pub struct RecoverArgs {
     pub run: RunArgs,
 }
 
-/// An absolute path, because `resume` may be run in another directory.
+/// Returns the absolute path of an existing file, because `resume` may be run in another directory.
 pub fn existing_file(text: &str) -> std::io::Result<PathBuf> {
     match std::fs::metadata(text)?.is_file() {
         true => std::path::absolute(text),

@@ -122,13 +122,14 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
     rehearsal::run_and_clean_up(&setup, spec, options).await
 }
 
-/// Describes the real cluster for the rehearsal to imitate. Uses defaults if none was named or found.
+/// Describes the real cluster for the rehearsal to imitate. Uses defaults if it cannot be reached
+/// and the user gave neither a member nor an access flag.
 async fn cluster_spec(
     args: &RehearseArgs,
     settings: Settings,
     printer: Printer,
 ) -> Result<ClusterSpec, ShownError> {
-    let is_named = args.name.is_some() || args.access.any_given();
+    let is_cluster_requested = args.name.is_some() || args.access.any_given();
     match observe_read_only(settings).await {
         Ok(observation) => {
             let spec = ClusterSpec::from_observation(&observation, args.name.as_deref())?;
@@ -138,7 +139,7 @@ async fn cluster_spec(
             ));
             Ok(spec)
         }
-        Err(error) if is_named => Err(error),
+        Err(error) if is_cluster_requested => Err(error),
         Err(error) => {
             printer.note(&format!(
                 "using default settings, because no cluster was reached: {}",

@@ -30,10 +30,8 @@ pub struct RollbackArgs {
 }
 
 pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError> {
-    let (name, how) = (
-        args.name.as_deref(),
-        Continuation::RollBack { yes: args.yes },
-    );
+    let name = args.name.as_deref();
+    let how = Continuation::RollBack { yes: args.yes };
     let (options, access) = (args.run.options()?, args.run.access.clone());
     unfinished::continue_run(name, &args.destroyed, options, access, how, printer).await
 }

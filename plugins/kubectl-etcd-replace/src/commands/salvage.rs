@@ -61,9 +61,11 @@ struct Report<'a> {
     schema: &'static str,
     #[serde(flatten)]
     summary: Summary,
-    /// Missing if the command refused to write it.
+    /// `None` if the command refused to write the snapshot.
     snapshot: Option<&'a Path>,
+    /// Lists the keys that the user should check.
     review_file: Option<PathBuf>,
+    /// Holds the records that could not be confirmed, which the snapshot omits.
     unconfirmed_file: Option<PathBuf>,
     /// Whether there was no etcd, and a replay would recover more.
     needs_etcd: bool,
@@ -125,8 +127,8 @@ async fn rebuild<'a>(
         replay,
         auth_was_off: args.auth_was_off,
     };
-    let read = run_with_progress(printer, move |watch| {
-        Ok(Salvage::read(&paths, options, watch))
+    let read = run_with_progress(printer, move |notify| {
+        Ok(Salvage::read(&paths, options, notify))
     })
     .await?;
     let mut salvage = read.map_err(|error| match error {
@@ -142,6 +144,7 @@ async fn rebuild<'a>(
     let may_write = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
     if may_write(&summary) {
         (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
+        // If the replay contradicts the database, `retry` looks for another revision to replay from.
         if summary.differing_records > 0 && may_write(&summary) && salvage.retry() {
             (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
         }
@@ -207,7 +210,7 @@ async fn write_draft(
     if let Some(etcd) = etcd.filter(|_| salvage.needs_replay()) {
         let staged = directory.clone();
         let stage =
-            move |watch: ProgressCallback<'_>| salvage.stage(&staged, watch).map(|_| salvage);
+            move |notify: ProgressCallback<'_>| salvage.stage(&staged, notify).map(|_| salvage);
         salvage = run_with_progress(printer, stage).await?;
         let _progress = printer.progress("replaying the log", None);
         etcd::replay(etcd, &directory).await.map_err(|cause| {
@@ -218,15 +221,15 @@ async fn write_draft(
         replayed = Some(directory.join(STAGED_DATABASE));
     }
     let draft = draft.to_owned();
-    run_with_progress(printer, move |watch| {
-        let summary = salvage.finish(replayed.as_deref(), &draft, Some(REVISION_BUMP), watch)?;
+    run_with_progress(printer, move |notify| {
+        let summary = salvage.finish(replayed.as_deref(), &draft, Some(REVISION_BUMP), notify)?;
         Ok((salvage, summary))
     })
     .await
 }
 
 /// Ends at a SIGHUP, unless `nohup` has set that signal to be ignored. Without this, the signal would
-/// leave the private directory behind when there is no terminal.
+/// leave the scratch directory behind when there is no terminal.
 async fn wait_for_sighup() {
     #[cfg(target_os = "linux")]
     {
@@ -254,10 +257,8 @@ async fn run_with_progress<T: Send + 'static>(
     let progress = printer.progress("reading the files", Some(0));
     let result =
         tokio::task::spawn_blocking(move || work(&db_report::progress_callback(&progress))).await;
-    Ok(
-        result
-            .map_err(|error| ShownError::failed("the salvage was aborted").caused_by(error))??,
-    )
+    let aborted = |error| ShownError::failed("the salvage was aborted").caused_by(error);
+    Ok(result.map_err(aborted)??)
 }
 
 fn cannot_write(path: &Path) -> impl FnOnce(io::Error) -> ShownError {

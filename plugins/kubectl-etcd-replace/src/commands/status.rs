@@ -48,17 +48,13 @@ struct Status {
 pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> {
     let mut unfinished = load_runs(&runs_directory()?)?;
     unfinished.retain(Run::is_unfinished);
+    // During a recovery, no member is expected to answer.
+    let is_outage_expected = unfinished.iter().any(|run| run.operation.stops_cluster());
     let (lock, lock_error) = match cancel_on_interrupt(read_lock_holder(args)).await {
         Ok(holder) => (holder, None),
         Err(error) if error.kind() == Kind::Interrupted => return Err(error),
-        // The local runs are shown even if etcd is unreachable, unless a flag may be wrong.
-        // During a recovery, no member is expected to answer.
-        Err(error)
-            if args.access.any_given()
-                && !unfinished.iter().any(|run| run.operation.stops_cluster()) =>
-        {
-            return Err(error);
-        }
+        // Access flags that reach no member may be wrong. Otherwise the local runs are still shown.
+        Err(error) if args.access.any_given() && !is_outage_expected => return Err(error),
         Err(error) => (None, Some(error.message().to_owned())),
     };
     if args.output != Format::Text {
@@ -90,7 +86,7 @@ pub async fn run(args: &StatusArgs, printer: Printer) -> Result<u8, ShownError> 
 async fn read_lock_holder(args: &StatusArgs) -> Result<Option<LockHolder>, ShownError> {
     let cluster = Cluster::new(Rc::new(NetworkBackend), access::settings(&args.access)?);
     let holder = cluster.lock_holder(&cluster.observe_fully().await?).await?;
-    // The token is only meaningful to the lock.
+    // The token is left out of the output, because only the locking code uses it.
     Ok(holder.map(|holder| LockHolder {
         token: String::new(),
         ..holder

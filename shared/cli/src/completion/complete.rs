@@ -56,10 +56,9 @@ fn render(candidates: &[CompletionCandidate], word: &str) -> String {
         }
         let value = candidate.get_value().to_string_lossy();
         let value = value.strip_prefix(prefix).unwrap_or(&value);
-        let is_flag = value.starts_with('-') && prefix.is_empty();
         // Offer flags only after a dash, so that they do not hide subcommands and names.
-        let has_control_characters = value.chars().any(char::is_control);
-        if value.is_empty() || has_control_characters || (is_flag && !word.starts_with('-')) {
+        let is_unwanted_flag = value.starts_with('-') && !word.starts_with('-');
+        if value.is_empty() || value.chars().any(char::is_control) || is_unwanted_flag {
             continue;
         }
         if value.ends_with(['/', '=', ':']) {

@@ -52,8 +52,8 @@ pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     Ok(helper)
 }
 
-/// Returns whether `helper` is absent, a link to the plugin, a dangling link, a release's script
-/// or, on Windows, an earlier copy.
+/// Returns whether `helper` is absent, a link to the plugin, a dangling link, the helper script
+/// from a release archive or, on Windows, an earlier copy.
 fn is_replaceable(helper: &Path, plugin: &OsStr) -> bool {
     let Ok(metadata) = fs::symlink_metadata(helper) else {
         return true;
@@ -63,7 +63,7 @@ fn is_replaceable(helper: &Path, plugin: &OsStr) -> bool {
         return link_target.file_name() == Some(plugin) || !helper.exists();
     }
     let script = include_str!("scripts/helper");
-    // The scripts of all releases are identical up to this word.
+    // The scripts of all releases are identical up to the word "pressed" in their opening comment.
     let script_start = script.split("pressed").next().unwrap_or(script);
     metadata.is_file()
         && (cfg!(windows)

@@ -22,7 +22,7 @@ impl Shell {
 }
 
 /// Returns the script that completes `program` when it runs directly. kubectl's completion is
-/// unaffected, because it calls the helper.
+/// unaffected, because it runs `kubectl_complete-NAME` instead.
 pub fn script(shell: Shell, program: &str) -> String {
     let template = match shell {
         Shell::Bash => include_str!("scripts/bash"),

@@ -16,6 +16,6 @@ pub struct PrinterArgs {
 
 impl PrinterArgs {
     pub fn printer(self) -> Printer {
-        Printer::new(false, self.plain)
+        Printer::new(/* quiet */ false, self.plain)
     }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Prints results, notes, warnings, errors and progress bars.
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _, Write};
 
 use base::error::ShownError;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -71,12 +71,9 @@ impl Printer {
     pub fn stdout_columns(self) -> Option<usize> {
         let stdout = io::stdout();
         if !stdout.is_terminal() {
-            std::env::var_os("CLICOLOR_FORCE").filter(|value| !value.is_empty())?;
-            return std::env::var("COLUMNS")
-                .ok()?
-                .parse::<u16>()
-                .ok()
-                .map(usize::from);
+            let is_forced = std::env::var_os("CLICOLOR_FORCE").is_some_and(|it| !it.is_empty());
+            let columns: u16 = std::env::var("COLUMNS").ok()?.parse().ok()?;
+            return is_forced.then_some(usize::from(columns));
         }
         let (width, _) = terminal_size::terminal_size_of(stdout)?;
         Some(usize::from(width.0))
@@ -85,16 +82,10 @@ impl Printer {
     /// Writes data to stdout with a final newline, stripping styles if colour is disabled. A closed
     /// pipe is not an error.
     pub fn data(self, text: &str) {
-        let mut out = anstream::stdout().lock();
-        let _ = out.write_all(text.as_bytes());
-        if !text.ends_with('\n') {
-            let _ = out.write_all(b"\n");
-        }
-        let _ = out.flush();
+        write_line(anstream::stdout().lock(), text);
     }
 
-    /// Writes prose to stdout. Adapts the plugins' names and, in plain mode, removes column
-    /// alignment.
+    /// Writes prose to stdout. Applies [`with_invoked_names`] and, in plain mode, removes column alignment.
     pub fn text(self, text: &str) {
         let text = with_invoked_names(text);
         if self.plain {
@@ -106,12 +97,7 @@ impl Printer {
 
     /// Writes data to stdout without stripping escape sequences.
     pub fn raw_data(self, text: &str) {
-        let mut out = io::stdout().lock();
-        let _ = out.write_all(text.as_bytes());
-        if !text.ends_with('\n') {
-            let _ = out.write_all(b"\n");
-        }
-        let _ = out.flush();
+        write_line(io::stdout().lock(), text);
     }
 
     /// Writes a question to stderr without a newline.
@@ -169,6 +155,14 @@ impl Printer {
         let mut err = anstream::stderr().lock();
         let _ = writeln!(err, "{}", with_invoked_names(text));
     }
+}
+
+fn write_line(mut out: impl Write, text: &str) {
+    let _ = out.write_all(text.as_bytes());
+    if !text.ends_with('\n') {
+        let _ = out.write_all(b"\n");
+    }
+    let _ = out.flush();
 }
 
 /// Removes indentation and collapses runs of spaces.

@@ -23,7 +23,6 @@ impl Steps {
         }
     }
 
-    /// Starts a step.
     pub fn start_step(&self, text: &str) {
         let mut spinner = self.spinner();
         clear(spinner.take());

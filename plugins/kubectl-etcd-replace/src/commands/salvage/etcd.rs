@@ -71,7 +71,7 @@ fn command(etcd: &Path) -> tokio::process::Command {
     command
 }
 
-/// Runs etcd in the staged directory until it has committed the whole log.
+/// Runs etcd in `directory`, which `Salvage::stage` has prepared, until it has committed the whole log.
 pub async fn replay(etcd: &Path, directory: &Path) -> io::Result<()> {
     let log = directory.join("etcd.log");
     let mut child = command(etcd)
@@ -85,9 +85,10 @@ pub async fn replay(etcd: &Path, directory: &Path) -> io::Result<()> {
     let mut was_replayed = false;
     while child.try_wait()?.is_none() {
         let is_replayed = is_replay_finished(&directory.join(STAGED_DATABASE));
-        if std::mem::replace(&mut was_replayed, is_replayed) && is_replayed {
+        if was_replayed && is_replayed {
             return child.kill().await;
         }
+        was_replayed = is_replayed;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let output = String::from_utf8_lossy(&std::fs::read(log)?).into_owned();

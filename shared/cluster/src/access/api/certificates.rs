@@ -35,6 +35,7 @@ pub async fn read(
     let container = pod.container_ref();
     let mut has_shell = false;
     for files in pod.certificate_paths() {
+        // The second "sh" becomes `$0`, so that the script loops over all of the paths.
         let mut command = vec!["sh", "-c", PRINT_FILES_SCRIPT, "sh"];
         command.extend(files.iter().map(String::as_str));
         let output = exec(target, &container, &command, deadline)
@@ -63,6 +64,7 @@ pub async fn read(
 fn parse_output(stdout: &[u8], files: &[String; 3], pod: &EtcdPod) -> Option<TlsMaterial> {
     let text = std::str::from_utf8(stdout).ok()?;
     let parts: Vec<&str> = text.split(END_OF_FILE_MARKER).collect();
+    // The output ends with a marker, so the last part is empty.
     let [ca, cert, key, ""] = parts[..] else {
         return None;
     };

@@ -23,7 +23,6 @@ const POD_DEADLINE_SECONDS: u64 = 900;
 const HELPER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The kubelet's `staticPodPath` as kubeadm sets it.
 const MANIFEST_DIRECTORY: &str = "/etc/kubernetes/manifests";
-/// The namespace of the helper pod.
 const NAMESPACE: &str = "kube-system";
 
 /// The CA, client certificate and key for the embedded etcd of k3s.
@@ -33,7 +32,7 @@ const K3S_CLIENT_FILES: [&str; 3] = [
     "/var/lib/rancher/k3s/server/tls/etcd/client.key",
 ];
 
-/// Returns the candidate client certificate files on an etcd node, best first.
+/// Returns the possible paths of the CA, client certificate and key on an etcd node, best first.
 fn certificate_files(etcd: &EtcdDeployment, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
     let mut files = pod.map(EtcdPod::certificate_paths).unwrap_or_default();
     if etcd.distribution == Some(Distribution::K3s) {
@@ -88,6 +87,7 @@ pub async fn open(
         .pods
         .iter()
         .find(|pod| pod.node.as_ref() == Some(&node.name));
+    // Prefer `--helper-image`, then the image of this node's etcd pod, then that of the first etcd pod.
     let image = settings
         .helper_image
         .clone()
@@ -147,6 +147,7 @@ pub async fn open(
             read_certificates(machine.as_ref(), &files, &node.name),
         )
         .await;
+        // A timeout or a lost connection is an error, but missing files are not.
         let read = read.ok().filter(|_| machine.check_connection().is_ok());
         let node = node.name.clone();
         if let Some([ca, cert, key]) = read.ok_or(HelperPodError::NoResponse { node })? {
@@ -156,10 +157,8 @@ pub async fn open(
     }
     // The other checks do not need the manifests, so a failure is not an error.
     let mut manifests = None;
-    if spec
-        .host_directories
-        .iter()
-        .any(|folder| folder == MANIFEST_DIRECTORY)
+    let mut mounted = spec.host_directories.iter();
+    if mounted.any(|folder| folder == MANIFEST_DIRECTORY)
         && let Ok(Some(mut folder)) = timeout(
             HELPER_TIMEOUT,
             manifest_folder::load(machine.as_ref(), MANIFEST_DIRECTORY),

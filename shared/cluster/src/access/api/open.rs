@@ -87,10 +87,12 @@ pub async fn open(
     }
     let is_plain_http =
         etcd.endpoints.iter().all(|endpoint| !endpoint.tls) && !etcd.endpoints.is_empty();
+    // Plain HTTP needs no certificate, so it counts as having one.
     let mut has_certificate = access.tls.cert.is_some() || is_plain_http;
     let mut read_error = None;
     if !has_certificate && etcd.placement != Placement::External {
-        // If the image has no shell, this saves a round of execs. A repair would start a helper pod instead.
+        // Start etcdctl now, so that its answers are ready if the image has no shell to read certificates
+        // with. A repair would start a helper pod instead.
         if settings.via.is_none() && settings.login.is_none() && !settings.is_repair {
             etcdctl.start_probes();
         }
@@ -129,14 +131,13 @@ pub async fn open(
         }
         return Ok(with_port_forward(access, target, discovery));
     }
+    access.notes.extend(read_error);
     if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
-        access.notes.extend(read_error);
         return with_etcdctl(settings, etcdctl, access);
     }
-    access.notes.extend(read_error);
-    let mut access = note_missing_certificate(access, settings, false);
+    let mut access = note_missing_certificate(access, settings, has_certificate);
     if etcd.distribution == Some(Distribution::K3s) {
-        // k3s embeds etcd, so the advice about pods and Docker does not apply.
+        // k3s embeds etcd, so replace the general advice that `note_missing_certificate` just added.
         access.notes.pop();
         access.notes.push(
             "k3s keeps etcd and its certificates on its servers: run `sudo kubectl-etcd_health` on one, or \
@@ -169,7 +170,7 @@ async fn with_helper_pod(
     let streams = PodStreams::new(Arc::clone(target), &discovery.etcd.pods);
     let streams = streams.with_expected_pods(&discovery.observation);
     let streams = streams.with_helper(helper.pod);
-    let mut access = ApiAccess {
+    let access = ApiAccess {
         via: Via::ApiHelper,
         tls: helper.tls,
         streams: Some(Arc::new(streams)),
@@ -180,8 +181,7 @@ async fn with_helper_pod(
             helper.node
         )],
     };
-    access = note_missing_certificate(access, settings, has_certificate);
-    Ok(access)
+    Ok(note_missing_certificate(access, settings, has_certificate))
 }
 
 fn with_etcdctl(
@@ -259,11 +259,8 @@ async fn read_certificate<'a>(
                     .iter()
                     .find(|pod| pod.is_running())
                     .is_some_and(|first| first.name == pod.name);
-                if is_first
-                    && pods
-                        .iter()
-                        .all(|other| other.process.image == pod.process.image)
-                {
+                let has_same_image = |other: &EtcdPod| other.process.image == pod.process.image;
+                if is_first && pods.iter().all(has_same_image) {
                     return Err(why);
                 }
                 why

@@ -50,7 +50,8 @@ pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) ->
     let is_first_run = pod.process.state == ProcessState::Running
         && pod.process.restart_count.unwrap_or_default() == 0;
     let lines = if is_first_run {
-        log_tail(target, &container, LOG_LINES, false, deadline).await
+        let previous_run = false;
+        log_tail(target, &container, LOG_LINES, previous_run, deadline).await
     } else {
         log_with_previous(target, &container, LOG_LINES, deadline).await
     };

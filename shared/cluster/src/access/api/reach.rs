@@ -32,7 +32,7 @@ pub async fn is_reachable(
         Box::pin(async move {
             let tcp_connect = TcpStream::connect((endpoint.host.as_str(), endpoint.port));
             let is_connected = matches!(timeout(CONNECT_TIMEOUT, tcp_connect).await, Ok(Ok(_)));
-            if is_connected && dialer.open_stream(endpoint, true).await.is_ok() {
+            if is_connected && dialer.open_stream(endpoint, /* h2 */ true).await.is_ok() {
                 Ok(())
             } else {
                 Err(())

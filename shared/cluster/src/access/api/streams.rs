@@ -37,8 +37,7 @@ impl PodStreams {
     pub fn new(target: Arc<KubeTarget>, pods: &[EtcdPod]) -> Self {
         let mut pods_by_host = BTreeMap::new();
         for pod in pods {
-            let hosts = pod.hosts();
-            for host in hosts {
+            for host in pod.hosts() {
                 pods_by_host
                     .entry(host)
                     .or_insert_with(|| (pod.namespace.clone(), pod.name.clone()));

@@ -37,15 +37,13 @@ impl DockerHostArg {
 
     /// Returns the URL for one node, with brackets around an IPv6 address.
     pub(crate) fn expand(&self, node: &str, address: &str) -> String {
-        let bracketed = format!("[{address}]");
-        let host: &str = if address.contains(':') {
-            &bracketed
-        } else {
-            address
+        let host = match address.contains(':') {
+            true => format!("[{address}]"),
+            false => address.to_owned(),
         };
         self.url
-            .replace("[{address}]", host)
-            .replace("{address}", host)
+            .replace("[{address}]", &host)
+            .replace("{address}", &host)
             .replace("{node}", node)
     }
 }

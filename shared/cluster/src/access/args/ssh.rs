@@ -44,6 +44,7 @@ impl FromStr for SshArg {
             None => (None, text.to_owned()),
         };
         let arg = Self { node, destination };
+        // Validate the destination by expanding it with example values.
         arg.expand("node", "address").map(|_| arg)
     }
 }

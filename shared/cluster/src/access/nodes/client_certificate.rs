@@ -16,6 +16,7 @@ pub fn best_index(candidates: &[TlsMaterial]) -> Option<usize> {
         certificate_facts(&CertificateDer::from_pem_slice(&tls.cert.as_ref()?.text).ok()?).ok()
     };
     let issuer = |tls| facts(tls).map(|facts| facts.issuer);
+    // `max_by_key` keeps the last of equals, hence `rev`. The criteria are in order of importance.
     (0..candidates.len()).rev().max_by_key(|&index| {
         let tls = &candidates[index];
         let same_issuer = candidates
@@ -94,9 +95,9 @@ pub(crate) mod tests {
             (&cluster_ca, &other, 4000),
             (&other, &other, 4000),
         ]
-        .map(|(ca, issuer, year)| {
+        .map(|(ca, issuer, expiry_year)| {
             let mut params = CertificateParams::default();
-            params.not_after = rcgen::date_time_ymd(year, 1, 1);
+            params.not_after = rcgen::date_time_ymd(expiry_year, 1, 1);
             TlsMaterial {
                 ca: pem(ca.pem()),
                 cert: pem(params.signed_by(&key(), issuer).unwrap().pem()),

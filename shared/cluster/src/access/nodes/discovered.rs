@@ -89,7 +89,7 @@ impl DiscoveredNodes {
         self.early_samples().clear();
     }
 
-    /// Returns the metrics that the other members had when the wait for an unresponsive node began.
+    /// Locks the metrics that were read from the responding members before waiting for an unresponsive node.
     pub(crate) fn early_samples(&self) -> MutexGuard<'_, Vec<MetricSample>> {
         self.early_samples
             .lock()
@@ -123,6 +123,7 @@ impl StreamFactory for DiscoveredNodes {
             return Err(error.clone());
         }
         let mut nodes = self.all();
+        // The member's own node comes first, because false sorts before true.
         nodes.sort_by_key(|node| !node.has_name(&endpoint.host));
         let stream = match nodes.iter().find_map(DiscoveredNode::connected_machine) {
             Some(machine) => {
@@ -147,6 +148,7 @@ pub(crate) fn advertised_names(config: &diagnosis::model::EtcdConfig) -> Vec<Str
     };
     let client_urls = config.get("advertise-client-urls").unwrap_or_default();
     let urls = peer_urls.split(',').chain(client_urls.split(','));
-    let hosts = urls.filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
+    let endpoints = urls.filter_map(|url| Endpoint::parse(url, /* default_tls */ true).ok());
+    let hosts = endpoints.map(|endpoint| endpoint.host);
     hosts.chain(config.get("name").map(str::to_owned)).collect()
 }

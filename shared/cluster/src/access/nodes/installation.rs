@@ -68,7 +68,7 @@ impl Installation {
             .get("listen-client-urls")
             .unwrap_or_default()
             .split(',');
-        let listener = urls.find_map(|url| Endpoint::parse(url, false).ok());
+        let listener = urls.find_map(|url| Endpoint::parse(url, /* default_tls */ false).ok());
         let default = (self.certificates.is_some(), 2379);
         let (tls, port) = listener.map_or(default, |listener| (listener.tls, listener.port));
         let host = "127.0.0.1".to_owned();
@@ -77,14 +77,10 @@ impl Installation {
 }
 
 async fn read_pem(machine: &dyn Machine, role: &'static str, path: &str) -> Result<Pem, TlsError> {
-    let origin = format!(
-        "{}{path}",
-        if machine.is_local() {
-            ""
-        } else {
-            machine.name()
-        }
-    );
+    let origin = match machine.is_local() {
+        true => path.to_owned(),
+        false => format!("{}{path}", machine.name()),
+    };
     match machine.read_text(path).await {
         Ok(text) => Ok(Pem {
             origin,

@@ -25,12 +25,10 @@ pub(crate) fn host_path(mounts: &[&Value], path: &str) -> Option<String> {
         let source = mount["Source"].as_str().filter(|source| !source.is_empty());
         Some((rest, source?))
     });
+    // The innermost mount applies, which is the one that leaves the shortest rest of the path.
     let (rest, source) = covering.min_by_key(|(rest, _)| rest.components().count())?;
-    Some(
-        format!("{source}/{}", rest.display())
-            .trim_end_matches('/')
-            .to_owned(),
-    )
+    let joined = format!("{source}/{}", rest.display());
+    Some(joined.trim_end_matches('/').to_owned())
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ pub struct Access {
     pub manifest_folders: Vec<ManifestFolder>,
     /// Members known from configuration or from the cache, for when no member answers.
     pub expected: ExpectedCluster,
-    /// The keys under which the topology is cached.
+    /// The keys under which the topology, meaning the members and their addresses, is cached.
     pub cache_keys: CacheKeys,
     /// Receives the unresponsive hosts, so that their Docker engines are not awaited.
     pub silent_hosts: SilentHosts,

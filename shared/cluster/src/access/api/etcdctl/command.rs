@@ -45,7 +45,8 @@ impl Etcdctl {
 /// Returns the pod's `ETCDCTL_ENDPOINTS` if it leads to a member other than `endpoint`.
 ///
 /// etcdctl rejects `--endpoints` while that variable is set, so another member's response would be
-/// mistaken for this one's. If `is_pod_endpoint`, a loopback address also reaches the endpoint.
+/// mistaken for this one's. `is_pod_endpoint` means that `endpoint` is the pod's own member, which a
+/// loopback address also reaches.
 pub fn conflicting_endpoints<'a>(
     environment: &'a BTreeMap<String, String>,
     endpoint: &Endpoint,
@@ -55,9 +56,10 @@ pub fn conflicting_endpoints<'a>(
     let is_loopback = |host: &str| matches!(host, "127.0.0.1" | "::1" | "localhost");
     let reaches_endpoint = Endpoint::parse(variable_value, endpoint.tls).is_ok_and(|configured| {
         configured.authority() == endpoint.authority()
-            || is_pod_endpoint && is_loopback(&configured.host)
+            || (is_pod_endpoint && is_loopback(&configured.host))
     });
-    (variable_value.contains(',') || !reaches_endpoint).then_some(variable_value)
+    let names_several = variable_value.contains(',');
+    (names_several || !reaches_endpoint).then_some(variable_value)
 }
 
 fn go_duration(duration: Duration) -> String {

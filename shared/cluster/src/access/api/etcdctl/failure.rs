@@ -6,7 +6,7 @@ use diagnosis::model::{ProbeError, ProbeErrorKind};
 use etcd_api::EtcdError;
 use kubernetes::pods::ExecOutput;
 
-/// Classifies a failure of etcdctl. Its log lines give the cause, and its last line the outcome.
+/// Classifies a failure of etcdctl. Its JSON log lines give the cause, and its last plain line the outcome.
 pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
     let text = output.stderr.as_str();
     let last_line = text
@@ -25,7 +25,7 @@ pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {
             ),
         };
     }
-    // The deadline comes last, because etcdctl reports it after any connection error.
+    // The first match wins. The deadline comes last, because etcdctl reports it after any connection error.
     let kinds_by_phrase = [
         ("connection refused", ProbeErrorKind::Refused),
         ("no route to host", ProbeErrorKind::NoRoute),

@@ -38,6 +38,7 @@ fn plain_http_listener(config: &EtcdConfig) -> Option<Endpoint> {
         "listen-client-http-urls",
         "listen-client-urls",
     ];
+    // A pod that uses a configuration file is assumed to have the listener of RKE2 and k3s.
     let rancher_default = config
         .get("config-file")
         .map(|_| RANCHER_METRICS_URL.to_owned());
@@ -45,7 +46,7 @@ fn plain_http_listener(config: &EtcdConfig) -> Option<Endpoint> {
         .into_iter()
         .flat_map(|flag| config.urls(flag))
         .chain(rancher_default);
-    urls.filter_map(|url| Endpoint::parse(&url, true).ok())
+    urls.filter_map(|url| Endpoint::parse(&url, /* default_tls */ true).ok())
         .find(|listener| !listener.tls)
 }
 

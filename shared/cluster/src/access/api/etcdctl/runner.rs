@@ -38,8 +38,10 @@ pub struct PodEtcdctl {
     batch: Arc<BatchCache>,
 }
 
-/// How long a command for several members may take. etcdctl waits for each of them in turn.
+/// etcdctl's timeouts in a command for several members. They are short, as it waits for each of them in turn.
 const BATCH_TIMEOUT: Duration = Duration::from_millis(700);
+/// Limits the whole exec of such a command, because the pod's node may be the one that has failed.
+const BATCH_EXEC_TIMEOUT: Duration = BATCH_TIMEOUT.saturating_mul(4);
 
 /// The output of commands that queried all running members at once, because an exec costs far more
 /// than a request. A member that is missing from the output is queried on its own.
@@ -49,9 +51,9 @@ struct BatchCache {
     status_and_health: OnceCell<(String, String)>,
     /// The revision, and `endpoint hashkv` at that revision.
     hashes: OnceCell<(i64, String)>,
-    /// The endpoints that have used `status_and_health`. A recheck needs new answers.
+    /// The endpoints that have used `status_and_health`. Their next probe must query them again.
     served_endpoints: Mutex<HashSet<String>>,
-    /// The probes that were started ahead, and whose answers have not been used.
+    /// The probes that `start_probes` began, and whose answers have not been used.
     started: Mutex<HashMap<Endpoint, JoinHandle<EtcdctlAnswers>>>,
 }
 
@@ -184,6 +186,7 @@ impl PodEtcdctl {
                 }
             }
             _ => {
+                // `s` means serializable. The key "health" need not exist.
                 let command: &[&str] = &["get", "--consistency=s", "health"];
                 self.query(endpoint, command, json::parse_read).await
             }
@@ -207,12 +210,8 @@ impl PodEtcdctl {
         if let Some(status) = self.healthy_status(&name).await
             && let Some(alarms) = alarms_from_status(&status)
         {
-            let (read, took) = (
-                ReadProbe {
-                    header: status.header,
-                },
-                began.elapsed(),
-            );
+            let header = status.header;
+            let (read, took) = (ReadProbe { header }, began.elapsed());
             return (
                 Probe::answered(status, took),
                 Probe::answered(read, took),
@@ -258,14 +257,13 @@ impl PodEtcdctl {
         let (_, health) = self.batch.status_and_health.get()?;
         let mut endpoints = self.batch_endpoints();
         endpoints.retain(|endpoint| json::is_healthy(health, endpoint));
-        endpoints.iter().find(|endpoint| *endpoint == name)?;
+        if !endpoints.iter().any(|endpoint| endpoint == name) {
+            return None;
+        }
         let rev = format!("--rev={revision}");
         let query = || async {
-            (
-                revision,
-                self.run_batch(&endpoints, &["endpoint", "hashkv", &rev])
-                    .await,
-            )
+            let command = ["endpoint", "hashkv", rev.as_str()];
+            (revision, self.run_batch(&endpoints, &command).await)
         };
         let (batch_revision, hashes) = self.batch.hashes.get_or_init(query).await;
         let usable = *batch_revision == revision && json::has_entry(hashes, name);
@@ -285,6 +283,7 @@ impl PodEtcdctl {
 
     /// Runs a command for several endpoints. The output is empty if it could not be run.
     async fn run_batch(&self, endpoints: &[String], command: &[&str]) -> String {
+        // etcdctl rejects `--endpoints` in a pod that sets the equivalent variable.
         let mut pods = self.pods.iter();
         let Some(pod) = pods.find(|pod| !pod.environment.contains_key("ETCDCTL_ENDPOINTS")) else {
             return String::new();
@@ -296,8 +295,7 @@ impl PodEtcdctl {
             command_timeout: BATCH_TIMEOUT,
         };
         let command_line = etcdctl.command_line(&endpoints.join(","), command);
-        // This pod's node may be the one that has failed.
-        match tokio::time::timeout(4 * BATCH_TIMEOUT, self.run(pod, &command_line)).await {
+        match tokio::time::timeout(BATCH_EXEC_TIMEOUT, self.run(pod, &command_line)).await {
             Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
             _ => String::new(),
         }

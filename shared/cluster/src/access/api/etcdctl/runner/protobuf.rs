@@ -52,7 +52,7 @@ impl PodEtcdctl {
             dial_timeout: self.dial_timeout,
             command_timeout: self.command_timeout,
         };
-        // The last occurrence of a flag applies.
+        // This overrides the `--write-out=json` of `command_line`, because the last occurrence applies.
         let command = [&["--write-out=protobuf"], command].concat();
         Ok((pod, etcdctl.command_line(&endpoint.to_string(), &command)))
     }
