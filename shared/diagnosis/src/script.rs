@@ -15,7 +15,7 @@ pub fn indented(command: &str, column: usize) -> String {
     command.replace(" &&\n", &format!(" &&\n{:column$}", ""))
 }
 
-/// Formats one step of a numbered list.
+/// Formats one step of a numbered list: its text, and then its commands indented by five columns.
 pub fn step(text: &str, commands: impl IntoIterator<Item = String>) -> String {
     format!("{text}\n     {}", indented(&chain(commands), 5))
 }

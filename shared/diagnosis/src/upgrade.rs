@@ -120,7 +120,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
         );
     }
     let mut versions = BTreeMap::<_, Vec<&str>>::new();
-    let mut removed = BTreeMap::<_, Vec<&str>>::new();
+    let mut removed_flags = BTreeMap::<_, Vec<&str>>::new();
     let mut without_flags = Vec::new();
     for (_, member) in assessment.observation.listed() {
         versions
@@ -134,7 +134,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
         let Some(config) = config else { continue };
         for flag in BTreeSet::from_iter(config.flags.keys().chain(&config.on_command_line)) {
             if flag_removed_in(flag).is_some_and(|version| version <= target.version) {
-                removed
+                removed_flags
                     .entry((flag, config.on_command_line.contains(flag)))
                     .or_default()
                     .push(&member.label);
@@ -166,7 +166,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
             ));
         }
     }
-    for ((flag, on_command_line), members) in removed {
+    for ((flag, on_command_line), members) in removed_flags {
         let members = members.join(", ");
         let remedy = if flag.starts_with("experimental-") && flag != "experimental-enable-v2v3" {
             "Replace it with the stable flag or --feature-gates entry that `etcd --help` lists in 3.6."
@@ -212,7 +212,13 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
             V2_KEYS_REMEDY,
         ));
     }
-    report.not_checked.push(item("v2-store", "v2 content and the stored member lists", "They are only in the data directory. Run this for each member, stopping one at a time:").with_command(format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}")));
+    let title = "v2 content and the stored member lists";
+    let remedy =
+        "They are only in the data directory. Run this for each member, stopping one at a time:";
+    let command = format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}");
+    report
+        .not_checked
+        .push(item("v2-store", title, remedy).with_command(command));
     report
 }
 
@@ -313,7 +319,8 @@ impl UpgradeReport {
         self.not_checked.push(item);
     }
 
-    /// Returns whether `version` has the target's minor version or the one before it.
+    /// Returns true if `version` has the target's minor version or the one before it. Otherwise adds a
+    /// blocker.
     fn check_minor(&mut self, target: UpgradeTarget, version: Version, subject: &str) -> bool {
         if target.version.skips_a_minor_from(version) {
             self.add_blocker(item(
@@ -339,7 +346,12 @@ impl UpgradeReport {
 
     fn check_v2(&mut self, target: UpgradeTarget, v2: &V2Store, data: &DataDirectory) {
         if v2.wal_requests > 0 {
-            self.add_blocker(item("v2-wal", format!("the WAL contains {} that etcd {target} cannot replay", pluralize(v2.wal_requests, "v2 request")), "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot."));
+            let title = format!(
+                "the WAL contains {} that etcd {target} cannot replay",
+                pluralize(v2.wal_requests, "v2 request")
+            );
+            let remedy = "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot.";
+            self.add_blocker(item("v2-wal", title, remedy));
         }
         if !target.checks_v2_store() {
             return;
@@ -365,7 +377,14 @@ impl UpgradeReport {
         for id in BTreeSet::from_iter(v2.members.keys().chain(data.v3_members.keys())) {
             let (old, new) = (role(&v2.members, id), role(&data.v3_members, id));
             if old != new {
-                self.add_blocker(item("member-lists-differ", format!("member {id} is {old} in the v2 store but {new} in the v3 store, which {target} uses"), format!("Update to {} or a later patch release, which repairs the v3 store at startup. Then check again.", target.minimum)));
+                let title = format!(
+                    "member {id} is {old} in the v2 store but {new} in the v3 store, which {target} uses"
+                );
+                let remedy = format!(
+                    "Update to {} or a later patch release, which repairs the v3 store at startup. Then check again.",
+                    target.minimum
+                );
+                self.add_blocker(item("member-lists-differ", title, remedy));
             }
         }
     }

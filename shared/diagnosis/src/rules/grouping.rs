@@ -12,21 +12,23 @@ pub struct Group<'a>(Vec<&'a Finding>);
 pub fn grouped<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'_>> = Vec::new();
     for finding in findings {
-        let same = groups.iter_mut().find(|group| {
-            let first = group.0[0];
-            matches!(
-                (&first.subject, &finding.subject),
-                (Subject::Member { .. }, Subject::Member { .. })
-            ) && (&first.id, first.severity) == (&finding.id, finding.severity)
-                && (&first.title, &first.remedy.text) == (&finding.title, &finding.remedy.text)
-                && choice_texts(first).eq(choice_texts(finding))
-        });
-        match same {
+        match groups
+            .iter_mut()
+            .find(|group| is_same_problem(group.0[0], finding))
+        {
             Some(group) => group.0.push(finding),
             None => groups.push(Group(vec![finding])),
         }
     }
     groups
+}
+
+fn is_same_problem(a: &Finding, b: &Finding) -> bool {
+    matches!(a.subject, Subject::Member { .. })
+        && matches!(b.subject, Subject::Member { .. })
+        && (&a.id, a.severity, &a.title) == (&b.id, b.severity, &b.title)
+        && a.remedy.text == b.remedy.text
+        && choice_texts(a).eq(choice_texts(b))
 }
 
 impl Group<'_> {
@@ -48,7 +50,7 @@ impl Group<'_> {
             let causes = self.0.iter().map(|f| format!("{}: {}", name(f), f.cause));
             merged.cause = causes.collect::<Vec<_>>().join("\n");
         }
-        // The best evidence for each member comes before the second best.
+        // Interleave the evidence, so that every member's first item comes before any second item.
         merged.evidence.clear();
         let longest = self.0.iter().map(|f| f.evidence.len()).max().unwrap_or(0);
         for position in 0..longest {

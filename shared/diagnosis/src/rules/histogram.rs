@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::model::{MetricSample, Metrics};
 
-/// The period that a measurement covers.
+/// The period that a rate or a quantile covers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Window {
     /// Between two samples of one process, this many seconds apart.
@@ -81,14 +81,14 @@ pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timi
         _ => counter_increase(metrics, &format!("{name}_{suffix}{{{labels}}}")),
     };
     let (count, seconds) = (total("count").filter(|it| *it > 0.0)?, total("sum")?);
-    let mut bounds = buckets(metrics, name).remove(labels).unwrap_or_default();
-    bounds.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let slow = bounds
+    let mut counts = buckets(metrics, name).remove(labels).unwrap_or_default();
+    counts.sort_by(|a, b| a.0.total_cmp(&b.0));
+    // The counts are cumulative, so `next_count - count` operations took longer than `bound`.
+    let stalled_seconds = counts
         .iter()
-        .zip(bounds.iter().skip(1))
-        .filter(|(lower, _)| lower.0 >= 0.128);
-    let stalled_seconds = slow
-        .map(|(lower, upper)| lower.0 * (upper.1 - lower.1))
+        .zip(counts.iter().skip(1))
+        .filter(|((bound, _), _)| *bound >= 0.128)
+        .map(|((bound, count), (_, next_count))| bound * (next_count - count))
         .sum();
     Some(Timing {
         count,
@@ -97,11 +97,11 @@ pub(super) fn timing(metrics: &Metrics, name: &str, labels: &str) -> Option<Timi
     })
 }
 
-/// The 99th percentile of values that etcd has already smoothed, of which any number is meaningful.
+/// Like `p99`, but needs no minimum number of observations, because etcd has already averaged each one.
 pub(super) fn smoothed_p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> {
     let percentile = |(labels, mut buckets): (String, Vec<(f64, f64)>)| {
         buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let total = buckets.last().filter(|it| it.1 > 0.0)?.1;
+        let &(_, total) = buckets.last().filter(|(_, count)| *count > 0.0)?;
         Some((labels, value_at(&buckets, total * 0.99)?))
     };
     buckets(metrics, name)
@@ -110,10 +110,10 @@ pub(super) fn smoothed_p99(metrics: &Metrics, name: &str) -> Vec<(String, f64)> 
         .collect()
 }
 
-/// Buckets of a histogram: label part (without `le`) → upper bound → count in the window.
+/// The `(upper bound, cumulative count)` pairs in the window, for each set of labels other than `le`.
 type Buckets = BTreeMap<String, Vec<(f64, f64)>>;
 
-/// The number of observations below which a quantile is meaningless.
+/// With this many observations or fewer, a quantile is meaningless.
 const FEWEST_OBSERVATIONS: f64 = 10.0;
 
 /// The 99th percentile of a histogram for each set of its other labels, in the metric's unit.
@@ -172,14 +172,14 @@ fn split_bound(labels: &str) -> Option<(String, f64)> {
 
 /// With fewer observations, the 99th percentile would simply be the longest one.
 const MIN_P99_OBSERVATIONS: f64 = 100.0;
-/// A single observation of this many seconds is reported.
+/// An observation this long is a stall, which counts even if it is the only slow one.
 const STALL_SECONDS: f64 = 1.0;
 
 /// Estimates a quantile from cumulative `(upper bound, count)` buckets. In a small sample, the
 /// longest observation is ignored unless it is a stall.
 fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
     buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let total = buckets.last()?.1;
+    let &(_, total) = buckets.last()?;
     if total <= FEWEST_OBSERVATIONS {
         return None;
     }
@@ -192,19 +192,19 @@ fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
 
 /// Returns the value that `rank` observations do not exceed.
 fn value_at(buckets: &[(f64, f64)], rank: f64) -> Option<f64> {
-    let mut lower = (0.0, 0.0);
+    let (mut lower_bound, mut count_below) = (0.0, 0.0);
     for (bound, count) in buckets {
         if *count >= rank {
-            let inside = count - lower.1;
+            let inside = count - count_below;
             return Some(if bound.is_infinite() {
-                lower.0
+                lower_bound
             } else if inside <= 0.0 {
                 *bound
             } else {
-                lower.0 + (bound - lower.0) * (rank - lower.1) / inside
+                lower_bound + (bound - lower_bound) * (rank - count_below) / inside
             });
         }
-        lower = (*bound, *count);
+        (lower_bound, count_below) = (*bound, *count);
     }
     None
 }

@@ -26,7 +26,8 @@ const DIVERGENCE_RULES: &[&str] = &[
 const CHOOSE_DATA_TEXT: &str = "Keep clients from writing, and choose which data to keep, because writes \
                       cannot be merged. The other data is set aside, not deleted.";
 
-/// Without a majority, no member can be blamed. One finding about the cluster replaces the others.
+/// Replaces the findings about diverged members with one about the cluster, because no member can be
+/// called wrong when no majority agrees.
 pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if !view.has_diverged() {
         return;
@@ -36,6 +37,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
         .find_map(|id| findings.iter().position(|f| f.id == *id));
     let mut finding = match position {
         Some(position) => findings.remove(position),
+        // The cause is filled in below.
         None => identity::SPLIT.finding(Subject::Cluster, ""),
     };
     let histories = view.histories();
@@ -64,7 +66,7 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
         let revision = format!("revision {}", history.revision());
         finding = finding.with_evidence(format!("status of {}", history.names()), revision);
     }
-    // A repair of a single member would choose a history without saying so.
+    // Withdraw any advice to replace a member, which would discard its history without saying so.
     for other in findings.iter_mut().filter(|f| {
         f.remedy
             .all_commands()

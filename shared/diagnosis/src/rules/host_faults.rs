@@ -22,17 +22,12 @@ const SYSTEM_DIRECTORIES: &[&str] = &[
 
 impl<'a> MemberView<'a> {
     pub(crate) fn storage(&self) -> Option<&'a StorageFacts> {
-        self.observed
-            .process
-            .as_ref()?
-            .host
-            .as_ref()?
-            .storage
-            .as_ref()
+        self.host()?.storage.as_ref()
     }
 }
 
-/// Adds advice to a `perm` or `disk-full` finding, and returns any other unchanged.
+/// Adds advice to a finding from the log signature `perm` (permission denied) or `disk-full`. Returns any
+/// other finding unchanged.
 pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
     let storage = member.storage();
     let ownership = storage.and_then(|it| Some((it.data_dir.as_str(), it.ownership.as_ref()?)));
@@ -53,7 +48,8 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
         }
         _ => return finding,
     };
-    // A short report shows only the first lines, and the log line repeats the title.
+    // Move the log lines to the end. They repeat the title, and a short report shows only the first
+    // lines.
     finding.evidence.rotate_left(log_evidence_count);
 
     // Without a quorum, only the next check can tell whether a start is safe.
@@ -91,6 +87,7 @@ fn advise_ownership(
         file.path, file.owner, file.mode
     );
     let finding = finding.with_evidence("node", facts);
+    // A parent without "etcd" in its path may serve other programs, so its owner must not be changed.
     if let Some(shared) = parent.filter(|it| !it.path.contains("etcd")) {
         return finding.with_remedy(format!(
             "Let user {user} enter {:?}, or move the data out of that directory.",
@@ -107,6 +104,8 @@ fn advise_ownership(
             "Other programs also use {shared}. Give etcd a directory of its own first."
         ));
     }
+    // Change the data directory itself, and recurse only into `trees`, which hold nothing but etcd's
+    // files.
     let changes = [["chown", user], ["chmod", "u+rwX"]].into_iter();
     let commands = changes.flat_map(|[program, value]| {
         let recursive =
@@ -213,10 +212,12 @@ pub(super) fn correct_owners_first(view: &ClusterView<'_>, findings: &mut [Findi
                 || it.id == LOST.id
                 || it.remedy.all_commands().any(|command| is_recovery(command))
         });
+        // `advise` has already added these commands to a `perm` finding.
         let first = first.filter(|it| it.id != "perm");
         let Some((finding, ownership)) = first.zip(storage.ownership.as_ref()) else {
             continue;
         };
+        // This finding only collects the evidence and commands, so its rule and cause do not matter.
         let blank = LOST.finding(member.subject(), "");
         let repair = advise_ownership(view, member, blank, &storage.data_dir, ownership);
         finding.evidence.extend(repair.evidence);

@@ -7,7 +7,7 @@ use base::shell::quote;
 use crate::model::{Choice, Finding, ProcessState};
 use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids};
 
-/// etcd only reports these if it has no log yet, and tries to join with wrong `--initial-*` settings.
+/// The log signatures of a join with wrong `--initial-*` settings. They occur only without a raft log.
 const JOIN_ERRORS: &[&str] = &[
     "count-unequal",
     "peerurl-nomatch",
@@ -65,10 +65,11 @@ impl ClusterView<'_> {
         }
     }
 
-    /// The setting that must be corrected first, because `node` identifies the process by it.
+    /// Returns the `flag=value` to set first, because `etcd-replace node` identifies a process by its
+    /// peer URL and name.
     fn setting_to_correct(&self, member: &MemberView<'_>) -> Option<String> {
         let (entry, config) = (member.listed()?, &member.observed.process.as_ref()?.config);
-        // The settings are in a file that was not read.
+        // If this flag is missing, the settings are in a file that was not read and cannot be judged.
         config.get("advertise-client-urls")?;
         let advertised = config.urls("initial-advertise-peer-urls");
         if !advertised.iter().any(|url| entry.peer_urls.contains(url)) {
@@ -81,13 +82,14 @@ impl ClusterView<'_> {
             crate::view::parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
         let own = named.iter().find(|(_, urls)| **urls == entry.peer_urls);
         let name = own.map_or("NAME", |(name, _)| name);
-        let is_usable = config
+        let has_unique_name = config
             .get("name")
-            .is_some_and(|own| self.listed().all(|(other, _)| other.name != own));
-        (!is_usable).then(|| format!("name={}", quote(name)))
+            .is_some_and(|current| self.listed().all(|(other, _)| other.name != current));
+        (!has_unique_name).then(|| format!("name={}", quote(name)))
     }
 
-    /// Why a stopped process that is not listed can join without hiding another cluster's data.
+    /// Returns why a stopped, unlisted process can safely join, or `None` if it may hold another
+    /// cluster's data.
     pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
         let (config, cluster) = (
             &member.observed.process.as_ref()?.config,
@@ -106,8 +108,8 @@ impl ClusterView<'_> {
         let logged = member
             .log()
             .and_then(|log| log.diagnosis.identity.cluster_id.as_ref()?.parse().ok());
-        let own = logged.or_else(|| Some(bootstrap_ids(config)?.cluster));
-        (own == Some(cluster) && peers == InitialPeers::Listed).then_some(
+        let own_cluster = logged.or_else(|| Some(bootstrap_ids(config)?.cluster));
+        (own_cluster == Some(cluster) && peers == InitialPeers::Listed).then_some(
             "it was set up as a member of this cluster, and it is no longer in the member list",
         )
     }

@@ -20,7 +20,7 @@ pub(super) const SLOW_SECONDS: f64 = 0.1;
 /// A write can wait for one sync to end and then for its own, so this mean makes it slow.
 pub(super) const SLOW_FSYNC_SECONDS: f64 = SLOW_SECONDS / 2.0;
 
-/// The latency figures of one member during a measurement.
+/// The latency figures of one member during a measurement: a few seconds in which reads are timed.
 pub(super) struct Latency<'v, 'a> {
     pub member: &'v MemberView<'a>,
     pub node: Option<&'a NodeLoad>,
@@ -83,7 +83,8 @@ impl<'v, 'a> Latency<'v, 'a> {
         timing(self.metrics?, COMMIT_METRIC, "").filter(|it| it.mean() >= 0.25 && it.seconds >= 1.0)
     }
 
-    /// How long each read took, without the time that the fastest needed to reach the member.
+    /// How long each linearizable read took, minus the network time. The fastest serializable read serves
+    /// as an estimate of that time.
     fn read_delays(&self) -> impl Iterator<Item = f64> {
         let transport = self
             .reads
@@ -95,13 +96,15 @@ impl<'v, 'a> Latency<'v, 'a> {
             .map(move |read| (read.linearizable_seconds - transport).max(0.0))
     }
 
-    fn span_half_the_window(&self, delays: impl Iterator<Item = f64>) -> bool {
+    /// Whether the slow delays add up to half of the reading period, and to at least a second.
+    fn was_slow_half_the_time(&self, delays: impl Iterator<Item = f64>) -> bool {
         delays.filter(|it| *it >= SLOW_SECONDS).sum::<f64>() >= (self.read_seconds / 2.0).max(1.0)
     }
 
-    /// Whether reads waited for raft for half of the time. The connection to the member cannot cause this.
+    /// Whether reads waited for raft for half of the time. Only the linearizable read of each pair needs
+    /// raft, so the difference excludes the connection to the member.
     pub fn waits_for_raft(&self) -> bool {
-        self.span_half_the_window(
+        self.was_slow_half_the_time(
             self.reads
                 .iter()
                 .map(|it| it.linearizable_seconds - it.serializable_seconds),
@@ -118,16 +121,18 @@ impl<'v, 'a> Latency<'v, 'a> {
     /// Whether the member was slow for so much of the time that this is a finding even without a
     /// cause.
     pub fn is_slow(&self) -> bool {
+        let many_late_heartbeats = (self.seconds * 3.0).max(10.0);
         self.slow_fsync().is_some()
             || self.slow_commit().is_some()
             || self.waits_for_raft()
-            || self.counter_increase(LATE_HEARTBEATS_METRIC) >= Some((self.seconds * 3.0).max(10.0))
+            || self.counter_increase(LATE_HEARTBEATS_METRIC) >= Some(many_late_heartbeats)
     }
 
-    /// Like `is_slow`, but includes delays that only the node's figures can attribute to it.
+    /// Like `is_slow`, but includes delays that may come from the connection. Only the load on the node
+    /// can show that the member caused those.
     pub fn may_be_slow(&self) -> bool {
         self.is_slow()
-            || self.span_half_the_window(self.read_delays())
+            || self.was_slow_half_the_time(self.read_delays())
             || !self.member.observed.answered()
     }
 

@@ -42,9 +42,6 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
     let moved: Vec<_> = findings
         .iter()
         .filter(|f| f.id == addresses::MOVED.id)
-        .collect();
-    let moved: Vec<_> = moved
-        .iter()
         .map(|finding| finding.subject.clone())
         .collect();
     hide_consequences(
@@ -65,11 +62,13 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
     });
 }
 
-/// The finding that explains why no member serves clients, if every voter has it or only waits.
+/// Returns the finding that explains why no member serves clients. Every voter must have one of the
+/// `OUTAGE_CAUSES`, still answer, or be waiting for a quorum.
 pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Option<&'f Finding> {
     let causes = findings.iter().filter(|finding| is_outage_cause(finding));
     let is_explained = |member: &MemberView<'_>| {
-        // Whether a killed member may be started depends on its files, unless it restarts by itself.
+        // An OOM kill counts only if the member restarts by itself. Otherwise, its files must be checked
+        // before it is started.
         let stays_down = member.process_state() == ProcessState::Exited;
         let mut own = causes
             .clone()

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whether to observe the cluster again. The members' states are read before a measurement,
-//! and can be out of date at its end.
+//! Decides whether to observe the cluster again. The members' states are read before a measurement
+//! (a few seconds of timed reads and metric samples), and can be out of date at its end.
 
 use super::ClusterView;
 use super::histogram::{Window, window};
@@ -45,23 +45,25 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
         };
         member.measurement.clone_from(&old.measurement);
         let has_both_samples = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
-        if let (Probe::Answered { value, .. }, Some(old)) =
+        if let (Probe::Answered { value, .. }, Some(old_metrics)) =
             (&mut member.metrics, old.metrics.value())
         {
+            // `before` must be the sample from the start of the measurement, and `earlier` the one from a
+            // previous check. If no sample was taken at the end, they are still in `now` and `before`.
             (value.before, value.earlier) = match has_both_samples {
-                true => (old.before.clone(), old.earlier.clone()),
-                false => (Some(old.now.clone()), old.before.clone()),
+                true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
+                false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),
             };
-            is_valid &= window(value) != Window::Lifetime;
+            let is_same_process = window(value) != Window::Lifetime;
+            is_valid &= is_same_process;
             member
                 .measurement
                 .iter_mut()
                 .for_each(|it| it.has_metrics = true);
         }
-        is_valid &= old
-            .status
-            .error()
-            .is_none_or(|it| it.kind != ProbeErrorKind::Refused);
+        let error = old.status.error();
+        let was_listening = error.is_none_or(|it| it.kind != ProbeErrorKind::Refused);
+        is_valid &= was_listening;
     }
     if is_valid {
         return combined;

@@ -31,14 +31,15 @@ const SLOW_SIGNATURES: &[&str] = &[
     "overload",
 ];
 const RECENT_SECONDS: f64 = 15.0;
-/// etcd logs an unreachable peer every five seconds, and the initial observation takes some more.
+/// The greatest age of a current `peer-unhealthy` line. etcd repeats it every five seconds, and observing
+/// the cluster takes a few more.
 const PROBE_SECONDS: f64 = 8.0;
 
 pub fn needs_measurement(view: &ClusterView<'_>) -> bool {
     SIGNS.iter().any(|sign| sign(view)) && !has_known_fault(view)
 }
 
-/// Whether a member is cut off or lagging. Links are tested only then, because etcd logs it.
+/// Whether a member is cut off or lagging. Links are tested only then, because a test adds to etcd's log.
 pub fn needs_link_test(view: &ClusterView<'_>) -> bool {
     has_lagging_member(view) && !has_known_fault(view)
 }
@@ -73,6 +74,7 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
 /// Whether the cluster has a fault that no measurement would explain better, such as a stopped member.
 pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
     let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
+    // A member that hangs or has no leader can be measured only on its node.
     let can_measure = |member: &MemberView<'_>| {
         let hangs =
             member.no_response_error(&[ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout]);
@@ -103,9 +105,10 @@ pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
             let id = finding.id.as_str();
             // Any client can cause a line about a rejected connection.
             let signature = etcd_logs::catalogue().ok().and_then(|all| all.get(id));
+            let is_about_connection =
+                signature.is_some_and(|it| it.origin == etcd_logs::Origin::Connection);
             finding.rank >= rank::CAUSE
-                && signature
-                    .is_none_or(|signature| signature.origin != etcd_logs::Origin::Connection)
+                && !is_about_connection
                 && finding.severity >= Severity::Degraded
                 && id != quorum_loss::LOST.id
                 && !needs_measuring.contains(&id)
@@ -169,7 +172,7 @@ fn has_lagging_member(view: &ClusterView<'_>) -> bool {
 /// Whether a request that needs a quorum took much longer than one that does not, or the member
 /// answered at least 250 ms later than another.
 fn has_waited(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    // The time of an exec is mostly that of starting a process.
+    // Through `kubectl exec`, the time of a request is mostly that of starting a process.
     if view.observation.access.via == Via::ApiExec {
         return false;
     }
@@ -204,7 +207,8 @@ fn has_slow_metrics(view: &ClusterView<'_>) -> bool {
                 .chain(load::check_rates(view, member, metrics));
             found.map(|it| it.severity).max() >= Some(Severity::Warning)
         };
-        // A log shows whether the slow requests of a lifetime are recent.
+        // Whether 1 % of the syncs, or 1 % of the requests and at least five, were slow. This may cover
+        // the process's whole lifetime, so it is used only if there is no log to show recent slowness.
         let has_slow_share = || {
             let slow = counter_increase(metrics, "etcd_server_slow_apply_total").unwrap_or(0.0);
             let all = ["etcd_mvcc_range_total", "etcd_mvcc_put_total"]

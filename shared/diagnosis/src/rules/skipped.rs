@@ -42,17 +42,16 @@ fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     let has_tls = member.endpoint().starts_with("https:");
     let mut peer_urls = seen.listed.iter().flat_map(|listed| &listed.peer_urls);
     let has_peer_tls = peer_urls.any(|url| url.starts_with("https:"));
-    let (no_metrics, no_health) = (
-        skip_reason(&seen.metrics, "/metrics"),
-        skip_reason(&seen.http_health, "/health"),
-    );
-    // One cause usually affects every HTTP endpoint.
+    // Each `no_*` value is the reason why that input is missing, or `None` if it was read.
+    let no_metrics = skip_reason(&seen.metrics, "/metrics");
+    let no_health = skip_reason(&seen.http_health, "/health");
+    // One cause usually affects every HTTP endpoint, so /health reuses the reason of /metrics.
     let has_own_reason = matches!(seen.http_health, Probe::Skipped { .. });
     let shared = no_metrics.clone().filter(|_| !has_own_reason);
     let no_health = no_health.map(|own| shared.unwrap_or(own));
-    let no_process = seen.process.is_none();
+    let is_hidden = seen.process.is_none();
     let no_process =
-        no_process.then(|| "etcd's process is not visible without access to its node".to_owned());
+        is_hidden.then(|| "etcd's process is not visible without access to its node".to_owned());
     let log = seen.process.as_ref().map(|process| &process.log);
     let no_log = log.filter(|log| **log != Probe::NotTried);
     let no_log = no_log.and_then(|log| skip_reason(log, "the log"));
@@ -88,8 +87,8 @@ fn skipped_for_member(member: &MemberView<'_>) -> Vec<SkippedChecks> {
     entries
 }
 
-/// Why a probe has no answer. An error's own message names the member's address, and would give
-/// every member an entry of its own. It is in the observation.
+/// Returns why a probe has no answer. The error's message is left out, because it names the member's
+/// address and would keep members with the same problem from sharing an entry.
 fn skip_reason<T>(probe: &Probe<T>, source: &str) -> Option<String> {
     match probe {
         Probe::Answered { .. } => None,

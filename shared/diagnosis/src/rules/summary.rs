@@ -7,13 +7,13 @@ use crate::model::{Finding, Severity, Verdict};
 use super::family::identity;
 use super::{ClusterView, MemberView, grouped, outage};
 
-/// Summarizes the verdict in one sentence.
+/// `findings` must be sorted with the most important first.
 pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Finding]) -> String {
     if let Some(split) = findings.first().filter(|f| f.id == identity::SPLIT.id) {
         return format!("{}: {}", split.title, split.cause);
     }
-    if let Some(division) = findings.first().filter(|_| view.has_diverged()) {
-        return division.title.clone();
+    if let Some(divergence) = findings.first().filter(|_| view.has_diverged()) {
+        return divergence.title.clone();
     }
     if let Some(cause) = outage::cause(view, findings).filter(|_| verdict == Verdict::Degraded) {
         return format!("no member could serve this check: {}", cause.title);
@@ -39,7 +39,6 @@ fn all_healthy_text(view: &ClusterView<'_>) -> String {
     }
 }
 
-/// Describes how many more failures the cluster can tolerate.
 fn tolerance_text(view: &ClusterView<'_>) -> String {
     match view.quorum.tolerance {
         i64::MIN..=0 => "the cluster cannot tolerate another failure".to_owned(),

@@ -94,7 +94,7 @@ impl Roster {
             .iter()
             .filter_map(|answer| answer.status())
             .filter(|status| ![UNNAMED_LEADER, MemberId(0)].contains(&status.leader));
-        let leader = statuses_naming_leader
+        let newest_leader = statuses_naming_leader
             .max_by_key(|status| status.raft_term)
             .map(|status| status.leader);
         let mut states = Vec::from_iter(
@@ -111,13 +111,15 @@ impl Roster {
                 .or_else(|| self.member_id_at(&answer.endpoint));
             let position = self.index_or_insert(id, &answer.endpoint);
             let member = &mut self.members[position];
-            // An unidentified endpoint may be a member that the logs have already counted.
+            // If other members are known, an endpoint without an ID may be one of them, so it gets no
+            // vote.
             member.is_voter &= id.is_some() || logged_states.is_empty();
             if let Some(status) = answer.status() {
                 member.is_voter &= !status.is_learner;
-                let leader = leader
-                    .filter(|_| status.leader == UNNAMED_LEADER)
-                    .unwrap_or(status.leader);
+                let leader = match newest_leader {
+                    Some(newest) if status.leader == UNNAMED_LEADER => newest,
+                    _ => status.leader,
+                };
                 member.status = Some(Status {
                     leader,
                     ..status.clone()
@@ -157,7 +159,9 @@ impl Roster {
                 .iter()
                 .any(|url| strip_scheme(url) == strip_scheme(endpoint))
         };
-        let mut owners = self.members.iter().filter(has_url);
-        owners.next().filter(|_| owners.next().is_none())?.id
+        match Vec::from_iter(self.members.iter().filter(has_url))[..] {
+            [only] => only.id,
+            _ => None,
+        }
     }
 }

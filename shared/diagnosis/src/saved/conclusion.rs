@@ -59,6 +59,12 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         false => verdict_without_leader(&roster, &view),
     };
     let is_damaged = worst_log == Some(etcd_logs::Verdict::Damaged);
+    let log_verdict = match is_damaged {
+        true => Verdict::Degraded,
+        false => Verdict::Warning,
+    };
+    // A serious finding or an alarm comes first. A warning, or else a cause from a log, is mentioned only
+    // if the cluster would otherwise be healthy.
     let problem = match (findings.first(), alarms.first()) {
         (Some(finding), _) if finding.severity > Severity::Warning => {
             Some((Verdict::Degraded, finding.title.clone()))
@@ -72,16 +78,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
         _ => logs
             .iter()
             .find_map(|log| Some((member_name(log), log.diagnosis.cause.as_ref()?)))
-            .map(|(name, cause)| {
-                (
-                    if is_damaged {
-                        Verdict::Degraded
-                    } else {
-                        Verdict::Warning
-                    },
-                    format!("{name}: {}", cause.cause),
-                )
-            }),
+            .map(|(name, cause)| (log_verdict, format!("{name}: {}", cause.cause))),
     };
     if let Some((worse, problem)) = problem.filter(|_| verdict != Verdict::QuorumLost) {
         (verdict, summary) = (worse, format!("{summary}; {problem}"));
@@ -101,7 +98,7 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     }
 }
 
-/// Lists the members of the cluster that has the most in the input. Returns `None` for a tie.
+/// Lists the members of the cluster whose ID occurs most often in the input. Returns `None` for a tie.
 fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster> {
     let mut logs = Vec::from_iter(logs.iter().filter(|log| !log.is_from_other_programs()));
     let usable = outputs
@@ -152,7 +149,8 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     roster.add_member_list(lists.max_by_key(|list| list.len()).unwrap_or_default());
     roster.add_logs(&logs);
     roster.add_answers(&answers);
-    // If all members lose power at once, their logs end without a failure.
+    // Healthy logs do not disprove etcdctl's failure: if all members lose power at once, none logs an
+    // error.
     if outputs.iter().any(|output| !output.answers.is_empty())
         && !outputs.iter().any(EtcdctlOutput::reached_etcd)
     {
@@ -183,7 +181,7 @@ fn names_in_state(roster: &Roster, is_included: impl Fn(SavedState) -> bool) -> 
         Some(Vec::from_iter(members.map(|member| member.name.as_str())).join(", "))
             .filter(|names| !names.is_empty())
     };
-    // A member without an ID is probably one of the voters under another name.
+    // Prefer the known voters. The rest have no ID, and are probably the same voters under other names.
     names_with_role(true).or_else(|| names_with_role(false))
 }
 
@@ -221,7 +219,8 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
     }
     let count = roster.voters().count();
     let members = pluralize(count as u64, "working member");
-    // `endpoint status` asks one member by default, and reports a failed member only on stderr.
+    // One member or an even number suggests that some are missing: `endpoint status` asks one member by
+    // default, and reports a failed member only on stderr.
     let seems_partial = !roster.is_complete && (count == 1 || count.is_multiple_of(2));
     let caveat = if roster.is_complete {
         ""
@@ -240,7 +239,7 @@ fn verdict_with_leader(roster: &Roster) -> (Verdict, String) {
 
 fn verdict_without_leader(roster: &Roster, view: &ClusterView<'_>) -> (Verdict, String) {
     let leaderless = names_in_state(roster, |state| state == SavedState::NoLeader);
-    let is_lost = (leaderless.is_some() || roster.is_complete && view.quorum_is_lost())
+    let is_lost = (leaderless.is_some() || (roster.is_complete && view.quorum_is_lost()))
         && roster.lacks_quorum_without(SavedState::is_failing);
     if !is_lost {
         let summary = "the input does not show whether the cluster has a quorum";

@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::roster::{Roster, SavedMember, SavedState};
 use crate::model::MemberId;
 
-/// Members log the same event this far apart.
+/// The timestamps of one event in different members' logs can differ by this much.
 const MAX_LOG_SKEW: SignedDuration = SignedDuration::from_secs(2);
 /// The logs of one incident are saved within about this time.
 const COLLECTION_TIME: SignedDuration = SignedDuration::from_mins(30);
@@ -49,10 +49,12 @@ fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
     })
 }
 
+/// Whether `log` reports `peer` as lost. If the ID of `peer` is unknown, any lost peer counts.
 fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
     lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
 }
 
+/// Prefers the name that etcd logged, unless it is etcd's default. The file name is the last resort.
 pub(super) fn member_name(log: &MemberLog) -> &str {
     let name = log
         .diagnosis
@@ -90,10 +92,9 @@ impl Roster {
             // RKE2's journal has the lines of a temporary etcd, and the pod's log has the real member.
             let preference = |log: &MemberLog| {
                 let stats = &log.diagnosis.window.stats;
-                (
-                    stats.wrapper != Some(Wrapper::Journald) || stats.second_hand_lines == 0,
-                    end_time(log),
-                )
+                let is_shared_journal =
+                    stats.wrapper == Some(Wrapper::Journald) && stats.second_hand_lines > 0;
+                (!is_shared_journal, end_time(log))
             };
             if preference(log) > preference(known) {
                 *known = log;
@@ -136,7 +137,8 @@ impl Roster {
         }
     }
 
-    /// After a member lost its leader or a majority exited, a log shows a leader only if it continues.
+    /// Sets a member to `Unknown` if its log shows a leader, but ends before another voter lost its
+    /// leader or a majority exited.
     fn discard_outdated_leaders(&mut self, latest: &LatestLogs<'_>) {
         let is_majority_down = self.lacks_quorum_without(|state| state == SavedState::Down);
         let losses = Vec::from_iter(latest.iter().filter_map(|(position, log)| {
@@ -152,12 +154,13 @@ impl Roster {
         for (position, log) in latest {
             let outlasts = |(other, since): &(&MemberLog, Option<Timestamp>)| {
                 let continues = is_after(end_time(log), *since, MAX_LOG_SKEW)
-                    || is_after(log.leader_seen_at, *since, SignedDuration::ZERO)
-                    || !is_majority_down
-                        && other.id.is_some()
-                        && cannot_reach(log, other)
-                        && !is_after(*since, end_time(log), MAX_LOG_SKEW);
-                continues && !is_after(end_time(other), end_time(log), COLLECTION_TIME)
+                    || is_after(log.leader_seen_at, *since, SignedDuration::ZERO);
+                let saw_other_cut_off = !is_majority_down
+                    && other.id.is_some()
+                    && cannot_reach(log, other)
+                    && !is_after(*since, end_time(log), MAX_LOG_SKEW);
+                let is_much_older = is_after(end_time(other), end_time(log), COLLECTION_TIME);
+                (continues || saw_other_cut_off) && !is_much_older
             };
             let member = &mut self.members[*position];
             if member.state.shows_leader() && !losses.iter().all(outlasts) {
@@ -187,7 +190,7 @@ impl Roster {
                 let is_witness_cut_off = witness.diagnosis.no_leader_finding().is_some();
                 let member = &mut self.members[position];
                 let may_be_gone = member.state == SavedState::Unknown
-                    || member.state == SavedState::Working && !is_witness_cut_off;
+                    || (member.state == SavedState::Working && !is_witness_cut_off);
                 if may_be_gone
                     && log.is_none_or(|log| {
                         is_silent(log) || log.diagnosis.state == MemberState::Starting
@@ -205,11 +208,12 @@ impl Roster {
                         ),
                     );
                 }
-                for (position, other) in latest
-                    .iter()
-                    .filter(|_| log.is_none() && !is_witness_cut_off)
-                {
-                    let member = &mut self.members[*position];
+                if log.is_some() || is_witness_cut_off {
+                    continue;
+                }
+                // No log has the lost peer's ID, so a log without an ID may be that peer's.
+                for (other_position, other) in latest {
+                    let member = &mut self.members[*other_position];
                     if member.id.is_none()
                         && member.state == SavedState::Working
                         && lost_peers(other).next().is_none()

@@ -42,7 +42,8 @@ fn answered<T>(value: T) -> Probe<T> {
 
 impl Roster {
     pub(super) fn observation(&self, alarms: &[Alarm]) -> Observation {
-        // Without a list, an unknown ID does not show that the member was removed.
+        // Without a member list, an unknown ID does not show that the alarm's member was removed. Such an
+        // alarm gets the ID 0, which names no member.
         let is_known =
             |id| self.is_complete || self.members.iter().any(|member| member.id == Some(id));
         let alarms = Vec::from_iter(alarms.iter().map(|alarm| Alarm {
@@ -105,13 +106,15 @@ impl Roster {
     }
 }
 
+/// Makes up the probe results that a live check would get from a member in this state.
 fn observe(member: &SavedMember, fallback_id: MemberId, alarms: &[Alarm]) -> MemberObservation {
     let id = member.id.unwrap_or(fallback_id);
     let mut status = member.status.clone();
-    // Tables have no cluster ID, so the IDs are compared before this point.
-    status
-        .iter_mut()
-        .for_each(|status| status.header.cluster_id = ClusterId::default());
+    // etcdctl's tables have no cluster ID, so all members get the same one. `conclude` has already
+    // compared the real IDs.
+    if let Some(status) = &mut status {
+        status.header.cluster_id = ClusterId::default();
+    }
     let header = status.as_ref().map_or(
         ResponseHeader {
             member_id: id,

@@ -88,6 +88,7 @@ impl Roster {
             .position(|member| member.matches(id, name))
             .unwrap_or(self.members.len());
         match self.members.get_mut(position) {
+            // The member was known only by its ID, which served as its name until now.
             Some(member) if member.id.is_some_and(|id| id.to_string() == member.name) => {
                 name.clone_into(&mut member.name)
             }
@@ -128,7 +129,7 @@ impl Roster {
             .voters()
             .filter(|member| !is_lost(member.state))
             .count();
-        // Without a list, one lost member may be one of three.
+        // Without a member list, assume at least three voters, and that the unseen ones are working.
         let unseen = if self.is_complete {
             0
         } else {

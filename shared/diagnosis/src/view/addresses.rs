@@ -59,13 +59,16 @@ impl<'a> ClusterView<'a> {
         if is_loopback(new) || advertised.iter().any(|host| listed.contains(host)) {
             return None;
         }
-        // etcd ignores the advertised peer URL once it has data, so that setting may be the outdated one.
+        // The list and the settings disagree. etcd ignores the advertised peer URL once it has data, so
+        // the setting may be the wrong one. A move needs evidence that the listed address is outdated.
         let is_outdated = |old: &String| match (member.has_address(old), member.has_address(new)) {
             _ if is_loopback(old) => true,
             // A listed address that works can be a public one behind NAT.
             _ if member.health.is_healthy() && member.observed.peer_tls.value().is_some() => false,
             (Some(has_old), Some(true)) => !has_old,
             _ => {
+                // Without access to the node, the evidence is that etcd listens only on the new address
+                // and that its peer port did not answer.
                 old.parse::<IpAddr>().is_ok()
                     && member.configured_hosts("listen-peer-urls") == [new.clone()]
                     && member.observed.peer_tls.value().is_none()
@@ -91,7 +94,7 @@ impl<'a> ClusterView<'a> {
             .collect()
     }
 
-    /// Whether no voter is at its listed address. Several of them can then never find each other.
+    /// Whether no voter is at its listed address, in which case the voters cannot find each other.
     pub fn have_all_moved(&self) -> bool {
         let has_moved = |member| {
             self.address_change(member)
@@ -115,10 +118,13 @@ impl<'a> ClusterView<'a> {
         if member.observed.answered() || member.observed.peer_tls.value().is_some() {
             return false;
         }
-        let mut others = self
+        // If a responding member has its listed address on its own node, the cluster uses no NAT, so the
+        // address is lost. Without such a comparison, etcd must be running on another address of the node
+        // while it is unreachable.
+        let mut peers_have_their_address = self
             .responding_members()
             .filter_map(|other| other.has_address(hosts(&other.listed()?.peer_urls).first()?));
-        others.next().unwrap_or_else(|| {
+        peers_have_their_address.next().unwrap_or_else(|| {
             let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
             uses_host_network
                 && member.process_state() == ProcessState::Running
@@ -195,7 +201,8 @@ impl<'a> MemberView<'a> {
         {
             candidates.retain(|address| share_network_prefix(*address, old));
         }
-        // A second address in the same network is usually a virtual one, through which nobody logs in.
+        // Among several, choose the address through which the node was reached. The others are usually
+        // floating addresses.
         let login = host(&self.observed.process.as_ref()?.seen_on);
         let login = login.and_then(|login| login.rsplit('@').next()?.parse().ok());
         match candidates[..] {

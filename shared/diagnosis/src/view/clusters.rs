@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Several clusters on the same nodes. kubespray runs etcd-events beside etcd, with other ports and
-//! perhaps the same member names. The healthier cluster is observed first, so a broken member often
-//! belongs to the other one.
+//! perhaps the same member names. An observation describes one cluster and prefers the healthier,
+//! so the broken member that the user wants to replace (the target) often belongs to the other one.
 
 use super::{ClusterView, Target};
 use crate::model::{ClusterId, ListSource, MemberObservation};
@@ -21,10 +21,9 @@ impl ClusterView<'_> {
     /// The cluster that lists the target, if that is not the observed one. The target's own list does
     /// not count, because it may have formed a cluster by mistake.
     pub fn other_cluster_of(&self, target: &Target) -> Option<ClusterId> {
-        let is_target_url = |url: &String| target.peer_urls.contains(url);
         if self
             .listed()
-            .any(|(entry, _)| entry.peer_urls.iter().any(is_target_url))
+            .any(|(entry, _)| target.has_any_peer_url(&entry.peer_urls))
         {
             return None;
         }
@@ -32,15 +31,10 @@ impl ClusterView<'_> {
             let own_id = member.header().map(|header| header.member_id);
             let mut entries = member.member_list.value().into_iter().flatten();
             entries
-                .any(|entry| Some(entry.id) != own_id && entry.peer_urls.iter().any(is_target_url))
+                .any(|entry| Some(entry.id) != own_id && target.has_any_peer_url(&entry.peer_urls))
         };
-        let cluster = self
-            .observation
-            .members
-            .iter()
-            .find(lists_target)?
-            .header()?
-            .cluster_id;
+        let peer = self.observation.members.iter().find(lists_target)?;
+        let cluster = peer.header()?.cluster_id;
         (Some(cluster) != self.observation.cluster_id).then_some(cluster)
     }
 

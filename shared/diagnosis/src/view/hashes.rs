@@ -38,12 +38,9 @@ impl HashComparison<'_> {
     pub fn describe(&self) -> String {
         let group = |(hash, members): &Group<'_>| {
             let names = labels(members.iter().copied());
-            match self
-                .groups
-                .iter()
-                .filter(|it| it.0.hash == hash.hash)
-                .count()
-            {
+            // Groups that share a hash are told apart by their revisions.
+            let same_hash = self.groups.iter().filter(|(it, _)| it.hash == hash.hash);
+            match same_hash.count() {
                 1 => format!("HashKV {} on {names}", hash.hash),
                 _ => format!("revision {} on {names}", members[0].revision().unwrap_or(0)),
             }
@@ -59,6 +56,7 @@ impl ClusterView<'_> {
             .voters()
             .filter(|m| m.answers_as_listed && select(m))
             .collect();
+        // Group the members by compact revision, and then by hash.
         let mut compactions: BTreeMap<i64, BTreeMap<u32, Group<'_>>> = BTreeMap::new();
         for member in &members {
             if let Some(hash) = member.observed.hash_kv.value()
@@ -70,11 +68,12 @@ impl ClusterView<'_> {
                 group.push(member);
             }
         }
-        // A difference at any compact revision counts. Without one, compare as many as possible.
+        // Prefer a compact revision at which hashes differ, and then the one with the most members.
         let chosen = compactions.into_values().max_by_key(|groups| {
             let compared: usize = groups.values().map(|(_, group)| group.len()).sum();
             (groups.len() > 1, compared)
         });
+        // Split members with equal hashes if their current revisions show that their data differs.
         let mut groups: Vec<Group<'_>> = Vec::new();
         for (hash, members) in chosen.unwrap_or_default().into_values() {
             for member in members {
@@ -115,7 +114,8 @@ impl ClusterView<'_> {
 
     /// Whether a member's data differs from a quorum's, or etcd has marked it as corrupt.
     pub fn has_wrong_data(&self, member_id: MemberId) -> bool {
-        let (minority, kind) = (self.compare_hashes(|_| true).minority, AlarmKind::Corrupt);
+        let minority = self.compare_hashes(|_| true).minority;
+        let kind = AlarmKind::Corrupt;
         minority.iter().any(|m| m.id() == member_id)
             || self
                 .responding_members()

@@ -35,7 +35,7 @@ pub fn process_state(member: &MemberObservation) -> Option<ProcessState> {
     })
 }
 
-/// The read that decides: linearizable for a voter, serializable for a learner.
+/// Returns the read that decides the member's health. A learner serves no linearizable reads.
 fn deciding_read(member: &MemberObservation) -> &Probe<ReadProbe> {
     if member.is_learner() {
         &member.serializable_read
@@ -103,7 +103,6 @@ pub(super) fn lists_only_itself(member: &MemberObservation) -> bool {
     list.is_some_and(|list| list.len() == 1) && member.linearizable_read.value().is_some()
 }
 
-/// Decides the health of a member whose read failed.
 fn health_after_error(
     observation: &Observation,
     member: &MemberObservation,
@@ -115,7 +114,7 @@ fn health_after_error(
     if member.listed.as_ref().is_some_and(|l| !l.is_started()) {
         return unhealthy("was added and never started");
     }
-    // The Kubernetes API keeps a pod's last status after its machine is gone.
+    // A pod's status is not trusted here, because the Kubernetes API keeps it after the machine is gone.
     let is_seen_on_node = member.process.as_ref().is_some_and(|p| p.pod.is_none());
     match error.kind {
         ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => unknown("is unreachable"),

@@ -58,21 +58,19 @@ impl<'v> History<'v> {
                 .copied()
         };
         // Without a quorum, a member's log can hold acknowledged writes that it has not applied.
-        other
-            .most_advanced()
-            .observed
-            .linearizable_read
-            .value()
-            .is_some()
+        let quorum_read = &other.most_advanced().observed.linearizable_read;
+        quorum_read.value().is_some()
             && hash(self).zip(hash(other)).is_some_and(|(own, theirs)| {
+                let has_no_later_write = theirs.header.revision == theirs.revision;
                 (own.hash, own.compact_revision) == (theirs.hash, theirs.compact_revision)
-                    && theirs.header.revision == theirs.revision
+                    && has_no_later_write
             })
     }
 }
 
-/// Whether a member list that was found on a node was made for this cluster's nodes. It must name
-/// one of the `other` nodes, or only the node itself, which a restore lists at localhost by default.
+/// Whether a member list that was found on a node was made for this cluster's nodes. `own` has that
+/// node's peer URLs, and `other` those of the other nodes. The list must name another node, or only the
+/// node itself, which a restore lists at localhost by default.
 pub fn list_matches_nodes(list: &[ListedMember], own: &[String], other: &[String]) -> bool {
     let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
     list.iter()
@@ -114,6 +112,8 @@ impl<'a> ClusterView<'a> {
             .is_some_and(|(own, main)| main.has_all_writes_of(own))
     }
 
+    /// Whether both members are in the observed cluster or in the same other one, with no known
+    /// difference.
     fn may_agree(&self, a: &MemberView<'_>, b: &MemberView<'_>) -> bool {
         let is_one_cluster = (a.answers_as_listed && b.answers_as_listed)
             || (a.answers_as_listed == b.answers_as_listed
@@ -135,8 +135,8 @@ impl<'a> ClusterView<'a> {
             && !self.serves_unrelated_cluster(member)
     }
 
-    /// Whether the member has a quorum of its own, with a list that names none of the members. One
-    /// that was added or removed a moment ago knows the others.
+    /// Whether the member has a quorum and lists none of this cluster's members. The second condition
+    /// excludes a member that was just added or removed, because it still lists the others.
     pub(crate) fn has_own_quorum(&self, member: &MemberView<'_>) -> bool {
         let list = member.observed.member_list.value();
         member.observed.linearizable_read.value().is_some()
@@ -177,18 +177,13 @@ impl<'a> ClusterView<'a> {
         if member.storage().is_some_and(|storage| storage.is_empty) {
             return false;
         }
-        let created = member
-            .observed
-            .process
-            .as_ref()
-            .and_then(|p| bootstrap_ids(&p.config));
-        let logged = member.logged_cluster();
-        ![
-            None,
-            self.observation.cluster_id,
-            created.map(|ids| ids.cluster),
-        ]
-        .contains(&logged)
+        let process = member.observed.process.as_ref();
+        let ids_from_flags = process.and_then(|p| bootstrap_ids(&p.config));
+        // A start with empty data would have produced the id from the flags.
+        member.logged_cluster().is_some_and(|logged| {
+            Some(logged) != self.observation.cluster_id
+                && Some(logged) != ids_from_flags.map(|ids| ids.cluster)
+        })
     }
 
     /// Whether the log on the member's node shows that it is not running as a member of this
@@ -203,6 +198,7 @@ impl<'a> ClusterView<'a> {
         let histories = self.histories();
         let is_majority = |history: &History<'_>| {
             let healthy = history.0.iter().filter(|m| m.health.is_healthy());
+            // A member that lists only itself is its own quorum, so at least two must agree.
             healthy.count() >= self.quorum.quorum.max(2)
         };
         match &histories[..] {
@@ -233,7 +229,7 @@ impl<'a> ClusterView<'a> {
     /// The endpoints and revisions whose hashes show whether one history contains another.
     pub fn hashes_to_request(&self) -> Vec<(String, i64)> {
         let mut histories = self.histories();
-        // etcd keeps computing a hash after a timeout, and delays writes meanwhile.
+        // Skip members whose hash has timed out: etcd keeps computing it, and delays writes meanwhile.
         histories.retain(|history| {
             let error = history.most_advanced().observed.hash_kv.error();
             error.is_none_or(|error| error.kind != ProbeErrorKind::NoAnswer)

@@ -55,8 +55,8 @@ pub enum InitialPeers {
 }
 
 impl<'a> ClusterView<'a> {
-    /// The listed member at the target's peer URL, which etcd keeps unique, or else of its name. Failing
-    /// both, the unlisted process at its address.
+    /// Finds the target among the listed members by its peer URL, which etcd keeps unique, and then by
+    /// its name. If neither matches, returns the unlisted process at its client URL.
     pub fn member_of(&self, target: &Target) -> Option<&MemberView<'a>> {
         let by_url = self
             .listed()
@@ -126,7 +126,7 @@ impl<'a> ClusterView<'a> {
     /// The only voter, if it is also the member that bootstrapped the cluster alone. Such a cluster
     /// looks the same whether it was scaled down or this member lost its data and started over.
     pub(crate) fn sole_bootstrap_member(&self) -> Option<&MemberView<'a>> {
-        // A recovery also starts with one member, but never with empty data.
+        // A revision this high shows a recovery, which also starts with one member but keeps the data.
         if self.revision() >= Some(super::REVISION_BUMP) {
             return None;
         }

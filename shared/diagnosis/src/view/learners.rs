@@ -4,10 +4,10 @@
 
 use super::{ClusterView, MemberView};
 
-/// Share of the leader's index from which the leader lets a learner be promoted (etcd
+/// A learner can be promoted once its raft index reaches this share of the leader's (etcd
 /// server/etcdserver/server.go, readyPercentThreshold).
 const READY_SHARE: f64 = 0.9;
-/// How long a learner may take; k3s evicts one that makes no progress for this long.
+/// The time allowed for catching up. k3s evicts a learner that makes no progress for this long.
 const STALLED_SECONDS: i64 = 300;
 
 /// Why a learner is not on its way to becoming a voter.
@@ -28,13 +28,13 @@ pub(crate) fn stall_reason(view: &ClusterView<'_>, member: &MemberView<'_>) -> O
     if status.is_some_and(|s| s.leader.0 == 0 || s.errors.iter().any(|e| e.contains("no leader"))) {
         return Some(Stall::NoLeader);
     }
-    let is_old = started_long_ago(view, member);
+    let is_overdue = started_long_ago(view, member);
     if fraction_of_leader_index(view, member).is_none_or(|share| share >= READY_SHARE) {
-        return is_old.then_some(Stall::NotPromoted);
+        return is_overdue.then_some(Stall::NotPromoted);
     }
     match disconnection_evidence(view, member) {
         Some((source, text)) => Some(Stall::CutOff { source, text }),
-        None => is_old.then_some(Stall::Behind),
+        None => is_overdue.then_some(Stall::Behind),
     }
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Diagnoses the end of a member's log and classifies its signatures for the rules.
+//! Diagnoses the end of a member's log and classifies its signatures (known messages) for the rules.
 
 use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Signature};
 
@@ -90,6 +90,7 @@ pub(crate) fn concerns_other_members(finding: &LogFinding, member_is_healthy: bo
 /// Whether the finding shows that the member's own files are damaged or gone.
 pub(crate) fn damages_data(finding: &LogFinding) -> bool {
     signature(finding).is_some_and(|s| {
+        // These catalogue groups cover the database, raft snapshots, the write-ahead log and raft.
         matches!(s.group, 'A'..='D')
             && s.severity >= Severity::Error
             && s.rank <= MAX_OWN_FAULT_RANK

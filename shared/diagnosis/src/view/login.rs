@@ -40,20 +40,21 @@ impl<'a> MemberView<'a> {
             self.observed.linearizable_read.error(),
         ];
         let mut errors = errors.into_iter().flatten();
-        let accepts_login =
+        let can_check_password =
             !self.observed.cannot_serve_login() && self.observed.learner_error().is_none();
-        errors.find(|error| error.kind == ProbeErrorKind::Auth && accepts_login)
+        errors.find(|error| error.kind == ProbeErrorKind::Auth && can_check_password)
     }
 }
 
 impl<'a> ClusterView<'a> {
-    /// Whether the members that accept no login report that they have no leader.
+    /// Whether no member's metrics show a leader, and a member that cannot serve a login reports having
+    /// none.
     pub(super) fn has_no_leader_for_login(&self) -> bool {
         let members = self.members.iter().map(|member| member.observed);
         members.clone().all(|seen| seen.has_leader() != Some(true))
             && members
                 .filter(|seen| seen.cannot_serve_login())
-                .any(|seen| seen.has_leader().is_some())
+                .any(|seen| seen.has_leader() == Some(false))
     }
 
     /// Says how many voters responded, and how many a quorum needs.
@@ -62,6 +63,7 @@ impl<'a> ClusterView<'a> {
             .voters()
             .filter(|m| m.answers_as_listed || m.observed.cannot_serve_login());
         match self.quorum.voters {
+            // The member list is unknown.
             0 => "the responding members have no leader, and a quorum needs a majority".to_owned(),
             voters => format!(
                 "{} of {voters} voting members responded, and a quorum needs {}",

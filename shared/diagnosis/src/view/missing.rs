@@ -21,21 +21,18 @@ pub struct MissingMember {
 impl ClusterView<'_> {
     /// Returns the configured members that are not listed, and whose nodes were not examined.
     pub fn missing_members(&self) -> Vec<MissingMember> {
+        if !self.observation.has_current_list() {
+            return Vec::new();
+        }
         let mut found: Vec<MissingMember> = Vec::new();
-        for member in self
-            .responding_members()
-            .filter(|_| self.observation.has_current_list())
-        {
-            let list = member
-                .observed
-                .process
-                .as_ref()
-                .and_then(|it| it.config.get("initial-cluster"));
+        for member in self.responding_members() {
+            let process = member.observed.process.as_ref();
+            let list = process.and_then(|it| it.config.get("initial-cluster"));
             for (name, urls) in parse_initial_cluster(list.unwrap_or_default()) {
                 let is_seen = self.members.iter().any(|other| {
-                    let targets = [None, other.observed.process.as_ref()]
-                        .map(|it| Target::new(other.listed(), it));
-                    targets
+                    let as_listed = Target::new(other.listed(), None);
+                    let as_configured = other.target();
+                    [as_listed, as_configured]
                         .iter()
                         .any(|it| it.name == name || it.has_any_peer_url(&urls))
                 });
@@ -59,6 +56,7 @@ impl ClusterView<'_> {
     /// they already do, or if the flag cannot be derived.
     pub fn command_including_node(&self, missing: &MissingMember, command: &str) -> Option<String> {
         let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
+        // `--via` is dropped, because the added flag may belong to another access method.
         let command = self
             .commands()
             .with_access_flags(command)
@@ -85,6 +83,7 @@ impl ClusterView<'_> {
             Via::Docker => ("--docker-host", location.as_str()),
             _ => ("--ssh", location.strip_prefix("ssh://").unwrap_or_default()),
         };
+        // For example, "ssh://root@node1:22" splits into "ssh://root@" and "node1:22".
         let (prefix, authority) =
             login.split_at(login.rfind(['@', '/']).map_or(0, |index| index + 1));
         let port = authority
@@ -97,7 +96,7 @@ impl ClusterView<'_> {
         } else {
             address
         };
-        let is_host = target.starts_with(|c: char| c.is_ascii_alphanumeric())
+        let is_valid_host = target.starts_with(|c: char| c.is_ascii_alphanumeric())
             && target
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
@@ -105,6 +104,6 @@ impl ClusterView<'_> {
             true => format!("{prefix}[{target}]{port}"),
             false => format!("{prefix}{target}{port}"),
         };
-        (is_host && !is_loopback(address)).then(|| format!("{flag} {}", quote(&destination)))
+        (is_valid_host && !is_loopback(address)).then(|| format!("{flag} {}", quote(&destination)))
     }
 }

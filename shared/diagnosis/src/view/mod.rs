@@ -62,7 +62,6 @@ pub struct MemberView<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    /// Prepares an observation for the rules.
     pub fn new(observation: &'a Observation) -> Self {
         let mut members: Vec<_> = observation
             .members
@@ -81,6 +80,7 @@ impl<'a> ClusterView<'a> {
             members,
             quorum,
         };
+        // A slow cluster has no healthy voter but still has a quorum, so its tolerance is not negative.
         if view.is_slow() {
             view.quorum.tolerance = view.quorum.tolerance.max(0);
         }
@@ -202,6 +202,7 @@ impl<'a> MemberView<'a> {
             .as_ref()
     }
 
+    /// The state that the runtime reports. The free function [`process_state`] also considers the log.
     pub(crate) fn process_state(&self) -> ProcessState {
         self.observed
             .process
@@ -263,7 +264,7 @@ impl<'a> MemberView<'a> {
         self.observed.endpoint.as_deref().unwrap_or("its endpoint")
     }
 
-    /// Returns the first API error, which best explains an access problem.
+    /// Returns the error of the status request, or else that of a read.
     pub(crate) fn api_error(&self) -> Option<&'a ProbeError> {
         self.observed
             .status

@@ -50,10 +50,10 @@ pub(crate) fn quorum_facts<'a>(
     facts
 }
 
-/// Returns the leader that a majority of the voters report in the same term. A follower forgets its
-/// leader after an election timeout without contact, and a leader steps down without a majority (raft's
-/// CheckQuorum). After failed reads, the status is requested again, so an unchanged term has outlasted
-/// that timeout.
+/// Returns the leader that a majority of the voters report in the same term. That shows a quorum even if
+/// reads time out: without one, followers forget their leader and the leader steps down (raft's
+/// CheckQuorum) within an election timeout. The status is requested again after failed reads, by which
+/// time that timeout has passed.
 pub fn majority_leader(observation: &Observation) -> Option<MemberId> {
     let voters = observation.listed().filter(|(l, _)| !l.is_learner);
     let mut followers: BTreeMap<(MemberId, u64), usize> = BTreeMap::new();
@@ -64,16 +64,17 @@ pub fn majority_leader(observation: &Observation) -> Option<MemberId> {
             continue;
         };
         let has_listed_identity = super::health::answers_as_listed(observation, member);
-        let before = member.serializable_read.value();
-        let is_stable = before.is_none_or(|read| read.header.raft_term == status.raft_term);
+        let earlier_read = member.serializable_read.value();
+        let is_term_stable =
+            earlier_read.is_none_or(|read| read.header.raft_term == status.raft_term);
         // A rejected read, for example without a login, is no evidence of slowness.
-        let is_late = member.linearizable_read.error().is_none_or(|error| {
+        let was_not_rejected = member.linearizable_read.error().is_none_or(|error| {
             matches!(
                 error.kind,
                 ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
             )
         });
-        if has_listed_identity && is_stable && is_late && status.leader.0 != 0 {
+        if has_listed_identity && is_term_stable && was_not_rejected && status.leader.0 != 0 {
             *followers
                 .entry((status.leader, status.raft_term))
                 .or_default() += 1;

@@ -4,7 +4,7 @@
 //! the full `--initial-cluster`.
 
 use super::health::lists_only_itself;
-use super::{ClusterView, MemberView, parse_initial_cluster};
+use super::{ClusterView, EMPTY_REVISION, MemberView, parse_initial_cluster};
 use crate::model::{Distribution, ListedMember, ProcessObservation};
 
 impl<'a> ClusterView<'a> {
@@ -17,11 +17,9 @@ impl<'a> ClusterView<'a> {
         if lists.any(|list| list.len() > 1) {
             return Vec::new();
         }
-        // An empty database is at revision 1.
-        let alone = self
-            .members
-            .iter()
-            .filter(|member| lists_only_itself(member.observed) && member.revision() > Some(1));
+        let alone = self.members.iter().filter(|member| {
+            lists_only_itself(member.observed) && member.revision() > Some(EMPTY_REVISION)
+        });
         let has_partner = |member: &&MemberView<'_>| {
             alone
                 .clone()
@@ -49,6 +47,7 @@ impl<'a> ClusterView<'a> {
                 ..ListedMember::default()
             })
             .collect();
+        // Add the members whose processes were not seen, but which an `--initial-cluster` names.
         let named = configs.filter_map(|config| config.get("initial-cluster"));
         for (name, peer_urls) in named.flat_map(parse_initial_cluster) {
             if !entries
@@ -88,14 +87,10 @@ impl<'a> ClusterView<'a> {
         one: &MemberView<'_>,
         other: &MemberView<'_>,
     ) -> bool {
-        let Some((a, b)) = one
-            .observed
-            .process
-            .as_ref()
-            .zip(other.observed.process.as_ref())
-        else {
+        let (Some(a), Some(b)) = (&one.observed.process, &other.observed.process) else {
             return false;
         };
+        // If both answered this check, both accept its client certificate.
         let is_kubeadm = self.observation.distribution() == Some(Distribution::Kubeadm)
             && [one, other].iter().all(|member| member.observed.answered())
             && [a, b].iter().all(|process| process.is_kubelet_managed());

@@ -108,7 +108,8 @@ fn empty_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         )
         .with_evidence(format!("files of {}", member.label()), paths.join(", "))
         .with_command(view.commands().health_command());
-    // If the member is down, its log shows whether this is the reason.
+    // The file is ranked as a cause only for a process that runs but does not answer. If the process has
+    // stopped, its log shows whether the file is the reason.
     if member.observed.answered() || member.process_state() != ProcessState::Running {
         finding.rank = rank::INDEPENDENT;
     }
@@ -186,6 +187,9 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
 
 /// Checks the addresses in the certificate files of a member whose ports show no certificate.
 fn missing_address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    if member.observed.client_tls.value().is_some() || member.observed.peer_tls.value().is_some() {
+        return None;
+    }
     let lacking = member.certificates_missing_hosts(|role| member.hosts_to_certify(role));
     let (file, missing) = lacking.first()?;
     let cause = format!(
@@ -196,11 +200,7 @@ fn missing_address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
         .finding(member.subject(), cause)
         .with_evidence(member.label(), &file.path)
         .with_commands(view.add_configured_addresses(member));
-    let ports = [&member.observed.client_tls, &member.observed.peer_tls];
-    ports
-        .iter()
-        .all(|port| port.value().is_none())
-        .then_some(finding)
+    Some(finding)
 }
 
 fn missing_usage(port: &Port<'_>) -> Option<Finding> {
@@ -225,8 +225,7 @@ fn missing_usage(port: &Port<'_>) -> Option<Finding> {
     )
 }
 
-/// Reports certificates whose issuer differs from the majority's, regardless of the CA that the user
-/// gave.
+/// Reports the certificates that fail verification and come from another CA than the other members'.
 fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) {
     let ports: Vec<_> = ports.iter().filter(|p| p.kind == kind).collect();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();

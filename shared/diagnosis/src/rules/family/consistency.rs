@@ -21,7 +21,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// etcd refuses requests when it has applied this many entries less than are committed
+/// etcd refuses requests when more than this many committed entries are waiting to be applied
 /// (server/etcdserver/v3_server.go, maxGapBetweenApplyAndCommitIndex).
 const MAX_APPLIED_LAG: u64 = 5000;
 /// The number of entries by which a follower may lag. etcd keeps this many for catching up
@@ -142,10 +142,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
     let hashes = view.compare_hashes(|_| true);
-    let (_, largest) = hashes
-        .groups
-        .first()
-        .filter(|_| hashes.has_several_hashes())?;
+    if !hashes.has_several_hashes() {
+        return None;
+    }
+    let (_, largest) = hashes.groups.first()?;
     let cause = match labels(hashes.minority.clone()).as_str() {
         "" => "the members hold different data, and no majority agrees".to_owned(),
         names => format!(
@@ -163,7 +163,7 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
     }
     let commands = view.commands();
     Some(match hashes.minority[..] {
-        // The replacement saves the majority's data itself.
+        // Only this member needs a backup, because a replacement takes a snapshot of the majority.
         [member] => {
             finding.subject = member.subject();
             let remedy = "Save a snapshot of this member, then replace it. That loses any writes that only it has.";
@@ -185,12 +185,13 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
 fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let ahead = view.voters_ahead_of(member);
     let hashes = view.compare_hashes(|_| true);
-    // Another rule reports a member that is ahead of the whole majority.
-    if ahead
+    // `majority-started-over` reports a voter that is ahead of the whole majority.
+    let has_unreported_voter_ahead = ahead
         .iter()
-        .all(|other| view.majority_data_loss_evidence(other).is_some())
-        || (hashes.has_several_hashes() && hashes.minority.iter().any(|m| m.id() == member.id()))
-    {
+        .any(|other| view.majority_data_loss_evidence(other).is_none());
+    let is_reported_by_hash =
+        hashes.has_several_hashes() && hashes.minority.iter().any(|m| m.id() == member.id());
+    if !has_unreported_voter_ahead || is_reported_by_hash {
         return None;
     }
     let cause = format!("it lacks revisions that {} reached", labels(ahead.clone()));
@@ -208,7 +209,7 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     })
 }
 
-/// Reports why hashes could not be compared, if they were requested.
+/// Reports why hashes could not be compared. Without a `hash_revision`, none were requested.
 fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     view.observation.hash_revision?;
     let missing = view.compare_hashes(|_| true).missing;

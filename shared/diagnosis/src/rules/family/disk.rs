@@ -118,9 +118,10 @@ fn latency_finding(
         Window::Seconds(_) => thresholds.sampled,
         Window::Lifetime => thresholds.lifetime,
     };
+    // The disk histograms have no labels, so there is at most one percentile.
     let (_, seconds) = p99(metrics, thresholds.metric).into_iter().next()?;
-    let (_, severity) = table.iter().find(|(from, _)| seconds > *from)?;
-    let finding = thresholds
+    let (_, severity) = table.iter().find(|(limit, _)| seconds > *limit)?;
+    let mut finding = thresholds
         .rule
         .finding(
             member.subject(),
@@ -141,17 +142,10 @@ fn latency_finding(
                 window.label()
             ),
         );
-    // If the member is unhealthy, a disk this slow explains it.
-    Some(
-        if (member.health.is_healthy() && !member.responds_slowly())
-            || *severity < Severity::Warning
-        {
-            finding
-        } else {
-            Finding {
-                rank: rank::CAUSE + 5,
-                ..finding
-            }
-        },
-    )
+    // A disk this slow explains why the member is unhealthy or slow.
+    let is_affected = !member.health.is_healthy() || member.responds_slowly();
+    if is_affected && *severity >= Severity::Warning {
+        finding.rank = rank::CAUSE + 5;
+    }
+    Some(finding)
 }

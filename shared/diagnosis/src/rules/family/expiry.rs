@@ -69,22 +69,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let mut on_ports = member_certificates(member)
             .into_iter()
             .filter(|located| located.file.is_none());
-        findings.extend(
-            on_ports
-                .find(|located| located.facts.not_before > view.now())
-                .map(|located| {
-                    let text = format!(
-                        "{} valid from {}",
-                        located.facts.subject, located.facts.not_before
-                    );
-                    NOT_YET_VALID
-                        .finding(
-                            member.subject(),
-                            "the validity of its certificate starts in the future",
-                        )
-                        .with_evidence(located.location, text)
-                }),
-        );
+        if let Some(located) = on_ports.find(|located| located.facts.not_before > view.now()) {
+            let facts = located.facts;
+            let text = format!("{} valid from {}", facts.subject, facts.not_before);
+            let cause = "the validity of its certificate starts in the future";
+            let finding = NOT_YET_VALID.finding(member.subject(), cause);
+            findings.push(finding.with_evidence(located.location, text));
+        }
         findings.extend(expiry_finding(view, member));
     }
 }
@@ -145,18 +136,19 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         0 => "less than a day".to_owned(),
         days => pluralize(days, "day"),
     };
-    due.retain(|located| remaining_seconds > 0 || seconds_left(view.now(), located.facts) <= 0);
+    let has_expired = remaining_seconds <= 0;
+    if has_expired {
+        due.retain(|located| seconds_left(view.now(), located.facts) <= 0);
+    }
     let earliest_expiry = due.iter().map(|located| located.facts.not_after).min()?;
-    let locations: Vec<_> = due
+    let base_names: Vec<_> = due
         .iter()
         .map(|located| located.location.rsplit('/').next().unwrap_or_default())
         .collect();
-    let (locations, day) = (
-        locations.join(", "),
-        earliest_expiry.strftime("%Y-%m-%d %H:%M UTC"),
-    );
+    let locations = base_names.join(", ");
+    let day = earliest_expiry.strftime("%Y-%m-%d %H:%M UTC");
     let source = format!("certificates of {}", member.label());
-    if remaining_seconds > 0 {
+    if !has_expired {
         let severity = match remaining_seconds < URGENT_DAYS * DAY_SECONDS {
             true => Severity::Degraded,
             false => Severity::Warning,
@@ -173,7 +165,8 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
         .with_evidence(source, format!("{locations} ({day})"));
-    // etcd starts with expired certificates, so they do not explain a member that is down.
+    // etcd starts with expired certificates, so they do not explain a member that is down or has lost its
+    // data. Expired client certificates do not explain the problems of a member that answers.
     let is_running = matches!(
         member.process_state(),
         ProcessState::Running | ProcessState::Unknown

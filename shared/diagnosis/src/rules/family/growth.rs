@@ -20,7 +20,7 @@ const KEYS: &str = "etcd_debugging_mvcc_keys_total";
 const PUTS: &str = "etcd_mvcc_put_total";
 const PUT_BYTES: &str = "etcd_debugging_mvcc_total_put_size_in_bytes";
 const REVISION: &str = "etcd_debugging_mvcc_current_revision";
-const COMPACTED: &str = "etcd_debugging_mvcc_compact_revision";
+const COMPACT_REVISION: &str = "etcd_debugging_mvcc_compact_revision";
 const COMPACTED_AT: &str = "etcd_debugging_mvcc_db_compaction_last";
 
 const HOUR: f64 = 3600.0;
@@ -73,13 +73,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if !view.alarms().is_empty() {
         return;
     }
-    // A member that is catching up grows faster than the cluster.
+    // Only healthy voters count, because a member that is catching up grows faster than the cluster.
     let members = || {
         view.voters()
             .filter(|it| it.health.is_healthy() && it.observed.metrics.value().is_some())
     };
     let forecasts = members().filter_map(|it| forecast(view, it));
-    let growing = forecasts.min_by(|a, b| a.0.total_cmp(&b.0)).map(|it| it.1);
+    let growing = forecasts
+        .min_by(|(a, _), (b, _)| a.total_cmp(b))
+        .map(|(_, finding)| finding);
     let found = growing
         .into_iter()
         .chain(members().find_map(|it| not_compacted(view, it)));
@@ -109,7 +111,9 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         value(now, USED_BYTES)?,
     );
     let puts = change(PUTS)?;
-    // Over a short time, the size in use also follows compactions and long reads, which keep old pages.
+    // Over a short time, compactions and long reads, which keep old pages, distort the size in use. The
+    // growth is therefore kept between the bytes written and those bytes with 50 % and a record's
+    // overhead added.
     let growth_bytes = match (change(USED_BYTES)?, change(PUT_BYTES)) {
         (growth_bytes, Some(written)) if seconds < HISTORY_SECONDS => growth_bytes
             .max(written)
@@ -121,8 +125,10 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         return None;
     }
     let (free_bytes, rate) = ((quota - used).max(0.0), growth_bytes / seconds);
-    let was_never_compacted = value(now, COMPACTED).is_some_and(|it| it <= 0.0)
+    let was_never_compacted = value(now, COMPACT_REVISION).is_some_and(|it| it <= 0.0)
         && uptime(member, now) > Some(HISTORY_SECONDS);
+    // All growth counts if no compaction comes before the quota is reached. Otherwise, only what survives
+    // a compaction counts: the long-term trend or the new keys, whichever is larger.
     let sustained_rate = if free_bytes <= rate * HISTORY_SECONDS
         || was_never_compacted
         || not_compacted(view, member).is_some()
@@ -132,8 +138,9 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
         let new_keys = change(KEYS)?;
         let new_key_rate = rate * (new_keys / puts).min(1.0);
         // A few new keys may be one deployment, so they count only if they are very large.
-        let is_steady = new_keys >= 10.0 || new_keys >= 3.0 && new_key_rate * HOUR > free_bytes;
-        let trend = trend(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
+        let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && new_key_rate * HOUR > free_bytes);
+        let oldest_sample = metrics.earlier.as_ref().unwrap_or(before);
+        let trend = trend(oldest_sample, now).unwrap_or(0.0);
         trend
             .min(rate)
             .max(if is_steady { new_key_rate } else { 0.0 })
@@ -160,7 +167,8 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<(f64, Fin
     ))
 }
 
-/// The growth per second since an old sample, without what may be history that awaits its compaction.
+/// The growth per second since `before`. The bytes written in the last `HISTORY_SECONDS` are subtracted,
+/// because a compaction may still remove them.
 fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
     let seconds = now.taken_at?.duration_since(before.taken_at?).as_secs_f64();
     let rate = |name| Some((value(now, name)? - value(before, name)?) / seconds);
@@ -170,15 +178,17 @@ fn trend(before: &MetricSample, now: &MetricSample) -> Option<f64> {
 
 fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let now = &member.observed.metrics.value()?.now;
-    let compacted = value(now, COMPACTED)?.max(0.0);
+    let compacted = value(now, COMPACT_REVISION)?.max(0.0);
     let stored_revisions = value(now, REVISION)? - compacted;
-    let since_start = match value(now, COMPACTED_AT) {
+    let uptime_at_compaction = match value(now, COMPACTED_AT) {
         Some(compacted_at) => (compacted_at - now.process_start_seconds).max(0.0),
-        // etcd 3.4 does not report the time, so only a history that is older than the process shows it.
+        // etcd 3.4 does not report the time. Assume that this process has not compacted if nothing was
+        // ever compacted, or if it stores far more revisions than it has written.
         None if compacted == 0.0 || stored_revisions >= value(now, PUTS)? * 2.0 => 0.0,
         None => return None,
     };
-    let age = uptime(member, now)? - since_start;
+    // The seconds since the last compaction, or since the start if this process has made none.
+    let age = uptime(member, now)? - uptime_at_compaction;
     let config = member
         .observed
         .process
@@ -187,10 +197,11 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
     let has_retention = config
         .and_then(|it| it.get("auto-compaction-retention"))
         .is_some_and(|it| it != "0");
-    let is_overdue = match view.observation.distribution() {
+    let serves_kubernetes = view.observation.distribution().is_some();
+    let is_overdue = match serves_kubernetes {
         _ if has_retention => false,
-        Some(_) => age > HOUR / 2.0,
-        None => {
+        true => age > HOUR / 2.0,
+        false => {
             age > 2.0 * HOUR
                 && value(now, USED_BYTES)? * 10.0 >= member.reported_quota_bytes()? as f64
         }
@@ -208,7 +219,7 @@ fn not_compacted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Find
     })
 }
 
-/// Whether the initial observation suggests growth, so that the check should measure it.
+/// Whether the metrics suggest growth, so that the check should sample them again after a few seconds.
 pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
     let suggests_growth = |member: &MemberView<'_>| {
         let metrics = member.observed.metrics.value()?;
@@ -223,15 +234,14 @@ pub(crate) fn may_be_growing(view: &ClusterView<'_>) -> bool {
             member.reported_quota_bytes()? as f64,
             value(now, USED_BYTES)?,
         );
-        // A file grows only when it has no free pages, and regular compactions leave some.
+        // A file grows only when it has no free pages, and regular compactions leave some. "Few" is the
+        // larger of 2 % of the size in use and 4 MiB, but at most 25 %.
         let has_few_free_pages =
             value(now, FILE_BYTES)? - used < (used / 50.0).max(4.0 * MIB).min(used / 4.0);
         let mean_rate = value(now, PUT_BYTES).unwrap_or(0.0) / uptime(member, now)?.max(1.0);
         let is_busy = mean_rate * HISTORY_SECONDS > quota - used;
-        Some(
-            used >= (quota / 8.0).min(16.0 * MIB)
-                && (has_few_free_pages || is_busy || used > quota / 2.0),
-        )
+        let is_large_enough = used >= (quota / 8.0).min(16.0 * MIB);
+        Some(is_large_enough && (has_few_free_pages || is_busy || used > quota / 2.0))
     };
     view.alarms().is_empty()
         && view
@@ -264,7 +274,7 @@ mod tests {
                 (KEYS, 1000.0 + new_keys * second),
                 (PUTS, 90_000.0 + 50.0 * second),
                 (REVISION, 90_000.0),
-                (COMPACTED, 50_000.0),
+                (COMPACT_REVISION, 50_000.0),
                 (COMPACTED_AT, end - age),
             ];
             MetricSample {

@@ -37,8 +37,8 @@ pub(crate) const READYZ: Rule = Rule {
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
-        // Both pages try a linearizable read, which a learner does not serve, so they do not show a
-        // learner's health (check non_learner of /readyz from 3.5.19, /health before 3.4.29).
+        // A healthy learner can fail both pages, because it serves no linearizable read. That affects
+        // /health before 3.4.29. From 3.5.19, /readyz also has an explicit `non_learner` check.
         if !listed.is_learner {
             findings.extend(check_page(member, &HEALTH, &member.observed.http_health));
             findings.extend(check_page(member, &READYZ, &member.observed.http_readyz));

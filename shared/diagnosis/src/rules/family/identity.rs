@@ -194,15 +194,17 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
     view.advise_replacement(finding.with_remedy(FOREIGN_CLUSTER.remedy), member)
 }
 
-/// Reports former members if only the member that bootstrapped the cluster is left. They do not
-/// answer or are not ahead, so they may also have been removed on purpose.
+/// Warns if only the member that bootstrapped the cluster is listed, while former members still exist. It
+/// may have restarted without its data, but the others may also have been removed on purpose.
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let founder = view.sole_bootstrap_member()?.label();
     let others = view
         .members
         .iter()
         .filter(|m| view.is_former_member(m) && !m.was_removed());
-    others.clone().next()?;
+    if others.clone().count() == 0 {
+        return None;
+    }
     let names = labels(others.clone());
     let cause = format!(
         "{founder} may have restarted with an empty data directory; in that case the data is on \
@@ -282,8 +284,8 @@ fn other_cluster_finding(
     expected: ClusterId,
     header: ResponseHeader,
 ) -> Finding {
-    let works_alone = member.observed.linearizable_read.value().is_some();
-    let rule = if works_alone {
+    let has_quorum = member.observed.linearizable_read.value().is_some();
+    let rule = if has_quorum {
         &FOREIGN_CLUSTER
     } else {
         &CLUSTER_ID_MISMATCH
@@ -293,7 +295,7 @@ fn other_cluster_finding(
         .member_list
         .value()
         .map(|list| list.len())
-        .filter(|_| works_alone);
+        .filter(|_| has_quorum);
     let mut cause = match size {
         Some(1) => "it formed a cluster of one member".to_owned(),
         Some(n) => format!("a different cluster of {n} members responds at its address"),
@@ -334,11 +336,7 @@ fn flags_text(member: &MemberView<'_>) -> Option<String> {
     .iter()
     .filter_map(|flag| config.get(flag).map(|value| format!("--{flag}={value}")))
     .collect();
-    if words.is_empty() {
-        None
-    } else {
-        Some(words.join(" "))
-    }
+    (!words.is_empty()).then(|| words.join(" "))
 }
 
 /// Compares the observed cluster id with the one that the process's flags would create.

@@ -17,7 +17,7 @@ pub(crate) const FAMILY: Family = Family {
 const MIN_RESTARTS: u64 = 3;
 /// Three times the kubelet's longest back-off.
 const RECENT_SECONDS: i64 = 900;
-/// A longer run was ended by a reboot or an upgrade.
+/// A run that lasted longer was probably ended by a reboot or an upgrade.
 const SHORT_RUN_SECONDS: i64 = 3600;
 const DATA_INTACT_NOTE: &str =
     "These stops leave the data intact, so do not restore or replace anything.";
@@ -71,11 +71,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let process = member.observed.process.as_ref()?;
     let facts = member.host().and_then(|host| host.kubelet.as_ref());
-    let in_api = process
-        .pod
-        .as_ref()
-        .and_then(|pod| pod.last_termination.as_ref());
-    let termination = in_api.or(facts.and_then(|facts| facts.last_termination.as_ref()))?;
+    let pod = process.pod.as_ref();
+    let from_api = pod.and_then(|pod| pod.last_termination.as_ref());
+    let from_node = facts.and_then(|facts| facts.last_termination.as_ref());
+    let termination = from_api.or(from_node)?;
     let has_crashed = member
         .log()
         .is_some_and(|log| log.diagnosis.state == MemberState::Crashed);
@@ -85,7 +84,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     if has_crashed || member.has_lost_its_data() || !was_stopped_recently(view, termination) {
         return None;
     }
-    let journal = |words: &str| {
+    let search_journal = |words: &str| {
         let command = format!("journalctl --unit kubelet --since -15min --grep {words}");
         view.commands().on_member(member.observed, &command)
     };
@@ -101,7 +100,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
              then creates the pod again."
         ))
     } else if !view.quorum_holds() && view.quorum.voters > 1 {
-        // The probes of a member without a quorum fail, whatever is wrong with the others.
+        // Without a quorum, every member's probes fail, so the stops are only a symptom.
         return None;
     } else if let Some(event) = failed_probe(process) {
         let finding = PROBE.finding(
@@ -114,7 +113,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             "only the container was stopped, as it is after a failed liveness or startup probe";
         PROBE
             .finding(member.subject(), cause)
-            .with_command(journal("'[Pp]robe'"))
+            .with_command(search_journal("'[Pp]robe'"))
     } else if member.health.is_healthy() {
         return None;
     } else {
@@ -123,7 +122,7 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             "etcd receives SIGTERM and exits without an error",
         );
         match facts {
-            Some(_) => finding.with_command(journal("etcd")),
+            Some(_) => finding.with_command(search_journal("etcd")),
             None => finding
                 .with_remedy(
                     "Check the node over ssh, which compares the cgroup drivers and the probes.",
@@ -143,7 +142,8 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     )
 }
 
-/// Whether SIGTERM recently ended a short run. etcd then exits with 0 in a container, else 143.
+/// Whether SIGTERM recently ended a short run. After SIGTERM, the exit code is 0 in a container and 143
+/// (128 + 15) elsewhere.
 fn was_stopped_recently(view: &ClusterView<'_>, termination: &Termination) -> bool {
     termination
         .started_at

@@ -16,7 +16,7 @@ const NODE_DOWN_WITH_MEMBER: Rule = Rule {
     id: "node-down-with-member",
     title: "the node is NotReady, probably because its etcd member is down",
     severity: Severity::Degraded,
-    // The pod status of such a node is stale, so only a log explains more.
+    // This outranks the pod's status, which is stale on such a node, but not a cause from the log.
     rank: rank::CAUSE - 1,
     condition: "on kubeadm 1.33 or later, a member does not answer and its kubelet has stopped \
                 reporting",
@@ -84,12 +84,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let node = member
-        .observed
-        .node
-        .as_ref()
-        .filter(|node| node.ready.is_none())?;
-    if member.observed.answered() || !view.node_fails_with(member) || !view.needs_ssh(member) {
+    let node = member.observed.node.as_ref()?;
+    let is_kubelet_reporting = node.ready.is_some();
+    if is_kubelet_reporting
+        || member.observed.answered()
+        || !view.node_fails_with(member)
+        || !view.needs_ssh(member)
+    {
         return None;
     }
     let cause = format!(

@@ -48,7 +48,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
-    // With an even number of voters, this finding replaces the warning about the number of voters.
+    // This finding replaces the `even-voters` warning, so it must be at least as severe.
     if view.quorum.voters.is_multiple_of(2) {
         finding.severity = finding.severity.max(Severity::Warning);
     }
@@ -59,10 +59,8 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
         let stopped = member.observed.process.as_ref().filter(|it| {
             it.state == ProcessState::Exited && view.may_start_members() && !member.has_no_data()
         });
-        return match (
-            stopped.and_then(|it| view.commands().start_command(it)),
-            removal,
-        ) {
+        let start = stopped.and_then(|it| view.commands().start_command(it));
+        return match (start, removal) {
             (Some(start), Some(remove)) => finding.with_choices([
                 Choice::new("Start it, so that it can catch up.", [start]),
                 Choice::new("Cancel the join.", [remove]),

@@ -68,6 +68,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             } else {
                 Severity::Degraded
             };
+            // `forced_restart_finding` may have just reported the same flag in more detail.
             let is_reported = findings
                 .iter()
                 .any(|f| f.id == FORCE_NEW.id && f.subject == finding.subject);

@@ -61,6 +61,11 @@ impl Link<'_, '_> {
         [self.from.id(), self.to.id()].contains(&member.id())
     }
 
+    fn breaks(&self, rule: &Rule) -> bool {
+        let (broken, _) = self.evaluate();
+        broken == Some(rule)
+    }
+
     fn name(&self) -> String {
         format!("{} to {}", self.from.label(), self.to.label())
     }
@@ -69,7 +74,7 @@ impl Link<'_, '_> {
     fn evaluate(&self) -> (Option<&'static Rule>, String) {
         let address = &self.test.address;
         match self.test.result {
-            // A member that is still starting has not opened its ports.
+            // This is a fault only if the member answers clients, because it may still be starting.
             LinkResult::Refused => (
                 self.to.answers_as_listed.then_some(&REFUSED),
                 format!("{address} refuses the connection"),
@@ -92,23 +97,24 @@ impl Link<'_, '_> {
                 text.extend(
                     packets.map(|(lost, sent)| format!(", {lost} of {sent} small packets lost")),
                 );
-                let waits = || {
+                let either_end_waits = || {
                     [self.from, self.to]
                         .into_iter()
                         .filter_map(Latency::from_member)
                         .any(|it| it.waits_for_raft())
                 };
-                let rule = if packets.is_some_and(|(lost, sent)| {
+                let loses_packets = packets.is_some_and(|(lost, sent)| {
                     lost >= 4 && f64::from(lost) >= 0.03 * f64::from(sent)
-                }) {
+                });
+                let rule = if loses_packets {
                     Some(&LOSS)
                 } else if carries_large_packets == Some(false) {
                     text = format!("small packets arrive, but full ones do not (MTU {mtu_bytes})");
                     Some(&MTU)
                 } else {
-                    // A follower's read needs two round trips.
+                    // A follower's read needs two round trips, so half of `SLOW_SECONDS` makes it slow.
                     (seconds > SLOW_ROUND_TRIP_SECONDS
-                        || (seconds >= SLOW_SECONDS / 2.0 && waits()))
+                        || (seconds >= SLOW_SECONDS / 2.0 && either_end_waits()))
                     .then_some(&PEER_SLOW)
                 };
                 (rule, text)
@@ -140,7 +146,7 @@ pub(super) fn are_tested(view: &ClusterView<'_>, member: &MemberView<'_>) -> boo
                 }
             )
     };
-    // Each of n members has 2 * (n - 1) links.
+    // Each of n members has 2n - 2 links. The 2 is added on the left to avoid an underflow.
     tested_links(view).iter().filter(is_complete).count() + 2 == 2 * view.listed().count()
 }
 
@@ -150,7 +156,7 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
     let is_lossy = |a: &Link<'_, '_>| {
         links
             .iter()
-            .any(|b| b.involves(a.from) && b.involves(a.to) && b.evaluate().0 == Some(&LOSS))
+            .any(|b| b.involves(a.from) && b.involves(a.to) && b.breaks(&LOSS))
     };
     let kinds = [
         (&REFUSED, "connections are refused"),
@@ -159,11 +165,12 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
         (&LOSS, "packets are lost"),
         (&PEER_SLOW, "the round trip is long"),
     ];
-    let finding = |(rule, what): (&Rule, &str)| {
-        // Loss in the other direction can take the acknowledgements of a large packet.
+    let finding_for = |(rule, what): (&Rule, &str)| {
+        // A lossy link is not reported as an MTU problem, because the large packet may have arrived and
+        // only its acknowledgement been lost.
         let (faulty, others): (Vec<_>, Vec<_>) = links
             .iter()
-            .partition(|link| link.evaluate().0 == Some(rule) && !(*rule == MTU && is_lossy(link)));
+            .partition(|link| link.breaks(rule) && !(*rule == MTU && is_lossy(link)));
         let member = faulty
             .iter()
             .flat_map(|link| [link.from, link.to])
@@ -182,8 +189,9 @@ pub(in crate::rules) fn findings(view: &ClusterView<'_>) -> Vec<Finding> {
             .iter()
             .chain(others.iter().filter(|link| link.involves(member)));
         Some(shown.fold(finding, |finding, link| {
-            finding.with_evidence(link.name(), link.evaluate().1)
+            let (_, measured) = link.evaluate();
+            finding.with_evidence(link.name(), measured)
         }))
     };
-    kinds.into_iter().filter_map(finding).collect()
+    kinds.into_iter().filter_map(finding_for).collect()
 }

@@ -210,6 +210,8 @@ fn disconnected_peers(
         return;
     }
     let series = &metrics.now.values;
+    // The map is sorted, so the series of this metric are adjacent and the first other name ends the
+    // loop.
     for (name, active) in series.range("etcd_network_active_peers{".to_owned()..) {
         let Some(labels) = name
             .strip_prefix("etcd_network_active_peers{")
@@ -221,7 +223,9 @@ fn disconnected_peers(
         let peer = view
             .listed()
             .find(|(l, m)| l.id.to_string() == remote && m.health.is_healthy());
-        if let Some((_, peer)) = peer.filter(|_| *active <= 0.0) {
+        if let Some((_, peer)) = peer
+            && *active <= 0.0
+        {
             findings.push(
                 PEER_DISCONNECTED
                     .finding(
@@ -247,8 +251,8 @@ fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding>
         Window::Seconds(seconds) => (seconds, Severity::Warning),
         Window::Lifetime => (lifetime_seconds(metrics)?, Severity::Info),
     };
-    let windows = (seconds / QUARTER_HOUR_SECONDS).max(1.0);
-    if changes < 4.0 || changes / windows < 4.0 {
+    let quarter_hours = (seconds / QUARTER_HOUR_SECONDS).max(1.0);
+    if changes < 4.0 || changes / quarter_hours < 4.0 {
         return None;
     }
     Some(

@@ -41,7 +41,8 @@ const ALARM_SIGNATURES: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"
 /// Problems that are not fatal, and have ended once the member responds.
 const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 
-/// Signatures from this rank on are harmless, such as a leftover v2 store.
+/// Signatures from this catalogue rank on are harmless, such as a leftover v2 store. The catalogue's
+/// ranks are a separate scale from the `rank` of a finding.
 const FIRST_HARMLESS_RANK: u8 = 80;
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
@@ -59,25 +60,25 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let has_alarm_list = view
                 .responding_members()
                 .any(|m| m.observed.alarms.value().is_some());
-            let logged = log
+            let relevant = log
                 .all_findings()
                 .filter(|f| !is_rejected_probe(f))
                 .filter(|f| !(has_alarm_list && ALARM_SIGNATURES.contains(&id(f))));
             let crashed = log.all_findings().any(|f| log.is_crash_cause(f));
-            for logged in logged {
+            for logged in relevant {
                 let mut finding = unhealthy_finding(view, member, log, logged);
                 // Earlier messages do not explain a crash, and would hide the line that does.
-                finding
-                    .evidence
-                    .retain(|_| !crashed || log.is_crash_cause(logged));
+                if crashed && !log.is_crash_cause(logged) {
+                    finding.evidence.clear();
+                }
                 findings.push(finding);
             }
         }
     }
 }
 
-/// Whether the peer port only rejected the address of an earlier check, which connected to read the
-/// certificate. A rejected peer tries again many times in each second.
+/// Whether the rejected connections came from an earlier health check, which connects to the peer port to
+/// read its certificate. A real peer retries many times a second, so its count is higher.
 fn is_rejected_probe(logged: &LogFinding) -> bool {
     const MIN_PEER_REJECTIONS: u64 = 20;
     logged.id == "tls-san"
@@ -94,6 +95,15 @@ fn unhealthy_finding(
 ) -> Finding {
     // If the member was stopped deliberately, earlier errors do not explain why it is down.
     let stopped = log.diagnosis.state == MemberState::Stopped;
+    // Only a working member logs these, so they do not explain why it stopped working.
+    let was_still_working =
+        ["slow-heartbeat", "expensive-read"].contains(&id(logged)) && !log.is_crash_cause(logged);
+    // Slowness does not explain a failed connection, and an outage also slows reads that wait for peers.
+    let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
+    let is_slowness_irrelevant = id(logged).starts_with("slow-")
+        && (view.waits_for_quorum(member)
+            || member.process_state() == ProcessState::Exited
+            || member.no_response_error(&out_of_reach).is_some());
     let rank = if is_harmless(logged) {
         // Such a message never kept a member from running, and it explains nothing.
         let finding = quoting_finding(view, member, log, logged);
@@ -102,17 +112,11 @@ fn unhealthy_finding(
             rank: rank::SYMPTOM,
             ..finding
         };
-    } else if stopped
-        // The member was working when it logged these, so they do not explain why it no longer does.
-        || ["slow-heartbeat", "expensive-read"].contains(&id(logged)) && !log.is_crash_cause(logged)
-        || (view.waits_for_quorum(member) && id(logged).starts_with("slow-"))
-        || (member.process_state() == ProcessState::Exited && id(logged).starts_with("slow-"))
-        || is_slow_and_unreachable(member, logged)
-    {
+    } else if stopped || was_still_working || is_slowness_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, logged) {
         rank::CAUSE + 3
-    } else if concerns_other_members(logged, false) {
+    } else if concerns_other_members(logged, member.health.is_healthy()) {
         rank::SYMPTOM
     } else if log.is_crash_cause(logged) {
         rank::CAUSE + 24
@@ -139,13 +143,6 @@ fn is_harmless(logged: &LogFinding) -> bool {
         return false;
     };
     signature.rank >= FIRST_HARMLESS_RANK && logged.severity < LogSeverity::Fatal
-}
-
-/// Slowness does not explain a failed connection, and a network outage also slows reads that wait for
-/// peers.
-fn is_slow_and_unreachable(member: &MemberView<'_>, logged: &LogFinding) -> bool {
-    let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-    id(logged).starts_with("slow-") && member.no_response_error(&out_of_reach).is_some()
 }
 
 /// Whether a running process is unresponsive and logs that its disk is slow.
@@ -180,21 +177,20 @@ fn healthy_finding(
     let has_live_answer =
         member.observed.hash_kv.value().is_some() || member.observed.alarms.value().is_some();
     let is_resolved = is_resolved || (id(logged) == "hash-divergence" && has_live_answer);
-    if is_resolved || concerns_other_members(logged, true) || ALARM_SIGNATURES.contains(&id(logged))
+    if is_resolved
+        || concerns_other_members(logged, member.health.is_healthy())
+        || ALARM_SIGNATURES.contains(&id(logged))
     {
         return None;
     }
     if let Some(earlier) = earlier::from_log(view, member, logged) {
         return Some(earlier);
     }
-    let severity = match logged.severity {
-        _ if is_harmless(logged) => Severity::Info,
-        _ => Severity::Warning,
-    };
     let finding = quoting_finding(view, member, log, logged);
     let severity = match equivalent_rule(member, logged) {
         Some(rule) => rule.severity,
-        None => severity,
+        None if is_harmless(logged) => Severity::Info,
+        None => Severity::Warning,
     };
     if id(logged) == "slow-fsync" && member.responds_slowly() {
         return Some(Finding {
@@ -220,8 +216,8 @@ fn unlisted_finding(
 ) -> Option<Finding> {
     let cause = log.diagnosis.cause.as_ref()?;
     let process = member.observed.process.as_ref()?;
-    if !log.is_crash_cause(cause) || process.state == ProcessState::Exited && !member.was_removed()
-    {
+    let has_exited_without_removal = process.state == ProcessState::Exited && !member.was_removed();
+    if !log.is_crash_cause(cause) || has_exited_without_removal {
         return None;
     }
     let mut finding = quoting_finding(view, member, log, cause);

@@ -64,17 +64,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         );
         // If the member is healthy, this finding is independent and explains no other.
         let is_healthy = member.is_some_and(|member| member.health.is_healthy());
-        // kops has etcd-manager in the files that are named after etcd.
+        // On kops, the files named after etcd run etcd-manager, so they are not reported as invalid.
         let broken = invalid_manifests(folder, &subject).into_iter();
         let broken = broken.filter(|_| view.observation.distribution() != Some(Distribution::Kops));
         let found = extra_manifests(view, folder, subject.clone()).into_iter();
-        findings.extend(found.chain(broken).map(|finding| {
-            let rank = if is_healthy {
-                rank::INDEPENDENT
-            } else {
-                finding.rank
-            };
-            Finding { rank, ..finding }
+        findings.extend(found.chain(broken).map(|mut finding| {
+            if is_healthy {
+                finding.rank = rank::INDEPENDENT;
+            }
+            finding
         }));
         findings.extend(member.and_then(|member| unapplied_manifest(folder, member)));
     }
@@ -184,8 +182,8 @@ fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding>
     folder.files.iter().filter_map(unreadable).collect()
 }
 
-/// Whether the kubelet made a variable for a Service called etcd (`ETCD_SERVICE_HOST`,
-/// `ETCD_PORT_…`), which is not an etcd setting.
+/// Whether a setting comes from a variable that the kubelet sets for a Service called etcd. For example,
+/// `ETCD_SERVICE_HOST` is read as `service-host`, which is not an etcd setting.
 fn is_service_variable(name: &str) -> bool {
     name == "port" || name.starts_with("port-") || name.starts_with("service-")
 }

@@ -174,13 +174,15 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
-    // A recovery leaves destroyed machines out on purpose, and never starts with empty data.
+    // Many unlisted machines may be the real cluster, if the one that answers started with empty data.
+    // That is ruled out after a recovery, which raises the revision by `REVISION_BUMP` and leaves
+    // destroyed machines out on purpose.
     let is_recovered = view.revision() >= Some(crate::recovery::REVISION_BUMP);
     let may_be_majority = !is_recovered && unmatched.clone().count() >= view.quorum.voters;
     for member in unmatched {
-        // A restarted member behaves like this for as long as it has no quorum.
-        let hangs = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
-        let hangs = member.no_response_error(&hangs).is_some();
+        // A restarted member accepts connections without responding for as long as it has no quorum.
+        let timeouts = [ProbeErrorKind::NoAnswer, ProbeErrorKind::HandshakeTimeout];
+        let hangs = member.no_response_error(&timeouts).is_some();
         let cause = match (member.observed.answered(), &member.observed.process) {
             (true, _) => "it answers with this cluster's id, but as a member that is not listed",
             _ if hangs => {
@@ -249,7 +251,7 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         return false;
     }
     member.observed.process.as_ref().is_none_or(|process| {
-        // A backup job or an earlier container can lie beside a member, without a URL of its own.
+        // A process without a URL on a listed member's machine is a backup job or an earlier container.
         let mut listed = view
             .listed()
             .filter_map(|(_, m)| m.observed.process.as_ref());
@@ -259,7 +261,8 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     })
 }
 
-/// The listed members that a silent address could lead to, because they were not reached either.
+/// Names the listed members that were not reached either. An unlisted address that does not answer may be
+/// a second address of one of them.
 fn possible_aliases(view: &ClusterView<'_>, member: &MemberView<'_>) -> String {
     if member.observed.answered() || member.observed.process.is_some() {
         return String::new();
@@ -369,7 +372,7 @@ fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
 }
 
 fn number_of_voters(view: &ClusterView<'_>) -> Option<Finding> {
-    // With kubeadm, the flags of a member name only the members that joined before it.
+    // A list taken from flags may be too short: kubeadm names only the members that joined earlier.
     if view.observation.list_source == ListSource::Configuration {
         return None;
     }
@@ -430,7 +433,9 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             .iter()
             .any(|(_, _, n)| n.is_some_and(|n| n.name == node.name));
         let role = node.roles.iter().find(|r| roles.contains(&r.as_str()));
-        if let Some(role) = role.filter(|_| !has_member) {
+        if let Some(role) = role
+            && !has_member
+        {
             findings.push(
                 NODE_WITHOUT_MEMBER
                     .finding(
@@ -455,7 +460,7 @@ fn ssh_check_command(view: &ClusterView<'_>) -> Option<String> {
     (!reaches_nodes).then(|| view.commands().over_ssh("kubectl etcd-health"))
 }
 
-/// The roles whose nodes run etcd: kubeadm labels none for it, and runs one on every control-plane node.
+/// The roles whose nodes run etcd. kubeadm has no etcd role, and runs it on every control-plane node.
 fn etcd_roles(kubernetes: &KubernetesObservation) -> &'static [&'static str] {
     let mut roles = kubernetes.nodes.iter().flat_map(|node| &node.roles);
     let in_static_pods = kubernetes

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One file per family of rules; each exports its `FAMILY`.
+//! Each file exports one `FAMILY` of rules, except `bottlenecks` and `links`, which belong to `slowness`.
 
 pub mod access;
 pub mod addresses;

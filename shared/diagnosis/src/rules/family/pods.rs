@@ -137,11 +137,9 @@ fn check_rejection(
         Some(Distribution::Rke2) => "rke2-server",
         _ => "kubelet",
     };
+    let command = format!("systemctl restart {unit}");
     let node = process.node.as_deref();
-    let restart = node.map(|_| {
-        view.commands()
-            .on_node(node, &format!("systemctl restart {unit}"))
-    });
+    let restart = node.map(|node| view.commands().on_node(Some(node), &command));
     Some(
         REJECTED
             .finding(
@@ -187,12 +185,13 @@ fn recent_events<'a>(
         .last_termination
         .as_ref()
         .and_then(|end| end.started_at);
+    let latest_start = process.started_at.max(previous_start);
     let is_fresh = move |event: &&PodEvent| {
         reasons.contains(&event.reason.as_str())
             && event.last_at.is_some_and(|at| {
                 view.now().as_second().saturating_sub(at.as_second()) < RECENT_SECONDS
             })
-            && event.last_at >= process.started_at.max(previous_start)
+            && event.last_at >= latest_start
     };
     facts.events.iter().filter(is_fresh)
 }
@@ -233,22 +232,17 @@ fn check_probes(
     if count < MIN_FAILED_PROBES {
         return None;
     }
-    let finding = PROBES_FAIL
+    let mut finding = PROBES_FAIL
         .finding(
             member.subject(),
             format!("{count} probes failed; repeated failures restart etcd"),
         )
         .with_evidence(evidence_source(process), &last.message)
         .with_command(view.commands().log_command(process));
-    // If the member is healthy, this finding is independent.
-    Some(if member.health.is_healthy() {
-        Finding {
-            rank: rank::INDEPENDENT,
-            ..finding
-        }
-    } else {
-        finding
-    })
+    if member.health.is_healthy() {
+        finding.rank = rank::INDEPENDENT;
+    }
+    Some(finding)
 }
 
 fn check_termination(
@@ -279,7 +273,7 @@ fn check_termination(
 fn check_missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let deployment = view.observation.kubernetes.as_ref()?.etcd.as_ref()?;
     let node = member.observed.node.as_ref()?;
-    // Other access methods do not read the pods.
+    // Not every access method reads pods, so a pod counts as missing only if another one was seen.
     let mut processes = view
         .observation
         .members

@@ -10,7 +10,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
-        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, LOCKED, UNLISTED, AMBIGUOUS,
+        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, DB_LOCKED, UNLISTED, AMBIGUOUS,
     ],
     check,
 };
@@ -154,7 +154,7 @@ impl ClusterView<'_> {
                 let finding = state_finding(self, member, process)?;
                 Some(finding.with_remedy("Fix the cause of that error."))
             }
-            // Damaged data can also exhaust the memory.
+            // With damaged data, an OOM kill may be only a symptom, so it is not returned.
             ProcessState::Exited | ProcessState::Restarting if !member.has_lost_its_data() => {
                 out_of_memory(self, member, process)
             }
@@ -168,12 +168,12 @@ fn state_finding(
     member: &MemberView<'_>,
     process: &ProcessObservation,
 ) -> Option<Finding> {
-    let is_down = !matches!(
+    let is_inactive = !matches!(
         process.state,
         ProcessState::Running | ProcessState::Unknown | ProcessState::Restarting
     );
-    if is_down && member.health.is_healthy() {
-        // Another process responds, so this one is left over from the node's previous engine.
+    if is_inactive && member.health.is_healthy() {
+        // Another process responds, so this one is left over from an earlier container runtime.
         return None;
     }
     if process.state == ProcessState::Restarting && has_stale_pod_status(member, process) {
@@ -237,6 +237,7 @@ fn state_finding(
                 ))),
         );
     }
+    // A member publishes its client URLs when it first joins, so one that has them once had data.
     let has_served = member
         .listed()
         .is_some_and(|entry| !entry.client_urls.is_empty());
@@ -244,9 +245,9 @@ fn state_finding(
         .storage()
         .filter(|it| it.is_empty && is_down && has_served && view.quorum_holds())
     {
-        let finding = finding.with_evidence("node", format!("{:?} holds no database and no log", storage.data_dir)).with_remedy(
-            "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.",
-        );
+        let evidence = format!("{:?} holds no database and no log", storage.data_dir);
+        let remedy = "Do not start it without its data. Check that the data volume is mounted. If the data is gone, replace the member.";
+        let finding = finding.with_evidence("node", evidence).with_remedy(remedy);
         return Some(view.advise_replacement(finding, member));
     }
     if process.state == ProcessState::Exited {
@@ -341,7 +342,7 @@ fn frequent_restarts(
     {
         return None;
     }
-    let finding = RESTARTED
+    let mut finding = RESTARTED
         .finding(
             member.subject(),
             format!(
@@ -352,14 +353,10 @@ fn frequent_restarts(
         .with_evidence(evidence_source(process), state_text(process))
         .with_command(view.commands().log_command(process));
     // If the member is also unhealthy, the restarts explain that.
-    Some(if member.health.is_healthy() {
-        finding
-    } else {
-        Finding {
-            rank: rank::STATE,
-            ..finding
-        }
-    })
+    if !member.health.is_healthy() {
+        finding.rank = rank::STATE;
+    }
+    Some(finding)
 }
 
 /// Whether the previous run was long. A static pod's restart count never resets, and includes reboots.
@@ -423,9 +420,12 @@ fn unlisted_process(
         .revision()
         .zip(member.revision().filter(|revision| *revision > 0));
     let finding = if revisions.is_some_and(|(new, old)| crate::recovery::supersedes(new, old)) {
-        UNLISTED.finding(member.subject(), "it serves much older data, as a member from before a recovery does")
-.with_severity(Severity::Critical)
-.with_remedy("Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.")
+        let cause = "it serves much older data, as a member from before a recovery does";
+        let remedy = "Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.";
+        UNLISTED
+            .finding(member.subject(), cause)
+            .with_severity(Severity::Critical)
+            .with_remedy(remedy)
     } else {
         UNLISTED.finding(
             member.subject(),
@@ -441,7 +441,6 @@ fn unlisted_process(
 
 /// Names the process as a source of evidence, such as "container etcd on ssh://…".
 pub(super) fn evidence_source(process: &ProcessObservation) -> String {
-    use crate::model::ProcessKind;
     let kind = match process.kind {
         ProcessKind::DockerContainer => "container",
         ProcessKind::Pod => "pod",

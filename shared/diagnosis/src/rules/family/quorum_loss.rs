@@ -49,7 +49,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let quorum = view.quorum;
     let cause = format!("{} that can reach each other", view.quorum_shortfall());
     let mut finding = LOST.finding(Subject::Cluster, cause);
-    if quorum.voters == 0 {
+    let is_member_list_unknown = quorum.voters == 0;
+    if is_member_list_unknown {
         finding = finding.with_title("the members that answer have no quorum");
     } else if quorum.unknown_voters >= quorum.quorum {
         finding = finding.with_title("the members that answer have no quorum");

@@ -211,7 +211,8 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             &CONNECTION_DROPPED,
             "the connection closed without a response",
         ),
-        // If no member responds, the cause is probably local, and the access rules report it.
+        // The TLS and protocol errors below leave the health unknown only if no member responds. The
+        // cause is then probably on this machine, and the `access` family reports it.
         _ if member.health.is_unknown() => return None,
         ProbeErrorKind::UnknownCa => (
             &certificates::FOREIGN_CA,
@@ -243,6 +244,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     Some(advise(view, member, finding))
 }
 
+/// Reports a member that was sent no request, unless the rules for unstarted members or processes apply.
 fn not_checked(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let unstarted = member.listed().is_some_and(|l| !l.is_started());
     if unstarted || member.observed.process.is_some() {

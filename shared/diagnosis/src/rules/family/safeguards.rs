@@ -64,9 +64,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         {
             members_without_check.push(member.label());
         }
-        // An unknown policy is not reported.
+        // An unknown policy is treated as "always", so that it is not reported.
         let policy = etcd_process.restart_policy.as_deref().unwrap_or("always");
-        // The kubelet restarts its own containers. A Docker policy would also restart obsolete ones.
+        // The kubelet's containers need no policy: it restarts them, and Docker would restart old ones
+        // too.
         if etcd_process.kind == ProcessKind::DockerContainer
             && !etcd_process.is_kubelet_managed()
             && etcd_process.state == ProcessState::Running

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Names the cause of the slowness that a measurement shows, in place of its symptoms.
+//! Names the cause of the slowness that a measurement shows, in place of its symptoms. A measurement
+//! times reads and samples the members' metrics and nodes for a few seconds.
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
 use crate::model::{Finding, Severity};
@@ -41,7 +42,8 @@ const UNDETERMINED: Rule = Rule {
     reference: "docs/reference/slowness.md",
 };
 
-/// The findings that a measured cause explains on its own member.
+/// The findings that a measured cause explains on its own member, and on others if they are only `Info`.
+/// `overload` is a log signature.
 const OWN_SYMPTOMS: &[&str] = &[disk::SLOW.id, disk::COMMIT_SLOW.id, "overload"];
 /// The findings that a measured cause explains on every member.
 const SYMPTOMS: &[&str] = &[
@@ -78,6 +80,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         ]
         .contains(&finding.id.as_str())
     };
+    // An alarm also fails the health pages, so they indicate timeouts only if there is none.
     let clients_time_out = view.alarms().is_empty() && findings.iter().any(times_out);
     let subjects = Vec::from_iter(causes.iter().map(|cause| cause.subject.clone()));
     for (index, cause) in causes
@@ -108,7 +111,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .map(|finding| finding.id)
                 .filter(|id| *id != SLOW_EARLIER.id),
         );
-        // The followers of a slow leader wait too, so only a cause of their own counts against them.
+        // All followers of a slow leader wait, so any measured member without a cause counts as fast.
         let is_fast = |member: &MemberView<'_>| {
             !subjects.contains(&member.subject())
                 && Latency::from_member(member).is_some_and(|latency| latency.metrics.is_some())
@@ -134,27 +137,26 @@ fn is_leader(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         .is_some_and(|leader| leader.id() == member.id())
 }
 
+/// Tries the explanations from the most to the least certain, and returns the first kind that applies.
 fn member_causes(
     view: &ClusterView<'_>,
     latencies: &[Latency<'_, '_>],
     has_link_fault: bool,
 ) -> Vec<Finding> {
-    let find =
-        |cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
-            Vec::from_iter(latencies.iter().filter_map(|latency| {
-                Some(with_member_comparison(view, latencies, cause(latency)?))
-            }))
-        };
-    let causes = find(&|latency| bottlenecks::local_cause(view, latency));
-    // Otherwise, a member that only waits for another would be blamed for its busy node.
+    let check_each = |find_cause: &dyn Fn(&Latency<'_, '_>) -> Option<Finding>| {
+        let causes = latencies.iter().filter_map(find_cause);
+        Vec::from_iter(causes.map(|cause| with_member_comparison(view, latencies, cause)))
+    };
+    let causes = check_each(&|latency| bottlenecks::local_cause(view, latency));
+    // Stop here, or a member that only waits for the slow one would be blamed for its busy node.
     if has_link_fault || !causes.is_empty() {
         return causes;
     }
-    let causes = find(&|latency| {
+    let causes = check_each(&|latency| {
         slow_round_trip(view, latency).or_else(|| bottlenecks::cpu_starvation(latency))
     });
     if causes.is_empty() {
-        find(&|latency| undetermined(view, latency))
+        check_each(&|latency| undetermined(view, latency))
     } else {
         causes
     }
@@ -216,13 +218,15 @@ fn slow_round_trip(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<
 }
 
 fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
-    // Reads wait during any election.
+    // Reads wait during any election, so one that is in progress, or a single finished one, is no
+    // finding.
     if !latency.is_slow()
         || latency.member.leader().is_none()
         || latency.counter_increase(ELECTIONS_METRIC) == Some(1.0)
     {
         return None;
     }
+    // Each possible cause, and whether it was measured and is therefore ruled out.
     let mut checks = vec![
         (
             "the disk",

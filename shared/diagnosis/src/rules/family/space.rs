@@ -117,7 +117,8 @@ fn advise_defrag(
     finding.with_commands(would_free_space.then(|| view.commands().defrag_command()))
 }
 
-/// Whether a defragmentation could free space. Releases before 3.4 do not report that.
+/// Whether over 10 % of the file may be free. Releases before 3.4 report no size in use, so it always
+/// may.
 pub(crate) fn may_shrink(status: &Status) -> bool {
     let in_use = share(status.db_size_in_use_bytes, status.db_size_bytes);
     in_use.is_none_or(|share| share < 0.9)
@@ -130,7 +131,7 @@ pub(crate) fn is_quota_guessed(member: &MemberView<'_>) -> bool {
         .process
         .as_ref()
         .map(|process| &process.config);
-    // `config-file` is still a flag if that file was not read.
+    // `config-file` stays among the flags only if that file was not read, and the file may set a quota.
     let has_settings =
         config.is_some_and(|c| !c.flags.is_empty() && c.get("config-file").is_none());
     let quota = member
@@ -155,6 +156,7 @@ pub(crate) fn quota_bytes(member: &MemberView<'_>, status: &Status) -> Option<(i
         (flag.unwrap_or(0), "from its flags"),
         (crate::quota::DEFAULT_BYTES.cast_signed(), DEFAULT_SOURCE),
     ];
+    // Zero means that a source has no value, so the first other value applies.
     let quota = sources.into_iter().find(|(bytes, _)| *bytes != 0);
     quota.filter(|(bytes, _)| *bytes > 0)
 }
@@ -199,7 +201,8 @@ fn fragmentation(
                 (1.0 - in_use) * 100.0
             ),
         );
-    Some(advise_defrag(view, member, finding, true))
+    let would_free_space = true;
+    Some(advise_defrag(view, member, finding, would_free_space))
 }
 
 #[allow(clippy::cast_precision_loss)]

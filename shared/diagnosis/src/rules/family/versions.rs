@@ -88,7 +88,8 @@ const END_OF_LIFE: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/versioning/",
 };
 
-/// The worst defect of each rule comes first, because its cause is the one that is shown.
+/// Each entry has a rule, the affected releases, a severity and a cause. The worst defect of each rule
+/// comes first, because only the first cause is shown.
 const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
     (
         &INCONSISTENCY,
@@ -131,7 +132,8 @@ const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (rule, releases, severity, cause) in DEFECTS {
         let affected = group_labels_by(view.responding_members(), |m| {
-            // The end of life already says to upgrade.
+            // Minor defects of an unmaintained release are omitted, because `END_OF_LIFE` advises an
+            // upgrade.
             let is_covered = |v| {
                 *severity == Severity::Info
                     && rule.id != END_OF_LIFE.id
@@ -152,6 +154,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut storage = group_labels_by(view.responding_members(), |m| {
         Some(m.status.value()?.storage_version.as_str())
     });
+    // Releases before 3.6 report an empty storage version.
     storage.remove("");
     if storage.len() > 1 {
         findings.push(unfinished(&STORAGE_SKEW).with_grouped_evidence("status", storage));
