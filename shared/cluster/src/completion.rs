@@ -11,7 +11,7 @@ use kubernetes::{KubeOptions, context_names};
 
 use crate::access::{Topology, TopologyCache};
 
-/// Returns the completion candidates of the access flag `id`. `words` may select a kubeconfig.
+/// Returns the completion candidates of the access flag `id`. `words` is the command line so far.
 pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
     let kubeconfig = cli::completion::flag_value(words, "--kubeconfig").map(PathBuf::from);
     Some(match id {
@@ -33,7 +33,7 @@ pub fn contexts(kubeconfig: Option<PathBuf>) -> Vec<CompletionCandidate> {
     names.into_iter().map(CompletionCandidate::new).collect()
 }
 
-/// Lists the ids that `explain` accepts.
+/// Lists the ids that the `explain` command accepts.
 pub fn ids() -> Vec<CompletionCandidate> {
     let ids = diagnosis::explain::all_ids().unwrap_or_default();
     ids.into_iter().map(CompletionCandidate::new).collect()
@@ -76,7 +76,7 @@ pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
 /// Lists the cached member and node names. It adds the context's current nodes if the API server
 /// responds quickly and needs no interactive login.
 pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<CompletionCandidate> {
-    let topologies = cached_topologies();
+    let mut topologies = cached_topologies();
     let selection = KubeOptions {
         kubeconfig,
         context,
@@ -84,20 +84,11 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
     };
     let current = kubernetes::current_context(&selection).ok().flatten();
     // If this context is cached, the clusters of other contexts are irrelevant.
-    let context_topologies: Vec<Topology> = topologies
-        .iter()
-        .filter(|topology| {
-            current
-                .as_ref()
-                .is_some_and(|c| topology.matches_context(c))
-        })
-        .cloned()
-        .collect();
-    let topologies = if context_topologies.is_empty() {
-        topologies
-    } else {
-        context_topologies
-    };
+    if let Some(current) = &current
+        && topologies.iter().any(|t| t.matches_context(current))
+    {
+        topologies.retain(|t| t.matches_context(current));
+    }
     let mut names = BTreeMap::new();
     for topology in &topologies {
         for member in &topology.members {
@@ -110,6 +101,7 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
                 .or_insert_with(|| format!("node at {address}"));
         }
     }
+    // A member that has never started has an empty name.
     names.remove("");
     let live_nodes = cli::completion::run_with_timeout(kubernetes::etcd_node_names(&selection));
     for (node, address) in live_nodes.unwrap_or_default() {

@@ -84,8 +84,9 @@ pub(crate) fn assign(
     }
     for answer in probes {
         // A silent address is kept only if the user named it. Others were guessed from flags.
-        let is_unknown = has_address(named, &answer.endpoint) && !is_listed(list, &answer.endpoint);
-        if answer.header().is_some() || list.members.is_empty() || is_unknown {
+        let is_named_but_unlisted =
+            has_address(named, &answer.endpoint) && !is_listed(list, &answer.endpoint);
+        if answer.header().is_some() || list.members.is_empty() || is_named_but_unlisted {
             let label = answer.endpoint.authority();
             members.push(MemberObservation {
                 label,
@@ -136,7 +137,8 @@ fn take_member_answers(
                 });
         }
     }
-    // Members that were restored with etcd's default URL all have the same ids.
+    // Members that were each restored alone with etcd's default peer URL have the same ids. Their lists
+    // differ, so such an answer is kept as another server.
     let is_separate_restore = |probes: &EndpointProbes| {
         let reported = probes.member_list.value().map(|(_, members)| members);
         list.members.len() == 1
@@ -212,8 +214,7 @@ fn remove_first<T>(list: &mut Vec<T>, predicate: impl Fn(&T) -> bool) -> Option<
     Some(list.remove(index))
 }
 
-/// etcd's usual client port.
-const CLIENT_PORT: u16 = 2379;
+const DEFAULT_CLIENT_PORT: u16 = 2379;
 
 /// Returns the endpoints at which to probe a member. A loopback or wildcard client URL gets the peer's
 /// host (k0s advertises https://127.0.0.1:2379). A member that never started gets the peer's host with
@@ -226,7 +227,7 @@ fn member_endpoints(member: &ListedMember, common_client_port: u16) -> Vec<Endpo
         .find(|host| !is_loopback_or_wildcard(host));
     let mut endpoints = Vec::new();
     for url in &member.client_urls {
-        let Ok(mut endpoint) = Endpoint::parse(url, true) else {
+        let Ok(mut endpoint) = Endpoint::parse(url, /* default_tls */ true) else {
             continue;
         };
         if is_loopback_or_wildcard(&endpoint.host)
@@ -258,7 +259,7 @@ fn common_client_port(list: &[ListedMember]) -> u16 {
         .collect();
     match ports.first() {
         Some(port) if ports.len() == 1 => *port,
-        _ => CLIENT_PORT,
+        _ => DEFAULT_CLIENT_PORT,
     }
 }
 
@@ -304,7 +305,7 @@ fn find_node(
 ) -> Option<NodeObservation> {
     let hosts: Vec<String> = peer_endpoints(member)
         .into_iter()
-        .chain(member_endpoints(member, CLIENT_PORT))
+        .chain(member_endpoints(member, DEFAULT_CLIENT_PORT))
         .map(|e| e.host)
         .collect();
     let nodes = &kubernetes?.nodes;

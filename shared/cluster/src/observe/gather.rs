@@ -37,8 +37,8 @@ const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
 pub struct ObserveOptions {
     /// Whether to skip HashKV, which reads the whole database. `--watch` skips it.
     pub without_hash: bool,
-    /// If set, a sign of slowness leads to a measurement that includes the nodes. It is notified when
-    /// one begins.
+    /// If set, signs of slowness start a measurement: a few seconds of sampling the metrics, read times and
+    /// node load. The `Notify` is signalled when a measurement begins.
     pub investigate: Option<Arc<tokio::sync::Notify>>,
     /// Measure for this long, even without such a sign.
     pub sample: Option<Duration>,
@@ -60,7 +60,7 @@ enum TaskResult {
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
     let prober = Prober::new(&access)?;
-    let (notify, response_receiver) = mpsc::unbounded_channel();
+    let (response_sender, response_receiver) = mpsc::unbounded_channel();
     let mut collector = Collector {
         prober,
         wants_hashes: !options.without_hash,
@@ -68,7 +68,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         started: HashSet::new(),
         pending: 0,
         responses: Vec::new(),
-        response_sender: notify,
+        response_sender,
         response_receiver,
         probes: Vec::new(),
         hashes: Vec::new(),
@@ -329,7 +329,7 @@ impl Collector {
         let is_started = endpoints
             .iter()
             .any(|e| self.started.contains(&e.authority()));
-        if let (false, Some(first)) = (is_started, endpoints.into_iter().next()) {
+        if !is_started && let Some(first) = endpoints.into_iter().next() {
             self.probe(first);
         }
         for peer in peer_endpoints(member) {
@@ -443,9 +443,10 @@ impl Collector {
                 .filter(move |response| (response.members.len() == 1) == is_alone);
             members.filter_map(|response| response.header)
         };
-        // A member that started over alone can have the cluster's id and a long compacted revision.
-        let mut revisions = common_revisions(headers(true));
-        revisions.extend(common_revisions(headers(false)));
+        // A member that started over alone can have the cluster's id, and a revision that the others have
+        // compacted. Their revision therefore overwrites its entry.
+        let mut revisions = common_revisions(headers(/* is_alone */ true));
+        revisions.extend(common_revisions(headers(/* is_alone */ false)));
         for response in self.responses.clone() {
             let cluster = response.header.map(|header| header.cluster_id);
             if let Some(revision) = cluster.and_then(|cluster| revisions.get(&cluster)) {

@@ -40,23 +40,21 @@ impl Prober {
             let alarms = alarms(&client, &status).await;
             (status, alarms)
         };
+        // The results are shared, because `no_quorum_reason` needs them while the read is still pending.
         let local_calls = async {
             tokio::join!(
                 status_and_alarms,
-                timed(client.read(true)),
-                timed(client.member_list(false))
+                timed(client.read(/* serializable */ true)),
+                timed(client.member_list(/* linearizable */ false))
             )
         }
         .shared();
         // A leader id of 0 means that the member has no leader.
         let no_quorum_reason = async {
             let ((status, _), _, list) = local_calls.clone().await;
-            let member_id = status
-                .value()
-                .filter(|status| status.leader.0 == 0)?
-                .header
-                .member_id;
-            no_quorum::reason(self, endpoint, member_id, &list.value()?.1).await
+            let leaderless = status.value().filter(|status| status.leader.0 == 0)?;
+            let (_, members) = list.value()?;
+            no_quorum::reason(self, endpoint, leaderless.header.member_id, members).await
         };
         let read = async {
             tokio::select! {
@@ -89,7 +87,9 @@ impl Prober {
     pub(super) async fn linearizable_read(&self, client: &EtcdClient) -> Probe<ReadProbe> {
         let read = |remaining| {
             let client = client.with_timeout(remaining);
-            async move { client.read(false).await }
+            async move {
+                client.read(/* serializable */ false).await
+            }
         };
         match first_answer(self.call_timeout, HEDGE_DELAY, read).await {
             Ok((read, took)) => Probe::answered(read, took),
@@ -135,8 +135,8 @@ impl GrpcAnswers {
         let short_timeout_client = client.with_timeout(HEDGE_DELAY);
         let (status, serializable_read, member_list) = tokio::join!(
             timed(short_timeout_client.status()),
-            timed(short_timeout_client.read(true)),
-            timed(short_timeout_client.member_list(false)),
+            timed(short_timeout_client.read(/* serializable */ true)),
+            timed(short_timeout_client.member_list(/* linearizable */ false)),
         );
         Self {
             status,

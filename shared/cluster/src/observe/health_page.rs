@@ -24,7 +24,7 @@ pub fn parse_health(url: String, page: &HttpPage) -> HttpHealth {
     }
 }
 
-/// Reads `/readyz?verbose`: one line a check, `[+]name ok` or `[-]name failed: why`.
+/// Reads `/readyz?verbose`: one line for each check, `[+]name ok` or `[-]name failed: why`.
 pub fn parse_readyz(url: String, page: &HttpPage) -> HttpHealth {
     let failed: Vec<&str> = page
         .body
@@ -43,16 +43,16 @@ pub fn parse_readyz(url: String, page: &HttpPage) -> HttpHealth {
 /// point.
 const MAX_CLOCK_LATENCY: Duration = Duration::from_millis(500);
 
-/// Returns the server's clock minus the local clock, in seconds. The header is truncated to seconds, so
+/// Returns the server's clock minus the local clock, in seconds. `Date` is truncated to seconds, so
 /// half a second is added. The error is at most half a second plus half the response time.
 pub(crate) fn clock_offset(page: &HttpPage) -> Option<f64> {
     if page.latency > MAX_CLOCK_LATENCY {
         return None;
     }
     let server = page.date?.as_second() as f64 + 0.5;
-    let middle =
+    let local_midpoint =
         page.received_at.as_millisecond() as f64 / 1000.0 - page.latency.as_secs_f64() / 2.0;
-    Some(server - middle)
+    Some(server - local_midpoint)
 }
 
 #[cfg(test)]

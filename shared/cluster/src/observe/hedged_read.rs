@@ -15,7 +15,8 @@ pub const HEDGE_DELAY: Duration = Duration::from_millis(1500);
 /// The delay before retrying a read that failed for lack of a leader.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Repeats a read for up to `total`, and returns the first response with its latency.
+/// Repeats a read for up to `total`, and returns the first response with its latency. `read` is given
+/// the time that remains.
 ///
 /// A read that was sent to a failed leader is lost, so another is sent after `hedge_delay` to find the
 /// new one. Earlier reads are not cancelled, because a slow cluster may still answer them.

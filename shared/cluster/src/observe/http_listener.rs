@@ -34,7 +34,7 @@ pub(super) struct HttpListeners<'a> {
 impl HttpListeners<'_> {
     /// Replaces the member's failed HTTP probes with the answers of another of its listeners.
     pub async fn retry_on_other_listeners(&self, member: &mut MemberObservation) {
-        // The probe in a pod has already used the metrics listener.
+        // A probe through a pod's etcdctl has already tried the metrics listener.
         if self.prober.etcdctl.is_some() {
             return;
         }
@@ -74,7 +74,8 @@ impl HttpListeners<'_> {
 
     /// Reads a member's metrics again, in the way that worked before.
     pub async fn resample_metrics(&self, member: &MemberObservation) -> Option<MetricSample> {
-        let client_endpoint = Endpoint::parse(member.endpoint.as_deref()?, true).ok()?;
+        let client_endpoint =
+            Endpoint::parse(member.endpoint.as_deref()?, /* default_tls */ true).ok()?;
         let url = member.metrics.value()?.url.strip_suffix("/metrics")?;
         let listener = Endpoint::parse(url, true).ok()?;
         if listener == client_endpoint || self.prober.etcdctl.is_some() {
@@ -115,7 +116,8 @@ impl HttpListeners<'_> {
         let address = listener.host.parse::<IpAddr>().ok();
         let is_loopback = listener.host == "localhost" || address.is_some_and(|a| a.is_loopback());
         let mut prober = self.prober.clone();
-        // A port-forward ends at the loopback address of the pod that has the member's address.
+        // Use the member's host with the listener's port. With a port-forward that also reaches a loopback
+        // listener, because the host only selects the pod, and the connection ends at its loopback address.
         if !is_loopback || matches!(self.via, Via::ApiPortforward | Via::ApiHelper) {
             let host = Endpoint::parse(member.endpoint.as_deref()?, true)
                 .ok()?
@@ -154,6 +156,7 @@ impl StreamFactory for NodeStreams {
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
     }
 
+    /// The extra time that a connection through the node may take.
     fn overhead(&self) -> Duration {
         Duration::from_millis(500)
     }

@@ -41,6 +41,7 @@ impl SharedLogin {
                 self.voter.send_replace(Some(client.clone()));
                 Ok(client)
             }
+            // This is a learner. Wait for a voter's token, and go on without one after the timeout.
             Err(error) if error.probe_error_kind() == ProbeErrorKind::Unsupported => {
                 let mut voter = self.voter.subscribe();
                 drop(tokio::time::timeout(timeout, voter.wait_for(Option::is_some)).await);

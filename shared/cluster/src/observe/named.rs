@@ -38,6 +38,7 @@ pub(super) fn unmatched_nodes(
     unmatched.map(entry).collect()
 }
 
+/// Whether the member's process was seen on the node, or the two share a name or an address.
 fn runs_on(
     member: &MemberObservation,
     node: &NamedNode,
@@ -51,7 +52,7 @@ fn runs_on(
         return false;
     };
     let clients = listed.client_urls.iter();
-    let clients = clients.filter_map(|url| Endpoint::parse(url, true).ok());
+    let clients = clients.filter_map(|url| Endpoint::parse(url, /* default_tls */ true).ok());
     let mut member_names: Vec<String> = clients
         .chain(peer_endpoints(listed))
         .map(|endpoint| endpoint.host)
@@ -59,9 +60,9 @@ fn runs_on(
     // RKE1 names a member after its node, with this prefix.
     member_names.extend(listed.name.strip_prefix("etcd-").map(str::to_owned));
     member_names.push(listed.name.clone());
-    if let Some(node) = &member.node {
-        member_names.push(node.name.clone());
-        member_names.extend(node.addresses.iter().cloned());
+    if let Some(kube_node) = &member.node {
+        member_names.push(kube_node.name.clone());
+        member_names.extend(kube_node.addresses.iter().cloned());
     }
     let mut names = node
         .names

@@ -10,8 +10,7 @@ use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 use super::EndpointProbes;
 
-/// etcd's usual client port.
-const CLIENT_PORT: u16 = 2379;
+const DEFAULT_CLIENT_PORT: u16 = 2379;
 
 /// Host and port.
 type Address = (String, u16);
@@ -144,29 +143,27 @@ impl ClusterAddresses {
     /// Returns a sort key for the client port that puts etcd's default first.
     fn port_rank(&self) -> (bool, u16) {
         let ports = self.clients.iter().map(|(_, port)| *port);
-        let ports = ports.map(|port| (port != CLIENT_PORT, port));
+        let ports = ports.map(|port| (port != DEFAULT_CLIENT_PORT, port));
         ports.min().unwrap_or((true, u16::MAX))
     }
 
     /// Whether this cluster shares a host with `other`, but no port. A shared port indicates a
-    /// misconfigured member instead. If `other` is only a silent endpoint, its cluster is unknown.
+    /// misconfigured member instead. If `other` has no peers, too little is known about it to tell.
     fn shares_host_but_no_port(&self, other: &Self) -> bool {
         if other.peers.is_empty() {
             return false;
         }
         let all = |one: &Self| one.peers.union(&one.clients).cloned().collect::<Vec<_>>();
         let (own, others) = (all(self), all(other));
-        let any_pair = |test: fn(&Address, &Address) -> bool| {
-            own.iter()
-                .any(|own| others.iter().any(|other| test(own, other)))
-        };
-        any_pair(|own, other| own.0 == other.0) && !any_pair(|own, other| own.1 == other.1)
+        let shares_host = own.iter().any(|(a, _)| others.iter().any(|(b, _)| a == b));
+        let shares_port = own.iter().any(|(_, a)| others.iter().any(|(_, b)| a == b));
+        shares_host && !shares_port
     }
 }
 
 /// Parses the URLs, except loopback and wildcard addresses.
 fn routable_addresses<'a>(urls: impl Iterator<Item = &'a str>) -> BTreeSet<Address> {
-    urls.filter_map(|url| Endpoint::parse(url, true).ok())
+    urls.filter_map(|url| Endpoint::parse(url, /* default_tls */ true).ok())
         .filter(|endpoint| !is_loopback_or_wildcard(&endpoint.host))
         .map(|endpoint| address(&endpoint))
         .collect()

@@ -3,7 +3,8 @@
 //! Ends the wait for a linearizable read that cannot succeed.
 //!
 //! A member without a leader may be about to elect one. That is ruled out only if too many voters accept
-//! no connection from here, and the member has none to them either. The first alone could be a firewall.
+//! no connection from here, and the member has none to them either. Both are needed, because a firewall
+//! may block only this machine.
 
 use diagnosis::model::{ListedMember, MemberId, MetricSample, ProbeErrorKind};
 use diagnosis::view::quorum_size;
@@ -43,10 +44,11 @@ pub(super) async fn reason(
 /// Whether no connection can be opened. A starting member accepts one long before it answers.
 async fn is_unreachable(prober: &Prober, endpoint: &Endpoint) -> bool {
     use ProbeErrorKind::{DialTimeout, NoRoute, Other, Refused};
-    let mut error = prober.dialer.open_stream(endpoint, false).await.err();
-    // A member in a crash loop resets the connections that it accepted before it failed.
+    let wants_http2 = false;
+    let mut error = prober.dialer.open_stream(endpoint, wants_http2).await.err();
+    // A member in a crash loop resets the connections that it accepted before it failed, so try again.
     if error.as_ref().map(EtcdError::probe_error_kind) == Some(Other) {
-        error = prober.dialer.open_stream(endpoint, false).await.err();
+        error = prober.dialer.open_stream(endpoint, wants_http2).await.err();
     }
     matches!(
         error.as_ref().map(EtcdError::probe_error_kind),
@@ -54,7 +56,8 @@ async fn is_unreachable(prober: &Prober, endpoint: &Endpoint) -> bool {
     )
 }
 
-/// Counts the `unreachable` voters to which the member has no connection, if the rest are no quorum.
+/// Counts the `unreachable` voters to which the member has no connection, if it has no leader and the
+/// remaining voters are too few for a quorum.
 fn missing_voters(
     sample: &MetricSample,
     member_id: MemberId,
@@ -63,10 +66,9 @@ fn missing_voters(
 ) -> Option<usize> {
     let prefix = format!("etcd_network_active_peers{{Local=\"{member_id}\",");
     // A peer that never connected has no series. Without any series, the connections are unknown.
-    sample
-        .values
-        .keys()
-        .find(|name| name.starts_with(&prefix))?;
+    if !sample.values.keys().any(|name| name.starts_with(&prefix)) {
+        return None;
+    }
     let is_missing = |peer: &&MemberId| {
         let connections = sample.values.get(&format!("{prefix}Remote=\"{peer}\"}}"));
         connections.is_none_or(|count| *count == 0.0)

@@ -47,9 +47,9 @@ const MATCHERS: &[fn(&UnmatchedProcess, &MemberToMatch<'_>) -> bool] = &[
     // A pod whose settings are in a file on the node (RKE2) can only match by node.
     |candidate, listed| {
         let node = listed.node.map(|node| &node.name);
-        let is_same_host =
+        let is_same_node =
             candidate.process.node.is_some() && candidate.process.node.as_ref() == node;
-        is_same_host && candidate.process.config.get("name").is_none()
+        is_same_node && candidate.process.config.get("name").is_none()
     },
 ];
 
@@ -68,29 +68,29 @@ pub fn take_member_processes(
         })
         .collect();
     for (rank, matches) in MATCHERS.iter().enumerate() {
+        let is_peer_url_test = rank == 0;
         for (member_index, listed) in list.iter().enumerate() {
             let is_matched = matched.get(member_index).is_none_or(Option::is_some);
             if is_matched || unmatched.is_empty() {
                 continue;
             }
-            // Rank 0 is the match by peer URL.
             let matches_only_this = |candidate: &UnmatchedProcess| {
                 matches(candidate, listed)
                     && list.iter().filter(|other| matches(candidate, other)).count() == 1
                     // A weaker test never overrides another member's peer URL.
-                    && (rank == 0 || !list.iter().any(|other| candidate.advertises_peer_url(other)))
+                    && (is_peer_url_test
+                        || !list.iter().any(|other| candidate.advertises_peer_url(other)))
             };
             let matching_indexes: Vec<usize> = (0..unmatched.len())
                 .filter(|index| unmatched.get(*index).is_some_and(matches_only_this))
                 .collect();
-            // Processes with the same peer URL are runs of one member. Other ties are ambiguous.
+            // Processes with the same peer URL are runs of one member, so the first live one is preferred.
+            // Other ties are ambiguous.
             let best = match matching_indexes.as_slice() {
                 [one] => Some(*one),
-                _ if rank == 0 => matching_indexes.iter().copied().max_by_key(|index| {
-                    (
-                        unmatched.get(*index).map(UnmatchedProcess::is_alive),
-                        Reverse(*index),
-                    )
+                _ if is_peer_url_test => matching_indexes.iter().copied().max_by_key(|index| {
+                    let is_alive = unmatched.get(*index).map(UnmatchedProcess::is_alive);
+                    (is_alive, Reverse(*index))
                 }),
                 _ => None,
             };
@@ -148,7 +148,7 @@ fn endpoints(process: &ProcessObservation, flags: &[&str]) -> Vec<Endpoint> {
         .iter()
         .filter_map(|flag| process.config.get(flag))
         .flat_map(|urls| urls.split(','))
-        .filter_map(|url| Endpoint::parse(url, true).ok())
+        .filter_map(|url| Endpoint::parse(url, /* default_tls */ true).ok())
         .filter(|endpoint| !is_loopback_or_wildcard(&endpoint.host))
         .collect()
 }

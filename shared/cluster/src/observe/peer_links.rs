@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use machine::Machine;
 use tokio::time::timeout;
 
-/// The helper ends by itself within six seconds.
+/// The node helper, which runs the test on the node, ends by itself within six seconds.
 const LINK_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Tests the link to each other member, and omits those that could not be tested.
@@ -24,7 +24,7 @@ pub(super) async fn test(
     let peers = peers.filter(|peer| Some(peer.id) != from.id());
     let links =
         join_all(peers.map(|peer| timeout(LINK_TEST_TIMEOUT, test_link(machine, peer)))).await;
-    links.into_iter().flatten().flatten().collect()
+    links.into_iter().filter_map(|link| link.ok()?).collect()
 }
 
 async fn test_link(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLink> {
@@ -32,12 +32,15 @@ async fn test_link(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLin
     let [url] = &peer.peer_urls[..] else {
         return None;
     };
-    let endpoint = Endpoint::parse(url, true).ok()?;
+    let endpoint = Endpoint::parse(url, /* default_tls */ true).ok()?;
     let address = resolve_single_address(machine, &endpoint.host)
         .await?
         .to_string();
     let output = machine
-        .run_helper(&["link", &address, &endpoint.port.to_string()], &[])
+        .run_helper(
+            &["link", &address, &endpoint.port.to_string()],
+            /* input */ &[],
+        )
         .await
         .ok()?;
     Some(PeerLink {

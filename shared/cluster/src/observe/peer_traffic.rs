@@ -13,7 +13,8 @@ use jiff::Timestamp;
 
 use super::http_listener::{HttpListeners, is_sample_of_member};
 
-/// A member that has no contact with the leader starts an election within 2 s by default.
+/// A member that has no contact with the leader starts an election within 2 s by default, so one
+/// that runs sends something within this time.
 const TRAFFIC_WINDOW: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -38,6 +39,7 @@ async fn is_heard(
     member: &MemberObservation,
 ) -> Option<bool> {
     let id = member.listed.as_ref()?.id;
+    // A process that was read on its node already shows whether etcd runs. A pod's status can be stale.
     let is_seen_on_node = member.process.as_ref().is_some_and(|p| p.pod.is_none());
     let peers: Vec<_> = members.iter().filter(|peer| peer.answered()).collect();
     if member.answered()
@@ -46,16 +48,17 @@ async fn is_heard(
     {
         return None;
     }
-    // A follower sends messages only to the leader.
-    peers
-        .iter()
-        .find(|peer| peer.status.value().map(|status| status.leader) == peer.id())?;
+    // A follower sends messages only to the leader, so the leader must be among the peers.
+    let leader_of = |peer: &MemberObservation| peer.status.value().map(|status| status.leader);
+    if !peers.iter().any(|peer| leader_of(peer) == peer.id()) {
+        return None;
+    }
     // The first samples were taken before the wait for the silent member, so that time counts too.
     let earliest = peers.iter().map(|peer| earliest_sample(listeners, peer));
     let earliest = earliest.collect::<Option<Vec<_>>>()?;
     let bytes_before = Vec::from_iter(earliest.iter().map(|sample| received_bytes(sample, id)));
-    let samples = earliest.iter().map(|sample| sample.taken_at);
-    let sampled_at = samples.collect::<Option<Vec<_>>>()?.into_iter().max()?;
+    let times = earliest.iter().map(|sample| sample.taken_at);
+    let sampled_at = times.collect::<Option<Vec<_>>>()?.into_iter().max()?;
     let age = Duration::try_from(Timestamp::now().duration_since(sampled_at)).unwrap_or_default();
     let deadline = Instant::now() + TRAFFIC_WINDOW.saturating_sub(age);
     loop {
@@ -77,19 +80,15 @@ async fn is_heard(
     }
 }
 
+/// Returns the peer's metrics from the time of the ssh logins, or else those from its probe.
 fn earliest_sample(
     listeners: &HttpListeners<'_>,
     peer: &MemberObservation,
 ) -> Option<MetricSample> {
     let (id, probe_sample) = (peer.id()?, &peer.metrics.value()?.now);
     let early = listeners.nodes.early_samples();
-    Some(
-        early
-            .iter()
-            .find(|sample| is_sample_of_member(sample, id))
-            .unwrap_or(probe_sample)
-            .clone(),
-    )
+    let early_sample = early.iter().find(|sample| is_sample_of_member(sample, id));
+    Some(early_sample.unwrap_or(probe_sample).clone())
 }
 
 /// Returns the number of bytes that a peer had received from a member.

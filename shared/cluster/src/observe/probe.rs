@@ -26,6 +26,8 @@ use crate::access::api::etcdctl::PodEtcdctl;
 
 /// How long `/readyz` waits for an idle connection before it opens its own.
 const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
+const HASH_ATTEMPTS: usize = 5;
+const HASH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The results of all probes of one endpoint.
 #[derive(Clone)]
@@ -116,7 +118,6 @@ impl EndpointProbes {
     }
 }
 
-/// Probes individual endpoints.
 #[derive(Clone)]
 pub struct Prober {
     pub dialer: Dialer,
@@ -166,7 +167,7 @@ impl Prober {
                 };
                 etcdctl.metrics_stream(endpoint).await.map_err(no_route)?.0
             }
-            None => self.dialer.open_stream(endpoint, false).await?,
+            None => self.dialer.open_stream(endpoint, /* h2 */ false).await?,
         };
         self.scrape(
             &mut HttpConnection::from_stream(stream, endpoint).await?,
@@ -226,7 +227,8 @@ impl Prober {
 
     /// Reads `/metrics`, `/health` and `/readyz`.
     pub(super) async fn probe_http(&self, endpoint: &Endpoint) -> HttpAnswers {
-        self.http_until(endpoint, oneshot::channel().1).await
+        let (_sender, never_sent) = oneshot::channel();
+        self.http_until(endpoint, never_sent).await
     }
 
     /// Reads the HTTP pages. `/readyz` includes a linearizable read, so it is not awaited after
@@ -288,16 +290,16 @@ impl Prober {
     /// Retries briefly if the member has not reached the revision yet.
     async fn hash_with_retries(&self, client: &EtcdClient, revision: i64) -> Probe<HashKv> {
         let began = Instant::now();
-        for _ in 0..5 {
+        for _ in 0..HASH_ATTEMPTS {
             match client.hash_kv(revision).await {
                 Err(EtcdError::Server { message, .. }) if message.contains("future revision") => {
-                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    tokio::time::sleep(HASH_RETRY_DELAY).await;
                 }
                 Ok(hash) => return Probe::answered(hash, began.elapsed()),
                 Err(error) => return failed(&error),
             }
         }
-        // A member that lost writes never reaches that revision. A hash of its latest revision
+        // A member that lost writes never reaches that revision. A hash of its latest revision (0)
         // cannot be compared, but its header shows how far the member has come.
         match client.hash_kv(0).await {
             Ok(hash) => {
@@ -340,7 +342,7 @@ impl Prober {
         } else {
             (
                 skipped_tls_probe(),
-                self.dialer.open_stream(endpoint, false).await,
+                self.dialer.open_stream(endpoint, /* h2 */ false).await,
             )
         };
         let mut connection = match stream {
@@ -360,10 +362,10 @@ impl Prober {
             (_, Err(error @ EtcdError::NoAnswer { .. })) => Err(error.clone()),
             (_, Err(_)) => self.get_on_new_connection(endpoint, "/health").await,
         };
-        let idle = connection
-            .ok()
-            .filter(|_| metrics_sample.is_ok() && health.is_ok());
-        drop(idle.map(|connection| idle_sender.send(connection)));
+        let is_reusable = metrics_sample.is_ok() && health.is_ok();
+        if let Some(connection) = connection.ok().filter(|_| is_reusable) {
+            let _ = idle_sender.send(connection);
+        }
         ConnectionProbes {
             client_tls,
             metrics: metrics_probe(metrics_sample, endpoint),
@@ -444,7 +446,7 @@ impl Prober {
         ) {
             return;
         }
-        // The server's TLS alert can lose the race against its closing of the connection.
+        // gRPC may see only a closed connection, while HTTP got the TLS alert that gives the reason.
         if let Some(alert) = probes.http_health.error()
             && alert.kind == ProbeErrorKind::ClientCertificate
         {
@@ -504,7 +506,6 @@ fn not_etcd_v3(endpoint: &str, page: &HttpPage) -> Option<EtcdError> {
     })
 }
 
-/// The answers of a member's HTTP endpoints.
 pub(super) struct HttpAnswers {
     pub health: Probe<HttpHealth>,
     pub readyz: Probe<HttpHealth>,

@@ -4,7 +4,6 @@
 //! state.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use diagnosis::model::ProbeErrorKind;
 use diagnosis::view::format_member_list;
@@ -77,8 +76,9 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
         .iter()
         .filter_map(|result| result.member_list.value());
     let lists: BTreeSet<String> = lists.map(|(_, list)| format_member_list(list)).collect();
-    let leaders = leaders.iter().filter(|leader| leader.0 != 0).count();
-    leaders > 1 || terms.len() > 1 || lists.len() > 1
+    // A member without a leader reports the id 0.
+    let leader_count = leaders.iter().filter(|leader| leader.0 != 0).count();
+    leader_count > 1 || terms.len() > 1 || lists.len() > 1
 }
 
 /// Probes the responding members again. Without a leader, it first waits up to one call timeout for a
@@ -88,13 +88,12 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
         .iter()
         .filter(|result| result.header().is_some())
         .collect();
-    let waited = prober.call_timeout;
     if reason == RecheckReason::NoLeader && !leader_found(prober, &answering).await {
         return Recheck {
             answers: with_new_status(&answering).await,
             note: Some(format!(
                 "a majority responds, but no linearizable read succeeded in {} s of retries",
-                seconds(waited)
+                prober.call_timeout.as_secs_f64()
             )),
         };
     }
@@ -146,12 +145,10 @@ async fn leader_found(prober: &Prober, answering: &[&EndpointProbes]) -> bool {
     confirmed.next().await.is_some()
 }
 
-fn seconds(duration: Duration) -> f64 {
-    duration.as_secs_f64()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use diagnosis::model::{
         ClusterId, ListedMember, MemberId, Probe, ReadProbe, ResponseHeader, Status,

@@ -41,8 +41,8 @@ pub fn choose(
     let ineligible: Vec<ClusterId> = clusters
         .iter()
         .filter(|(cluster, candidate)| {
-            let mut others = clusters.iter().filter(|(other, _)| other != cluster);
-            others.any(|(_, others)| {
+            let mut rivals = clusters.iter().filter(|(other, _)| other != cluster);
+            rivals.any(|(_, others)| {
                 is_superseded(candidate, others)
                     || (is_lone_former_member(candidate, others)
                         && !is_superseded(others, candidate))
@@ -91,28 +91,24 @@ fn is_superseded(old: &[&EndpointProbes], new: &[&EndpointProbes]) -> bool {
             .flatten()
             .any(|member| member.peer_urls.contains(url))
     };
-    lists(new)
-        .flatten()
-        .flat_map(|member| &member.peer_urls)
-        .any(is_old_url)
-        && revision(new)
-            .zip(revision(old))
-            .is_some_and(|(new, old)| supersedes(new, old))
+    let mut new_urls = lists(new).flatten().flat_map(|member| &member.peer_urls);
+    let revisions = revision(new).zip(revision(old));
+    new_urls.any(is_old_url) && revisions.is_some_and(|(new, old)| supersedes(new, old))
 }
 
 /// Whether `candidate` is a one-member cluster whose peer URL is in a longer list of `others`.
 fn is_lone_former_member(candidate: &[&EndpointProbes], others: &[&EndpointProbes]) -> bool {
     lists(candidate).all(|list| match list {
-        [alone] => lists(others).any(|others| {
-            let mut urls = others.iter().flat_map(|member| &member.peer_urls);
-            others.len() > 1 && urls.any(|url| alone.peer_urls.contains(url))
+        [alone] => lists(others).any(|other_list| {
+            let mut urls = other_list.iter().flat_map(|member| &member.peer_urls);
+            other_list.len() > 1 && urls.any(|url| alone.peer_urls.contains(url))
         }),
         _ => false,
     })
 }
 
-/// Whether `alone` left the cluster of `other` but kept its id. Had it removed `other` in the regular way,
-/// it would be ahead, and `other` would have no quorum.
+/// Whether `alone` left the cluster of `other` but kept the cluster id. Had it removed `other` in the
+/// regular way, it would be ahead, and `other` would have no quorum.
 fn has_split_from(alone: &EndpointProbes, other: &EndpointProbes) -> bool {
     let revision = |probes: &EndpointProbes| probes.header().map(|header| header.revision);
     let statuses = alone.status.value().zip(other.status.value());
@@ -180,12 +176,13 @@ pub(crate) fn replaced_cluster_note(
     let headers = probes.iter().filter_map(EndpointProbes::header);
     let cluster_headers = headers.filter(|header| Some(header.cluster_id) == list.cluster_id);
     let revision = cluster_headers.map(|header| header.revision).max();
+    // The revision shows that this cluster was recovered from the cached one, so the change was intended.
     if revision.is_some_and(|revision| supersedes(revision, earlier.revision)) {
         return None;
     }
     let revision_decreased = revision < Some(earlier.revision);
-    if !was_larger || !shares_address || (cached.iter().any(is_still_listed) && !revision_decreased)
-    {
+    let is_same_cluster = cached.iter().any(is_still_listed) && !revision_decreased;
+    if !was_larger || !shares_address || is_same_cluster {
         return None;
     }
     let names: Vec<String> = cached.iter().map(ListedMember::label).collect();

@@ -63,8 +63,9 @@ fn comparable(before: &MetricSample, now: &MetricSample) -> bool {
         return false;
     };
     let age = later.duration_since(earlier);
-    (before.process_start_seconds - now.process_start_seconds).abs() < 0.5
-        && (MIN_AGE..=MAX_AGE).contains(&age)
+    // A start time is a float, so a difference of less than half a second counts as equal.
+    let is_same_run = (before.process_start_seconds - now.process_start_seconds).abs() < 0.5;
+    is_same_run && (MIN_AGE..=MAX_AGE).contains(&age)
 }
 
 #[cfg(test)]

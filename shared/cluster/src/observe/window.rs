@@ -24,7 +24,7 @@ const DEFAULT_WINDOW: Duration = Duration::from_secs(3);
 const READ_INTERVAL: Duration = Duration::from_millis(100);
 /// How long after the end of the window a read may answer.
 const READ_GRACE: Duration = Duration::from_millis(300);
-/// etcd counts a sync when it ends, so a stalled one is awaited for this many seconds.
+/// etcd's metrics count a disk sync only when it ends, so a stalled member is polled for this long.
 const STALL_SECONDS: usize = 5;
 
 /// Adds a measurement to each member, if the user asked for one or the probes show signs of slowness.
@@ -45,10 +45,8 @@ pub(super) async fn add(
         progress.notify_one();
     }
     let tests_links = may_investigate && signs::needs_link_test(&view);
-    let (all_members, limit) = (
-        &observation.members,
-        window.saturating_add(listeners.prober.call_timeout),
-    );
+    let all_members = &observation.members;
+    let limit = window.saturating_add(listeners.prober.call_timeout);
     let results = join_all(all_members.iter().map(async |member| {
         let machine = machine_of(listeners.nodes, member).filter(|_| may_investigate);
         let response = responses
@@ -64,22 +62,12 @@ pub(super) async fn add(
             },
             async { Some(time_reads(client?, window).await) },
             async {
-                timeout(
-                    limit,
-                    node_load::measure(machine.as_deref()?, member, window),
-                )
-                .await
-                .ok()?
+                let load = node_load::measure(machine.as_deref()?, member, window);
+                timeout(limit, load).await.ok()?
             },
             async {
-                Some(
-                    peer_links::test(
-                        machine.as_deref().filter(|_| tests_links)?,
-                        member,
-                        all_members,
-                    )
-                    .await,
-                )
+                let machine = machine.as_deref().filter(|_| tests_links)?;
+                Some(peer_links::test(machine, member, all_members).await)
             },
         );
         let measurement = Measurement {
@@ -96,9 +84,8 @@ pub(super) async fn add(
         member.measurement = Some(measurement);
         if let (Probe::Answered { value, .. }, Some(sample)) = (&mut member.metrics, sample) {
             // Shift the samples, which are `earlier`, `before` and `now` from oldest to newest.
-            value.earlier = value
-                .before
-                .replace(std::mem::replace(&mut value.now, sample));
+            let previous = std::mem::replace(&mut value.now, sample);
+            value.earlier = value.before.replace(previous);
         }
     }
     for _ in 0..STALL_SECONDS {
@@ -113,7 +100,8 @@ pub(super) async fn add(
             }
             Some(())
         }));
-        if !answers.await.contains(&Some(())) {
+        let has_new_sample = answers.await.iter().any(Option::is_some);
+        if !has_new_sample {
             break;
         }
     }
@@ -147,6 +135,7 @@ async fn time_reads(client: &EtcdClient, window: Duration) -> Vec<ReadTimes> {
                 .await
                 .err()
                 .map(|error| error.probe_error_kind());
+            // A read that timed out or found no leader still shows a delay. Other errors do not.
             let has_waited = matches!(
                 error,
                 None | Some(ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader)

@@ -37,22 +37,23 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
         id: member.id(),
         name: member.label.clone(),
     };
-    let finding = findings
+    let finding_index = findings
         .iter()
         .position(|finding| finding.subject == subject && reports_damaged_files(finding))?;
     has_crashed.then(|| Candidate {
-        finding_index: finding,
+        finding_index,
         member_id: member.id(),
         process: process.clone(),
     })
 }
 
 /// Whether a finding's log signatures concern the database, the raft snapshots or the WAL (groups A to
-/// C of the catalogue).
+/// C of the `etcd_logs` catalogue).
 fn reports_damaged_files(finding: &Finding) -> bool {
     let Ok(catalogue) = catalogue() else {
         return false;
     };
+    // `echoes` are the ids of the log signatures and findings that this finding caused.
     std::iter::once(&finding.id)
         .chain(&finding.echoes)
         .filter_map(|id| catalogue.get(id.as_str()))

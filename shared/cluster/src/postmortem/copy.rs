@@ -49,24 +49,24 @@ pub(super) async fn copy_file(
         return Err(CopyError::NoSpace { bytes });
     }
     let mut stream = std::pin::pin!(engine.archive_stream(container, path).await?);
-    let (chunks, receiver) = mpsc::channel(QUEUED_CHUNKS);
+    let (chunk_sender, receiver) = mpsc::channel(QUEUED_CHUNKS);
     let (result_sender, copied) = oneshot::channel();
-    // Disk writes block, and must not delay the other members.
+    // Disk writes block, and must not delay the checks of other members.
     std::thread::Builder::new().spawn(move || {
         let chunks = ChunkReader {
             receiver,
             chunk: Bytes::new(),
         };
-        // The receiver is gone if the deadline has passed.
+        // The receiver is gone if the caller has timed out.
         let _ = result_sender.send(unpack(chunks, limit_bytes));
     })?;
     while let Some(chunk) = stream.next().await {
         // The writer stops early only after an error, which is returned below.
-        if chunks.send(chunk?).await.is_err() {
+        if chunk_sender.send(chunk?).await.is_err() {
             break;
         }
     }
-    drop(chunks);
+    drop(chunk_sender);
     let copied = copied.await;
     Ok(copied.map_err(|_| io::Error::other("writing the file was interrupted"))??)
 }

@@ -24,6 +24,7 @@ pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
         // The member restarted during the check, so the pages may be from different transactions.
         return Vec::new();
     }
+    // A sound database is not worth mentioning if another file is damaged.
     if !faults.is_empty() && report.database.as_ref().is_some_and(is_sound) {
         sentences = None;
     }
@@ -54,13 +55,13 @@ pub(super) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFaul
         .filter(|fault| fault.severity == Severity::Damage)
         .take(MAX_FAULTS)
         .map(|fault| {
-            let place = fault.file.iter().cloned();
+            let file = fault.file.iter().cloned();
             let offset = fault.offset.map(|offset| format!("offset {offset}"));
-            let place: Vec<String> = place.chain(offset).collect();
-            let place = if place.is_empty() {
+            let parts: Vec<String> = file.chain(offset).collect();
+            let place = if parts.is_empty() {
                 String::new()
             } else {
-                format!("{}: ", place.join(", "))
+                format!("{}: ", parts.join(", "))
             };
             printable(&format!("{place}{}", fault.words))
         })

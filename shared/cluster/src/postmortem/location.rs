@@ -32,6 +32,7 @@ pub(super) enum DataLocation {
     /// On a node that is reached over ssh.
     Remote {
         machine: Arc<dyn Machine>,
+        /// The WAL directory.
         wal: String,
         data_dir: String,
     },
@@ -49,7 +50,7 @@ pub(super) async fn find(
     candidate: &Candidate,
     nodes: &DiscoveredNodes,
     docker_context: Option<&str>,
-    deadline: Duration,
+    call_timeout: Duration,
 ) -> Option<DataLocation> {
     let process = &candidate.process;
     let data_dir = absolute_path(process, "data-dir")?;
@@ -62,7 +63,8 @@ pub(super) async fn find(
             data_dir = host_path(&mounts, &data_dir)?;
             wal_dir = wal_dir.and_then(|wal_dir| host_path(&mounts, &wal_dir));
         }
-        // A process in a kind node has its own files at these paths, and the machine's may be another member's.
+        // Check who wrote the WAL. If etcd runs in a nested container, such as a kind node, the same path
+        // on the machine may hold another member's files.
         let wal = wal_dir
             .clone()
             .unwrap_or_else(|| format!("{data_dir}/member/wal"));
@@ -88,7 +90,7 @@ pub(super) async fn find(
         return None;
     }
     let id = process.id.clone()?;
-    let engine = engine(process, docker_context, deadline)?;
+    let engine = engine(process, docker_context, call_timeout)?;
     if engine.host().starts_with("unix://") {
         let container = engine.inspect_container(&id).await.ok()?;
         let location = location_on_host(&container, &data_dir, wal_dir.as_deref());
@@ -150,11 +152,8 @@ fn location_on_host(
 }
 
 impl DataLocation {
-    /// Whether the WAL at this location belongs to the candidate.
+    /// Whether this location is local, and the candidate wrote its WAL.
     fn belongs_to(&self, candidate: &Candidate) -> bool {
-        let Self::Local { .. } = self else {
-            return true;
-        };
         let expected_id = candidate.member_id.map(|member| member.0);
         expected_id.is_some() && self.wal_member() == expected_id
     }
@@ -174,7 +173,7 @@ impl DataLocation {
 fn engine(
     process: &ProcessObservation,
     docker_context: Option<&str>,
-    deadline: Duration,
+    call_timeout: Duration,
 ) -> Option<Engine> {
     let by_context = docker_context.map(|name| EngineOptions {
         context: Some(name.to_owned()),
@@ -195,5 +194,5 @@ fn engine(
         .filter_map(|options| resolve(&options, &environment).ok())
         .filter_map(|resolved| Engine::new(&resolved.endpoint).ok())
         .find(|engine| engine.host() == process.seen_on)
-        .map(|engine| engine.with_call_timeout(deadline))
+        .map(|engine| engine.with_call_timeout(call_timeout))
 }

@@ -118,13 +118,14 @@ async fn read_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String> 
             wal_dir,
         };
         // The files may be missing or belong to another user. The log's evidence is then enough.
-        inspect(&data_dir, &options, &|_| ())
+        inspect(&data_dir, &options, /* progress */ &|_| ())
             .map_or_else(|_| Vec::new(), |report| describe_files(&report))
     };
     on_thread(READ_DEADLINE, work).await
 }
 
-/// Checks the files in memory, because they hold the cluster's Secrets and their private keys.
+/// Checks the files in memory, so that the cluster's Secrets never reach the local disk. `limit` is the
+/// size in bytes from `--read-db`, which also allows more time.
 pub(super) async fn read_remote(
     machine: &dyn Machine,
     data_dir: &str,
@@ -139,11 +140,12 @@ pub(super) async fn read_remote(
         let mut report = check_source(
             &database.as_slice(),
             CheckOptions::for_this_machine(),
-            &|_| (),
+            /* progress */ &|_| (),
         );
         if !is_sound(&report) {
             return Ok(describe_database(&report));
         }
+        // Read the newest WAL segments that together fit in the limit.
         let mut segments = BTreeMap::new();
         let names = machine.list(wal).await.unwrap_or_default();
         for name in names
@@ -160,7 +162,13 @@ pub(super) async fn read_remote(
         }
         let log = WalReport::from_segments(&segments);
         let open = |name: &str| Ok(segments.get(name).map(Vec::as_slice).unwrap_or_default());
-        compare_with_log(&database.as_slice(), &mut report, &log, open, &|_| ());
+        compare_with_log(
+            &database.as_slice(),
+            &mut report,
+            &log,
+            open,
+            /* progress */ &|_| (),
+        );
         let faults = describe_file_faults(log.faults.iter());
         Ok(if segments.is_empty() || faults.is_empty() {
             describe_database(&report)
@@ -198,7 +206,7 @@ async fn read_copy(file: File) -> Vec<String> {
         Ok(file) => describe_database(&check_source(
             &file,
             CheckOptions::for_this_machine(),
-            &|_| (),
+            /* progress */ &|_| (),
         )),
         Err(error) => vec![format!("the copy of the database cannot be read: {error}")],
     };

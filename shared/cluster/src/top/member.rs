@@ -47,6 +47,8 @@ impl MemberReader {
     ) -> Result<RangeResponse, ShownError> {
         match self {
             Self::Grpc(client) => {
+                // For etcd, a range end of one zero byte means no upper bound, and revision 0 means the
+                // latest.
                 let request = RangeRequest {
                     key: page.start.clone(),
                     range_end: page.end.clone().unwrap_or_else(|| vec![0]),
@@ -62,20 +64,17 @@ impl MemberReader {
                     .await?)
             }
             Self::Etcdctl(etcdctl, endpoint) => {
-                let (limit, revision_flag) = (
-                    format!("--limit={}", page.limit),
-                    format!("--rev={}", revision.unwrap_or(0)),
-                );
-                let (start, end) = (
-                    key_argument(&page.start)?,
-                    page.end.as_deref().map(key_argument).transpose()?,
-                );
+                let limit = format!("--limit={}", page.limit);
+                let revision_flag = format!("--rev={}", revision.unwrap_or(0));
+                let start = key_argument(&page.start)?;
+                let end = page.end.as_deref().map(key_argument).transpose()?;
                 let mut command = vec!["get", "--consistency=s", &limit, &revision_flag];
                 command.extend(revision.map(|_| "--keys-only"));
                 command.extend(end.is_none().then_some("--from-key"));
                 command.extend(["--", &start]);
                 command.extend(end.as_deref());
-                // An exec has more ways to fail than a request, and a scan needs many.
+                // Retry once, because a pod exec fails more often than a request, and a scan needs many of
+                // them.
                 match get(etcdctl, endpoint, &command).await {
                     Err(error) if !is_compacted(&error) => get(etcdctl, endpoint, &command).await,
                     result => result,
@@ -118,20 +117,18 @@ impl MemberReader {
 
     /// Returns the current revision. It fails if `at_revision` has been compacted.
     pub async fn revision(&self, at_revision: Option<i64>) -> Result<i64, ShownError> {
+        // Only the response header matters, so this reads one arbitrary key, which need not exist.
         let page = Page {
             start: b"health".to_vec(),
             end: Some(b"health\0".to_vec()),
             limit: 1,
         };
-        Ok(self
-            .range(&page, at_revision)
-            .await?
-            .header
-            .unwrap_or_default()
-            .revision)
+        let response = self.range(&page, at_revision).await?;
+        Ok(response.header.unwrap_or_default().revision)
     }
 
-    /// Returns the compact revision, or 0 if there is none. Only a refused watch reports it.
+    /// Returns the compact revision, or 0 if there is none. etcd reports it only when it refuses a watch,
+    /// so this watches from revision 1 after checking that it has been compacted.
     pub async fn compact_revision(&self) -> Result<i64, ShownError> {
         match self.revision(Some(1)).await {
             Err(error) if is_compacted(&error) => {}
@@ -169,7 +166,7 @@ pub(super) fn is_compacted(error: &ShownError) -> bool {
     error.message().contains("has been compacted")
 }
 
-/// Converts a key to an argument. That cannot contain NUL, so the key after `a` becomes `a\x01`.
+/// Converts a key to a command argument, which cannot contain NUL. The bound `a\0` becomes `a\x01`.
 fn key_argument(key: &[u8]) -> Result<String, ShownError> {
     let key = key
         .strip_suffix(&[0])

@@ -13,27 +13,27 @@ use usage::{Change, KeyUsage, Page, Pager, Report, Tally};
 
 use super::member::{MemberReader, is_compacted};
 
-/// Adds every key, and sets the revisions in `report`. Each page shows the latest revision, so that a
-/// compaction cannot interrupt the scan.
+/// Adds every key to `tally`, and sets the compact revision in `report`. Each page is read at the latest
+/// revision, so that a compaction cannot interrupt the scan.
 pub(super) async fn count_keys(
     member: &MemberReader,
     tally: &RefCell<Tally>,
     report: &mut Report,
-    progress: &dyn Fn(u64),
+    on_progress: &dyn Fn(u64),
 ) -> Result<(), ShownError> {
     let mut compact_revision = member.compact_revision().await?;
     let used_bytes = report.file_bytes.unwrap_or(u64::MAX) - report.free_bytes.unwrap_or(0);
     let mut pager = Pager::new(member.page_limits(), used_bytes);
-    let (mut keys, mut has_failed) = (0, false);
+    let (mut keys, mut is_retry) = (0, false);
     while let Some(page) = pager.next_page().cloned() {
         let response = match member.range(&page, None).await {
-            Err(_) if !has_failed && pager.reduce_limit() => {
-                has_failed = true;
+            Err(_) if !is_retry && pager.reduce_limit() => {
+                is_retry = true;
                 continue;
             }
             response => response?,
         };
-        has_failed = false;
+        is_retry = false;
         let pairs_at_compaction =
             match read_versions_at_compaction(member, &response.kvs, compact_revision).await {
                 Err(error) if is_compacted(&error) => {
@@ -50,7 +50,8 @@ pub(super) async fn count_keys(
             let current_bytes = (pair.key.len() + pair.value.len()) as u64;
             let old_revisions = old_revisions(pair, &pairs_at_compaction, compact_revision);
             let estimate = current_bytes.saturating_mul(old_revisions);
-            // An impossible estimate means that the value has grown. Its history then counts as other space.
+            // The estimate assumes that old values had the current size. If it exceeds twice the used
+            // space, the value must have grown, so no history is attributed to the key.
             let history_bytes = if estimate / 2 > used_bytes {
                 0
             } else {
@@ -75,18 +76,20 @@ pub(super) async fn count_keys(
             .max(sizes.len() as u64 + u64::from(response.more));
         pager.advance(&sizes, in_range, resource);
         keys += sizes.len() as u64;
-        progress(keys);
+        on_progress(keys);
     }
     report.compact_revision = Some(compact_revision);
     Ok(())
 }
 
-/// Reads the versions that the keys which changed since the compaction had at that time.
+/// Reads the keys that have changed since the compaction, as they were at `compact_revision`.
 async fn read_versions_at_compaction(
     member: &MemberReader,
     pairs: &[KeyValue],
     compact_revision: i64,
 ) -> Result<Vec<KeyValue>, ShownError> {
+    // A key at version 2 that changed since the compaction has exactly one old revision, so it needs no
+    // read.
     let is_needed = |pair: &KeyValue| {
         pair.version > 2 && (pair.create_revision..pair.mod_revision).contains(&compact_revision)
     };
@@ -98,8 +101,9 @@ async fn read_versions_at_compaction(
     };
     let page = Page {
         start: pairs[first].key.clone(),
+        // The end is exclusive, and appending a zero byte gives the next possible key.
         end: Some([&pairs[last].key[..], &[0]].concat()),
-        // The range also has the keys that were deleted since.
+        // Leave room for the keys in the range that have since been deleted.
         limit: 2 * pairs.len() as u64,
     };
     Ok(member.range(&page, Some(compact_revision)).await?.kvs)
@@ -108,6 +112,7 @@ async fn read_versions_at_compaction(
 /// Counts a key's stored old revisions: the growth of its version since the compaction.
 fn old_revisions(pair: &KeyValue, pairs_at_compaction: &[KeyValue], compact_revision: i64) -> u64 {
     match pairs_at_compaction.binary_search_by(|old| old.key.cmp(&pair.key)) {
+        // A key starts at version 1, and nothing of this one has been compacted.
         _ if pair.create_revision > compact_revision => pair.version.abs_diff(1),
         Ok(index) => pair.version.abs_diff(pairs_at_compaction[index].version),
         Err(_) => u64::from(pair.mod_revision > compact_revision),

@@ -12,6 +12,7 @@ use crate::access::Origin;
 pub struct MethodInputs {
     /// The method given with `--via`.
     pub forced: Option<Via>,
+    /// Where the endpoints were set, if anywhere. `docker` and `ssh` say the same of their hosts.
     pub endpoints: Origin,
     pub docker: Origin,
     pub ssh: Origin,
@@ -23,8 +24,7 @@ pub struct MethodInputs {
     pub has_local_etcd: bool,
 }
 
-/// Chooses the first access method that applies: ssh, endpoints, Docker, this machine, the Kubernetes
-/// API. Flags take precedence over the environment and the settings file.
+/// Returns the method given with `--via`, or else the first in `precedence` that applies.
 pub fn choose(inputs: &MethodInputs) -> Result<Via, ShownError> {
     if let Some(via) = inputs.forced {
         return Ok(via);

@@ -27,7 +27,7 @@ impl Opener {
         }
         let source = match (self.settings.endpoints_origin, &self.context) {
             (Origin::Environment, _) => "the environment (ETCDCTL_ENDPOINTS)".to_owned(),
-            // Contexts of the same name in other kubeconfigs have the same file.
+            // Name the source, because a context of the same name in another kubeconfig shares this file.
             (Origin::ContextFile, Some(context)) => {
                 format!("the settings file of the context {}", context.name)
             }
@@ -35,8 +35,9 @@ impl Opener {
         };
         let tls = self.given_tls.clone();
         self.named.endpoints.clone_from(&seeds);
+        // The endpoints are known, so Docker engines that the user also named only supply their containers'
+        // state. The configurations are discarded, and there are no nodes for a pattern like `{address}`.
         let (config_sender, _) = mpsc::unbounded_channel();
-        // Any engines that the user also named supply the state of the containers.
         let processes = self.query_engines(&config_sender, &[], &seeds)?;
         let kubernetes = self.kubernetes_in_background();
         self.build_access(
@@ -46,7 +47,7 @@ impl Opener {
             tls,
             processes,
             kubernetes,
-            None,
+            /* cached */ None,
         )
     }
 
@@ -63,14 +64,14 @@ impl Opener {
             cached,
         } = self.known_nodes(has_pattern).await?;
         let (config_sender, mut config_receiver) = mpsc::unbounded_channel();
+        // If there is no engine to query, this is a closed, empty channel.
         let mut processes = self
-            .query_engines(&config_sender, &nodes, &[])?
+            .query_engines(&config_sender, &nodes, /* seeds */ &[])?
             .unwrap_or_else(|| mpsc::unbounded_channel().1);
         drop(config_sender);
         let (seeds, tls) =
             docker::collect_endpoints(&mut config_receiver, self.settings.dial_timeout).await;
         if seeds.is_empty() && cached.is_none() {
-            // Report the reason for each engine.
             let mut error = ShownError::unknown("no etcd container was found on any Docker engine");
             if has_pattern && nodes.is_empty() {
                 error = error.caused_by("Kubernetes lists no etcd node");
@@ -104,9 +105,9 @@ impl Opener {
             .iter()
             .map(ToString::to_string)
             .collect();
-        let source = match (&self.settings.docker_context, hosts.is_empty()) {
-            (Some(context), _) => format!("the Docker context {context}"),
-            (None, _) => format!("the Docker engines {}", hosts.join(", ")),
+        let source = match &self.settings.docker_context {
+            Some(context) => format!("the Docker context {context}"),
+            None => format!("the Docker engines {}", hosts.join(", ")),
         };
         self.build_access(
             Via::Docker,

@@ -27,17 +27,17 @@ pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownE
 async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let settings = Arc::new(settings);
     let (context, kubeconfig_error) = match current_context(&kube_options(&settings)) {
-        // The kubeconfig describes another cluster.
+        // A rehearsal's temporary cluster is not in the kubeconfig.
         _ if settings.disposable.is_some() => (None, None),
         Ok(context) => (context, None),
         Err(error) if settings.has_kube_flags => return Err(error.into()),
         Err(error) => (None, Some(error)),
     };
     let in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
-    let kubeconfig = context.is_some() || in_pod;
+    let has_kubeconfig = context.is_some() || in_pod;
     let search = match settings.via {
         Some(Via::Local) => InstallationSearch::Processes,
-        _ if kubeconfig => InstallationSearch::Distributions,
+        _ if has_kubeconfig => InstallationSearch::Distributions,
         _ => InstallationSearch::Services,
     };
     let tls = settings.load_tls()?;
@@ -47,16 +47,17 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         docker: settings.docker_origin,
         ssh: settings.ssh_origin,
         has_kube_flags: settings.has_kube_flags,
-        has_kubeconfig: kubeconfig,
+        has_kubeconfig,
         has_local_etcd: false,
     };
+    // This first choice only decides whether to search this machine for etcd.
     let local = match choose(&inputs) {
         // These take precedence over a local etcd and do not use its certificates.
         Ok(Via::Endpoints | Via::Docker | Via::Ssh) => None,
         _ => LocalEtcd::find(&settings, search, &tls).await,
     };
     // A user who cannot read the node's keys goes on to the API server, if there is one.
-    let local_tls_error = local.as_ref().filter(|_| kubeconfig);
+    let local_tls_error = local.as_ref().filter(|_| has_kubeconfig);
     let local_tls_error = local_tls_error.and_then(|local| local.tls.clone().err());
     let via = choose(&MethodInputs {
         has_local_etcd: local.is_some() && local_tls_error.is_none(),
@@ -74,17 +75,19 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     };
     let is_automatic = settings.via.is_none() && !settings.has_kube_flags;
     let local_error = local_tls_error.filter(|_| via == Via::Api && is_automatic);
-    let notes = local_error.map(|error| {
+    let fallback_note = local_error.map(|error| {
         format!(
             "{}, so the Kubernetes API is used instead of this machine's files",
             error.message()
         )
     });
-    let kube = match kubeconfig {
+    let kube_task = match has_kubeconfig {
         true => start_kubernetes(&settings, via)?,
         false => None,
     };
-    let notes = notes.into_iter().chain(unused_targets_note(&settings, via));
+    let notes = fallback_note
+        .into_iter()
+        .chain(unused_targets_note(&settings, via));
     let opener = Opener {
         notes: notes.collect(),
         named: NamedTargets::default(),
@@ -92,7 +95,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         given_tls: tls,
         via,
         context,
-        kube_task: kube,
+        kube_task,
         silent_hosts: SilentHosts::default(),
     };
     match via {
@@ -116,8 +119,8 @@ fn needs_kubernetes(settings: &Settings, via: Via) -> bool {
 
 /// Starts the Kubernetes query, unless the user named the members directly and gave no kubectl flag.
 fn start_kubernetes(settings: &Settings, via: Via) -> Result<Option<KubeTask>, ShownError> {
-    let is_named_directly =
-        via == Via::Endpoints || settings.ssh_origin == Origin::Flag && !settings.has_ssh_pattern();
+    let names_ssh_hosts = settings.ssh_origin == Origin::Flag && !settings.has_ssh_pattern();
+    let is_named_directly = via == Via::Endpoints || names_ssh_hosts;
     if is_named_directly && !settings.has_kube_flags {
         return Ok(None);
     }

@@ -12,7 +12,7 @@ use net::TlsMaterial;
 use super::opener::Opener;
 use crate::access::source::ssh::{NodeVisit, SshDiscovery};
 
-/// Most API servers answer within this time, which avoids a login to a node that has left the cluster.
+/// The wait before using the cache, which may list a removed node. Most API servers answer sooner.
 const API_SERVER_WAIT: Duration = Duration::from_millis(300);
 /// An API server cannot list the nodes while its etcd has no quorum.
 const WAIT_WITHOUT_QUORUM: Duration = Duration::from_secs(1);
@@ -39,12 +39,15 @@ impl Opener {
         discovery: &SshDiscovery<'_>,
     ) -> Option<EarlyVisits> {
         let settings = discovery.settings;
+        // A repair and `--request-timeout` both ask for the full wait. The list of nodes is only needed to
+        // expand a pattern such as `--ssh {address}`.
         if settings.is_repair
             || !settings.has_ssh_pattern()
             || settings.kube.request_timeout.is_some()
         {
             return None;
         }
+        // No endpoint or CA is known yet, so the kubeconfig context is the only cache key.
         let cached = self.cached_topology(&self.cache_keys(&[], &TlsMaterial::default()))?;
         let task = self.kube_task.as_mut()?;
         if !task.takes_longer_than(API_SERVER_WAIT).await {

@@ -16,6 +16,9 @@ use super::{Access, Topology};
 use crate::access::api::{self, ApiAccess};
 use crate::access::nodes::SourceResult;
 
+/// Multiplies the timeout when only the API server can lead to a client certificate.
+const SLOW_API_FACTOR: u32 = 4;
+
 /// Where the list of nodes came from.
 enum NodeSource {
     Api(Box<ApiResponse>),
@@ -23,7 +26,7 @@ enum NodeSource {
     Cached(Topology, Option<KubeReceiver>),
 }
 
-/// The nodes that a pattern in `--ssh` or `--docker-host` stands for.
+/// The nodes that a pattern such as `{address}` in `--ssh` or `--docker-host` stands for.
 #[derive(Default)]
 pub(super) struct KnownNodes {
     /// Names and addresses.
@@ -33,12 +36,12 @@ pub(super) struct KnownNodes {
 }
 
 impl Opener {
-    /// Finds the members through the Kubernetes API, or else in the cache.
     pub(super) async fn open_api(mut self, local: Option<LocalEtcd>) -> Result<Access, ShownError> {
         // Cached endpoints are useless without a certificate. The pods have one, so it is worth waiting
         // for a slow API server, such as one whose etcd has just recovered.
         let has_certificate = local.is_some() || self.settings.cert.is_some();
-        let timeout = self.settings.command_timeout * if has_certificate { 1 } else { 4 };
+        let timeout =
+            self.settings.command_timeout * if has_certificate { 1 } else { SLOW_API_FACTOR };
         let nodes = self.list_nodes(timeout).await?;
         let tls = local.and_then(|local| local.tls.ok());
         let tls = tls.unwrap_or_else(|| self.given_tls.clone());
@@ -55,7 +58,7 @@ impl Opener {
             source,
             seeds,
             api_access.tls,
-            None,
+            /* processes */ None,
             kube_receiver,
             Some(topology),
         )
@@ -92,7 +95,7 @@ impl Opener {
             api_access.tls,
             Some(processes),
             kubernetes,
-            None,
+            /* cached */ None,
         )?;
         access.streams = api_access.streams;
         access.etcdctl = api_access.etcdctl;
@@ -112,11 +115,14 @@ impl Opener {
             });
         }
         Ok(match self.list_nodes(self.settings.dial_timeout).await? {
-            NodeSource::Api(result) => KnownNodes {
-                nodes: node_addresses(&result.1),
-                kubernetes: Some(receiver_with(SourceResult::Found(result.1.observation))),
-                cached: None,
-            },
+            NodeSource::Api(response) => {
+                let (_, discovery) = *response;
+                KnownNodes {
+                    nodes: node_addresses(&discovery),
+                    kubernetes: Some(receiver_with(SourceResult::Found(discovery.observation))),
+                    cached: None,
+                }
+            }
             NodeSource::Cached(topology, kubernetes) => KnownNodes {
                 nodes: topology.node_addresses(),
                 kubernetes,
@@ -145,6 +151,7 @@ impl Opener {
             return Ok(NodeSource::Api(Box::new(result)));
         };
         let timeout = timeout.min(task.max_wait);
+        // If the user gave `--request-timeout`, the client applies that limit instead.
         let result = match self.settings.kube.request_timeout {
             Some(_) => Some(task.result().await),
             None => task.result_within(timeout).await,
@@ -172,7 +179,7 @@ impl Opener {
         Ok(NodeSource::Cached(topology, Some(kube_receiver)))
     }
 
-    /// Lets the Kubernetes query add to the report, which waits no longer for it than for a member.
+    /// Leaves the Kubernetes query running for the report, with the same timeout as a call to a member.
     pub(super) fn kubernetes_in_background(&mut self) -> Option<KubeReceiver> {
         let task = self.kube_task.take()?;
         Some(task.into_receiver(self.settings.command_timeout))

@@ -30,7 +30,7 @@ pub(super) struct KubeTask {
     /// The server's address.
     pub server: String,
     result: JoinHandle<Result<ApiResponse, KubeError>>,
-    /// An upper limit for every timeout, once the server is known to be without its etcd.
+    /// Caps the wait for the result. The caller lowers it after finding that etcd has no quorum.
     pub max_wait: Duration,
     /// The time from which timeouts are measured.
     started_at: watch::Receiver<Option<Instant>>,
@@ -92,7 +92,8 @@ impl KubeTask {
         let Some(began) = self.wait_for_start_time().await else {
             return false;
         };
-        // The channel closes when the task ends.
+        // The condition never holds, so this waits for the channel to close, which it does when the task
+        // ends.
         timeout_at(began + limit, self.started_at.wait_for(|_| false))
             .await
             .is_err()
@@ -134,13 +135,12 @@ impl KubeTask {
     }
 }
 
-/// Converts a failed query to a result.
+/// Reports a server that rejects this account as reachable, and any other failure as missing.
 pub(super) fn result_from_error(
     server: String,
     error: KubeError,
 ) -> SourceResult<KubernetesObservation> {
     if error.is_rejection() {
-        // The server is reachable, but rejects this account.
         return SourceResult::Found(KubernetesObservation {
             server,
             reachable: Some(Ok(())),

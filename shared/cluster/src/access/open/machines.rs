@@ -72,12 +72,17 @@ impl Opener {
             &machine,
             Some(&installation),
             &tls,
-            self.discovery_options(&[]),
+            self.discovery_options(/* seeds */ &[]),
             limit,
         )
         .await;
-        let named_engines =
-            self.query_engines(&mpsc::unbounded_channel().0, &[], &node_survey.endpoints)?;
+        // Docker engines that the user named replace the local processes. Their configurations are not
+        // needed.
+        let named_engines = self.query_engines(
+            &mpsc::unbounded_channel().0,
+            /* nodes */ &[],
+            &node_survey.endpoints,
+        )?;
         let local_processes = node_survey
             .processes
             .into_iter()
@@ -100,7 +105,7 @@ impl Opener {
             tls,
             processes,
             kubernetes,
-            None,
+            /* cached */ None,
         )?;
         access.manifest_folders.extend(node_survey.manifest_folder);
         access.report.distribution = distribution;
@@ -114,11 +119,12 @@ impl Opener {
         let discovery = SshDiscovery {
             settings: &settings,
             tls: &given_tls,
-            options: self.discovery_options(&[]),
+            options: self.discovery_options(/* seeds */ &[]),
             connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
         };
         let early_visits = self.visit_cached_nodes(&discovery).await;
         let known = match self.known_nodes(settings.has_ssh_pattern()).await {
+            // An explicit host can be reached without the list of nodes.
             Err(error) if settings.ssh.iter().any(|ssh| !ssh.is_pattern()) => {
                 self.notes.push(error.message().to_owned());
                 KnownNodes::default()
@@ -139,11 +145,8 @@ impl Opener {
         for visit in visits {
             let place = visit.destination.to_string();
             if visit.is_named {
-                let (place, names) = (place.clone(), visit.node.names.clone());
-                self.named.nodes.push(NamedNode {
-                    address: place,
-                    names,
-                });
+                let (address, names) = (place.clone(), visit.node.names.clone());
+                self.named.nodes.push(NamedNode { address, names });
             }
             if let Err(error) = visit.node.machine {
                 process_results.push(SourceResult::Missing { place, error });
@@ -166,6 +169,7 @@ impl Opener {
                 );
             }
         }
+        // `--endpoints` replaces the endpoints that were found. Those from a settings file go before them.
         if uses_endpoints(&settings, Via::Ssh) && !hosts.is_empty() {
             self.named.endpoints = endpoints::seeds(&settings)?;
             if settings.endpoints_origin == Origin::Flag {

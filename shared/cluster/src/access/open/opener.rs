@@ -48,13 +48,15 @@ impl Opener {
         TopologyCache::in_home()?.find(keys)
     }
 
+    /// `seeds` are the endpoints to probe first. The context is a key only if it selected this cluster.
     pub(super) fn cache_keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
         let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
         CacheKeys::new(context, seeds, tls)
     }
 
-    /// Starts querying the engines that the user named, if any, for the cluster at these endpoints.
+    /// Starts querying the user's Docker engines, if any, for the cluster at `seeds`. `nodes` are the names
+    /// and addresses with which patterns are expanded.
     pub(super) fn query_engines(
         &mut self,
         config_sender: &mpsc::UnboundedSender<ContainerConfig>,
@@ -135,6 +137,7 @@ impl Opener {
             members: cached.map(|topology| topology.members).unwrap_or_default(),
             named: self.named,
         };
+        // Without a source of processes, use a closed, empty channel.
         let processes = processes.unwrap_or_else(|| mpsc::unbounded_channel().1);
         Ok(Access {
             report: AccessReport {
@@ -162,7 +165,7 @@ impl Opener {
     }
 }
 
-/// Returns the port mapping of a disposable cluster.
+/// Connects through the published Docker ports if this is a rehearsal's temporary cluster.
 fn disposable_cluster_streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
     let cluster = settings.disposable.clone()?;
     Some(Arc::new(PublishedPortStreams(cluster)))

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// The last known names, URLs and ids of a cluster. It never contains a secret.
 ///
 /// The API server fails when etcd does, so this may be the only record of where the members are during
-/// an outage. It is never an input to a plan.
+/// an outage. No repair is planned from it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Topology {
     /// The version of the file format.
@@ -50,7 +50,10 @@ impl Topology {
         }
         let name_and_host = |member: &ListedMember| {
             let peer = member.peer_urls.first()?;
-            Some((member.label(), Endpoint::parse(peer, true).ok()?.host))
+            Some((
+                member.label(),
+                Endpoint::parse(peer, /* default_tls */ true).ok()?.host,
+            ))
         };
         self.members.iter().filter_map(name_and_host).collect()
     }
@@ -152,11 +155,12 @@ impl TopologyCache {
     /// endpoint still leads to the others. Unreadable files are skipped, because this is only a cache.
     pub fn find(&self, keys: &CacheKeys) -> Option<Topology> {
         // Reading every file for every context would make a check of all contexts quadratic.
-        let context_file = keys
+        // With a context, the file name does not depend on the cluster id, so any id will do.
+        let file_name = keys
             .context
             .as_ref()
             .and(keys.file_name(ClusterId::default()));
-        if let Some(topology) = context_file.and_then(|file| read(&self.directory.join(file))) {
+        if let Some(topology) = file_name.and_then(|file| read(&self.directory.join(file))) {
             return Some(topology);
         }
         let keys = keys.all();

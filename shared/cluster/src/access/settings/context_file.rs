@@ -103,7 +103,6 @@ impl ContextFile {
         serde_saphyr::from_str(text).map_err(|error| error.to_string())
     }
 
-    /// Loads the file of a context, if it exists.
     pub fn load(context: &str) -> Result<Option<Self>, ShownError> {
         match Self::path(context) {
             Some(path) => Self::load_from(&path),

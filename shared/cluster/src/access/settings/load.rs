@@ -31,15 +31,15 @@ pub fn kube_options(settings: &Settings) -> KubeOptions {
     }
 }
 
-/// Merges flags, environment and the context's file.
+/// Merges the flags, the environment and the settings file of the kubeconfig context.
 pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
     let environment = Environment::from_process();
     let without_file = Settings::merge(args, &environment, None)?;
     if !targets_kube_context(args, &environment) {
         return Ok(without_file);
     }
-    // A broken default kubeconfig must not stop a user who gave endpoints. `open` reports the error if
-    // the kubeconfig was named explicitly.
+    // A broken default kubeconfig must not stop a user who gave endpoints. `access::open` reports the
+    // error if the kubeconfig was named explicitly.
     let context = current_context(&kube_options(&without_file)).ok().flatten();
     let file = match &context {
         Some(context) => ContextFile::load(&context.name)?,

@@ -29,11 +29,11 @@ pub enum Origin {
     Unset,
     Flag,
     Environment,
-    /// The file of the kubeconfig context.
+    /// The settings file that the user keeps for a kubeconfig context. See [`ContextFile`].
     ContextFile,
 }
 
-/// The access settings. Flags override the environment, which overrides the context's file.
+/// The access settings. Flags override the environment, which overrides the [`ContextFile`].
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub endpoints: Vec<String>,
@@ -91,7 +91,7 @@ impl std::fmt::Debug for Login {
 }
 
 impl Settings {
-    /// Merges the flags, the environment and the context's file.
+    /// Merges the flags, the environment and the [`ContextFile`].
     ///
     /// A kubectl, ssh or Docker flag disables etcd's connection variables, so an exported
     /// `ETCDCTL_ENDPOINTS` never overrides `--context prod`. An etcd flag such as `--cacert` does not.
@@ -176,7 +176,7 @@ impl Settings {
         })
     }
 
-    /// Reads the certificates that the flags, the environment or the context's file name.
+    /// Reads the certificates that the flags, the environment or the [`ContextFile`] name.
     pub(crate) fn load_tls(&self) -> Result<TlsMaterial, ShownError> {
         let load = |role, path: &Option<PathBuf>| {
             path.as_ref().map(|path| Pem::load(role, path)).transpose()
@@ -189,7 +189,7 @@ impl Settings {
         })
     }
 
-    /// Whether `--ssh` has a pattern, which stands for the nodes of the context.
+    /// Whether `--ssh` has a pattern such as `{address}`, which stands for the nodes of the context.
     pub(crate) fn has_ssh_pattern(&self) -> bool {
         self.ssh.iter().any(SshArg::is_pattern)
     }
@@ -247,7 +247,7 @@ pub fn targets_kube_context(args: &AccessArgs, environment: &Environment) -> boo
     let is_exported = environment.get("ETCDCTL_ENDPOINTS").is_some();
     // Exported endpoints are ignored if a flag selects another access method.
     let uses_exported = !has_non_etcd_flag(args) && matches!(forced, None | Some(Via::Endpoints));
-    let names_endpoints = !args.etcd.endpoints.is_empty() || is_exported && uses_exported;
+    let names_endpoints = !args.etcd.endpoints.is_empty() || (is_exported && uses_exported);
     let names_machine = forced == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
     args.kube.any_given() || !(names_engine || names_endpoints || names_machine)
 }
@@ -295,12 +295,9 @@ fn credentials<'a>(
         None => (user, None),
     };
     // `ETCDCTL_PASSWORD` applies to the user in `--user`, whatever other flags are given.
-    let password = args.etcd.password.as_deref();
-    let password = password.or(inline);
-    Some((
-        name,
-        password.or_else(|| environment.get("ETCDCTL_PASSWORD")),
-    ))
+    let from_flag = args.etcd.password.as_deref();
+    let from_environment = environment.get("ETCDCTL_PASSWORD");
+    Some((name, from_flag.or(inline).or(from_environment)))
 }
 
 /// Returns the etcd user if no password was given for it.

@@ -18,13 +18,14 @@ pub struct NamedTargets {
 /// An ssh destination or a Docker engine.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NamedNode {
-    /// The node's URL, which is also the `seen_on` of its processes.
+    /// The node's URL, which is also the `ProcessObservation::seen_on` of its processes.
     pub address: String,
     /// The node name, member name and hosts, as far as they are known.
     pub names: Vec<String>,
 }
 
-/// Whether this access method connects to the endpoints in the settings.
+/// Whether this access method connects to the endpoints in the settings. ssh does so only if they come from
+/// a flag or from the same source as the ssh hosts. Others may belong to another cluster.
 pub(crate) fn uses_endpoints(settings: &Settings, via: Via) -> bool {
     let origin = settings.endpoints_origin;
     via == Via::Endpoints

@@ -100,7 +100,8 @@ impl CounterInterval {
                     .filter_map(|group| self.cpu_limit(group))
                     .collect()
             }),
-            // A partition competes with the rest of its disk.
+            // A partition competes with the rest of its disk, so prefer the disk, which is its parent in
+            // `/sys`.
             device: paths.device.as_ref().and_then(|directory| {
                 self.device(&format!("{directory}/.."))
                     .or_else(|| self.device(directory))
@@ -115,19 +116,18 @@ impl CounterInterval {
         let path = |file: &str| format!("{}/{file}", group.directory);
         let number =
             |file, index| column(self.now.get(&path(file))?, index).filter(|value| *value > 0.0);
+        // v2's `cpu.max` holds `QUOTA PERIOD`, and v1 has a file for each. No limit is `max` or -1.
         let (file, period) = match number("cpu.max", 1) {
             Some(period) => ("cpu.max", period),
             None => ("cpu.cfs_quota_us", number("cpu.cfs_period_us", 0)?),
         };
+        let throttled_periods =
+            self.rate(&path("cpu.stat"), |text| number_after(text, "nr_throttled"))?;
         Some(CpuLimit {
             cgroup: group.name.clone(),
             file: path(file),
             cores: number(file, 0)? / period,
-            throttled_share: (self
-                .rate(&path("cpu.stat"), |text| number_after(text, "nr_throttled"))?
-                * period
-                / 1e6)
-                .min(1.0),
+            throttled_share: (throttled_periods * period / 1e6).min(1.0),
         })
     }
 
@@ -161,14 +161,16 @@ impl CounterInterval {
             (bytes > 0.0 && pid != etcd_pid && pid != 1).then_some((program, pid, bytes))
         });
         let mut writers = Vec::from_iter(writers);
-        writers.sort_by(|a, b| b.2.total_cmp(&a.2));
+        // The busiest process comes first, so its id is the one kept for its program.
+        writers.sort_by(|(_, _, a), (_, _, b)| b.total_cmp(a));
         let mut programs = BTreeMap::<&str, (u32, f64)>::new();
         for (program, pid, bytes) in writers {
-            programs.entry(program).or_insert((pid, 0.0)).1 += bytes;
+            let (_, total) = programs.entry(program).or_insert((pid, 0.0));
+            *total += bytes;
         }
         let (program, (pid, bytes)) = programs
             .into_iter()
-            .max_by(|(_, a), (_, b)| a.1.total_cmp(&b.1))?;
+            .max_by(|(_, (_, a)), (_, (_, b))| a.total_cmp(b))?;
         Some(DiskWriter {
             pid,
             program: program.to_owned(),

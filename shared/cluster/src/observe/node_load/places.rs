@@ -58,6 +58,7 @@ struct Mount<'a> {
     options: &'a str,
 }
 
+/// Parses lines of `ID PARENT DEVICE ROOT MOUNT_POINT … - TYPE SOURCE OPTIONS`, where `\040` is a space.
 fn mounts(text: &str) -> impl Iterator<Item = Mount<'_>> {
     text.lines().filter_map(|line| {
         let (head, tail) = line.split_once(" - ")?;
@@ -82,16 +83,12 @@ fn strip_directory<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
 pub(super) fn block_device_directory(path: &str, mountinfo: &str) -> Option<String> {
     let containing_mounts =
         mounts(mountinfo).filter(|mount| strip_directory(path, &mount.mount_point).is_some());
-    Some(format!(
-        "/sys/dev/block/{}",
-        containing_mounts
-            .max_by_key(|mount| mount.mount_point.len())?
-            .device
-    ))
+    let closest = containing_mounts.max_by_key(|mount| mount.mount_point.len())?;
+    Some(format!("/sys/dev/block/{}", closest.device))
 }
 
 /// Returns a process's CPU cgroup and its visible ancestors. `cgroups` is the text of
-/// `/proc/PID/cgroup`.
+/// `/proc/PID/cgroup`, whose lines are `ID:CONTROLLERS:PATH`. The line for cgroup v2 has no controllers.
 pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
     let has_cpu = |list: &str| list.split(',').any(|controller| controller == "cpu");
     let lines = || {
@@ -126,11 +123,13 @@ pub(super) fn cpu_groups(cgroups: &str, mountinfo: &str) -> Vec<Cgroup> {
 /// Names the pod, container or unit of a process. The kubelet calls its log directories
 /// `NAMESPACE_POD_UID`, and puts the UID in the cgroup's name.
 pub(super) fn describe_process_owner(cgroups: &str, pod_logs: &[String]) -> Option<String> {
+    // The systemd cgroup driver writes the UID's dashes as underscores.
     let with_dashes = cgroups.replace('_', "-");
     let mut pods = pod_logs.iter().filter_map(|name| name.rsplit_once('_'));
     if let Some((pod, _)) = pods.find(|(_, uid)| with_dashes.contains(&format!("pod{uid}"))) {
         return Some(format!("pod {}", pod.replacen('_', "/", 1)));
     }
+    // A container id has 64 hex digits, of which Docker shows 12.
     let mut words = cgroups.split(|c: char| !c.is_ascii_hexdigit());
     if let Some(id) = words.find(|word| word.len() == 64) {
         return Some(format!("container {id:.12}"));

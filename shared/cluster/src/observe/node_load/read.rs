@@ -11,7 +11,7 @@ use super::counters::{CounterInterval, Counters};
 use super::places::{CounterPaths, block_device_directory, cpu_groups, describe_process_owner};
 use crate::access::running_servers;
 
-/// Reads the counters at both ends of a window.
+/// Reads the counters twice, about `window` apart.
 pub async fn measure(
     machine: &dyn Machine,
     member: &MemberObservation,
@@ -20,13 +20,10 @@ pub async fn measure(
     let window_end = tokio::time::sleep(window);
     let counter_paths = find_counter_paths(machine, member).await?;
     let paths = counter_paths.files();
-    let arguments = Vec::from_iter(
-        ["counters"]
-            .into_iter()
-            .chain(paths.iter().map(String::as_str)),
-    );
+    let mut arguments = vec!["counters"];
+    arguments.extend(paths.iter().map(String::as_str));
     let read = async || {
-        let output = machine.run_helper(&arguments, &[]).await.ok()?;
+        let output = machine.run_helper(&arguments, /* input */ &[]).await.ok()?;
         (output.code == Some(0)).then(|| Counters::parse(&String::from_utf8_lossy(&output.stdout)))
     };
     let before = read().await?;
@@ -60,7 +57,7 @@ async fn find_counter_paths(
     };
     let (pid, config) = match by_url.or_else(by_name) {
         Some(server) => (server.pid, &server.config),
-        // k3s runs etcd in its own process, and rewrites its command line.
+        // etcd is embedded in the k3s process, which rewrites its command line and so has several names.
         None => {
             let ids = machine
                 .process_ids(&["k3s", "k3s server", "k3s-server"])

@@ -12,7 +12,8 @@ use serde_json::Value;
 /// RKE1 labels it; kubespray calls it `etcd1`; compose files name it as they like but run a
 /// program called `etcd`; the kubelet's containers carry the pod's container name.
 pub fn may_be_etcd(list_entry: &Value) -> bool {
-    if is_proxy(list_entry["Command"].as_str().unwrap_or_default()) {
+    let command = list_entry["Command"].as_str().unwrap_or_default();
+    if is_proxy(command) {
         return false;
     }
     let label = |name: &str| list_entry["Labels"][name].as_str();
@@ -22,7 +23,6 @@ pub fn may_be_etcd(list_entry: &Value) -> bool {
     if let Some(name) = label("io.rancher.rke.container.name") {
         return name == "etcd";
     }
-    let command = list_entry["Command"].as_str().unwrap_or_default();
     let program = command
         .split_whitespace()
         .next()
@@ -46,7 +46,7 @@ pub fn may_be_etcd(list_entry: &Value) -> bool {
     bare_names.any(is_etcd_name) || (image.contains("etcd") && command.contains("etcd --"))
 }
 
-/// Whether a command line runs one of etcd's two subcommands, neither of which is a member.
+/// Whether a command line runs etcd's gRPC proxy or its gateway, neither of which is a member.
 pub(crate) fn is_proxy(command: &str) -> bool {
     let words: Vec<&str> = command.split_whitespace().collect();
     words

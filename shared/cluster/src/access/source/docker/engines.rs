@@ -32,6 +32,9 @@ const LOG_LINES: u32 = 600;
 /// Once the client certificate is settled, how long the other engines may take to add their endpoints.
 const LATE_ENGINE_WAIT: Duration = Duration::from_millis(150);
 
+/// Allows for a few symbolic links, as used by projected volumes and `current.pem`.
+const MAX_PATH_LOOKUPS: usize = 4;
+
 /// Larger than any certificate file.
 const CERTIFICATE_LIMIT_BYTES: u64 = 4 * 1024 * 1024;
 
@@ -66,48 +69,37 @@ pub struct ContainerConfig {
     pub tls: Option<TlsMaterial>,
 }
 
-/// Creates the engines for `--docker-host` and `--docker-context`. Patterns are expanded for each name
-/// and address in `nodes`. `connect_timeout` includes an ssh login, and `deadline` applies to each
-/// call.
+/// Creates the engines for `--docker-host` and `--docker-context`. Patterns such as `ssh://{address}` are
+/// expanded for each name and address in `nodes`. `connect_timeout` includes an ssh login.
 pub fn targets(
     hosts: &[DockerHostArg],
     context: Option<&str>,
     nodes: &[(String, String)],
     connect_timeout: Duration,
-    deadline: Duration,
+    call_timeout: Duration,
 ) -> Result<Vec<EngineTarget>, ShownError> {
     // Each entry has the node name, the options, and whether the user named the engine.
     let mut engine_options: Vec<(Option<String>, EngineOptions, bool)> = Vec::new();
+    let options_for = |url: String| EngineOptions {
+        host: Some(url),
+        ..Default::default()
+    };
     for host in hosts {
         if host.is_pattern() {
             for (node, address) in nodes {
-                let url = host.expand(node, address);
-                engine_options.push((
-                    Some(node.clone()),
-                    EngineOptions {
-                        host: Some(url),
-                        ..Default::default()
-                    },
-                    false,
-                ));
+                let options = options_for(host.expand(node, address));
+                engine_options.push((Some(node.clone()), options, false));
             }
         } else {
-            let options = EngineOptions {
-                host: Some(host.url.clone()),
-                ..Default::default()
-            };
-            engine_options.push((host.node.clone(), options, true));
+            engine_options.push((host.node.clone(), options_for(host.url.clone()), true));
         }
     }
     if let Some(name) = context {
-        engine_options.push((
-            None,
-            EngineOptions {
-                context: Some(name.to_owned()),
-                ..Default::default()
-            },
-            true,
-        ));
+        let options = EngineOptions {
+            context: Some(name.to_owned()),
+            ..Default::default()
+        };
+        engine_options.push((None, options, true));
     }
     let environment = Environment::from_process();
     let mut targets = Vec::new();
@@ -120,7 +112,7 @@ pub fn targets(
         };
         let resolved = resolve(&options, &environment)?;
         let engine = Engine::with_connect_timeout(&resolved.endpoint, connect_timeout)?;
-        let engine = engine.with_call_timeout(deadline);
+        let engine = engine.with_call_timeout(call_timeout);
         targets.push(EngineTarget {
             node,
             engine,
@@ -156,20 +148,16 @@ async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Val
 /// kubelet both leave stopped containers behind.
 fn newest_of_each_member(mut containers: Vec<Value>) -> Vec<Value> {
     let rank = |inspect: &Value| {
-        let process = process_from_inspect(inspect, "");
-        let alive = match process.state {
-            ProcessState::Running | ProcessState::Paused | ProcessState::Restarting => 1,
-            _ => 0,
-        };
-        (
-            alive,
-            inspect["Created"].as_str().unwrap_or_default().to_owned(),
-        )
+        use ProcessState::{Paused, Restarting, Running};
+        let state = process_from_inspect(inspect, /* seen_on */ "").state;
+        let is_alive = matches!(state, Running | Paused | Restarting);
+        let created_at = inspect["Created"].as_str().unwrap_or_default();
+        (is_alive, created_at.to_owned())
     };
     containers.sort_by_key(|inspect| std::cmp::Reverse(rank(inspect)));
     let mut seen_keys = Vec::new();
     containers.retain(|inspect| {
-        let config = process_from_inspect(inspect, "").config;
+        let config = config_from_inspect(inspect);
         let key = (
             config.get("name").unwrap_or("default").to_owned(),
             config.get("data-dir").unwrap_or_default().to_owned(),
@@ -235,8 +223,8 @@ pub fn spawn(
         let processes = processes.clone();
         tokio::spawn(async move {
             let place = target.engine.host().to_owned();
-            // A busy node gets the full timeouts of `targets`, because its log may show the cause of
-            // the failure. A silent node must not delay the report.
+            // A busy node gets the engine's full timeouts, because its log may show the cause of the
+            // failure. A silent node, whose etcd port cannot be reached, must not delay the report.
             let began = Instant::now();
             let listing = etcd_containers(&target.engine, options.label.as_deref());
             // A firewall may reject only etcd's port, and do so immediately. ssh still needs time.
@@ -284,8 +272,8 @@ pub fn spawn(
 }
 
 /// Collects the members' endpoints and chooses a client certificate, without waiting for every engine.
-/// After the first certificate, the other engines get `confirm_timeout` to confirm it. If no container
-/// is found, this returns when the last engine has finished or timed out.
+/// After the first certificate, the other engines get `confirm_timeout` to show the same CA. If no
+/// container is found, this returns when the last engine has finished or timed out.
 pub async fn collect_endpoints(
     configs: &mut mpsc::UnboundedReceiver<ContainerConfig>,
     confirm_timeout: Duration,
@@ -417,8 +405,7 @@ async fn read_client_certificate(
 
 async fn read_pem(engine: &Engine, id: &str, path: &str) -> Option<Pem> {
     let mut path = path.to_owned();
-    // Follow a few symbolic links, as used by projected volumes and `current.pem`.
-    for _ in 0..4 {
+    for _ in 0..MAX_PATH_LOOKUPS {
         let entries = engine
             .read_archive(id, &path, CERTIFICATE_LIMIT_BYTES)
             .await

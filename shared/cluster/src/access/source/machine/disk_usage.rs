@@ -31,6 +31,7 @@ pub(super) async fn read(
         let output = machine.run(&command).await.ok()?;
         file_systems.push((parse_df(&String::from_utf8_lossy(&output.stdout))?, path));
     }
+    // A file system without free inodes counts as the fullest.
     let (mut file_system, path) = file_systems
         .into_iter()
         .min_by_key(|(usage, _)| (!usage.is_out_of_inodes, usage.free_bytes))?;
@@ -60,6 +61,7 @@ pub(super) async fn read(
 
 /// Returns the path and the directories above it, up to the mount point.
 fn ancestors<'a>(path: &'a str, mount_point: &str) -> Vec<&'a str> {
+    // `max(1)` keeps the slash of the root directory.
     let parents = path
         .rmatch_indices('/')
         .filter_map(|(end, _)| path.get(..end.max(1)));
@@ -77,6 +79,8 @@ async fn measure(
     directory: &str,
     measured_dirs: &[&str],
 ) -> (Vec<DiskEntry>, bool) {
+    // `du` stays on one file system (-x), includes files (-a), ends entries with NUL (-0), counts bytes
+    // (-B1) and lists one level (-d1).
     let mut command = vec![
         "timeout",
         DU_TIMEOUT_SECONDS,
@@ -105,6 +109,7 @@ async fn measure(
     (entries.collect(), output.code == Some(0))
 }
 
+/// Parses the line below the header of `df`, such as `900 10 64 0 /mnt`.
 fn parse_df(text: &str) -> Option<FileSystem> {
     let (numbers, mount_point) = text.lines().nth(1)?.split_once('/')?;
     let [total, free, inodes, free_inodes] = numbers.split_whitespace().collect::<Vec<_>>()[..]

@@ -18,7 +18,7 @@ use crate::access::nodes::Installation;
 pub enum InstallationSearch {
     /// The files of a known distribution.
     Distributions,
-    /// An etcd service, which need not be the one that a kubeconfig leads to.
+    /// An etcd systemd service, which may be unrelated to the kubeconfig's cluster.
     Services,
     /// Any etcd process, even one in a kind node. Only for a machine that the user named.
     Processes,
@@ -73,22 +73,19 @@ async fn with_systemd_unit(
     }
     services.retain(|(unit, service)| {
         // Installing a package leaves a unit behind, even where etcd runs in another way.
-        let is_used = unit.get("ActiveState") != "inactive" && installation.is_none()
-            || service.config.get("initial-advertise-peer-urls").is_some();
-        is_used
-            && installation
-                .as_ref()
-                .is_none_or(|installation| may_share_cluster(&installation.config, &service.config))
+        let is_only_evidence = installation.is_none() && unit.get("ActiveState") != "inactive";
+        let is_configured = service.config.get("initial-advertise-peer-urls").is_some();
+        let is_same_cluster =
+            |found: &Installation| may_share_cluster(&found.config, &service.config);
+        (is_only_evidence || is_configured) && installation.as_ref().is_none_or(is_same_cluster)
     });
+    // Running units come first, and then enabled ones.
     services.sort_by_key(|(unit, _)| (unit.is_down(), unit.get("UnitFileState") != "enabled"));
     let configs: Vec<_> = services
         .iter()
         .map(|(_, service)| &service.config)
         .collect();
-    let Some(index) = in_target_cluster(&configs, &[])
-        .iter()
-        .position(|is_target| *is_target)
-    else {
+    let Some(index) = first_in_main_cluster(&configs) else {
         // The state and the log of a unit are useful even if it cannot be interpreted.
         let mut installation = installation?;
         let standard_unit = ["etcd.service", "etcd-member.service"]
@@ -160,6 +157,7 @@ async fn detect_rancher(
         true => Unit::list(machine, units).await.unwrap_or_default(),
         false => Vec::new(),
     };
+    // Servers come before agents.
     units.sort_by_key(|unit| !unit.get("ExecStart").contains(" server "));
     let server = match RancherServer::load(machine, distribution, units.first()).await {
         Ok(server) => server,
@@ -170,7 +168,8 @@ async fn detect_rancher(
     let certificates = server.data_path("server/tls/etcd");
     let config = match server.etcd_config(machine).await {
         Some(config) => config,
-        // The data was deleted or moved to another disk. k3s on SQLite has the certificates too.
+        // Certificates without etcd's data mean that the data was deleted or moved, unless the server uses
+        // SQLite (`state.db`) or an external datastore, or has etcd disabled.
         None if machine.exists(&certificates).await
             && !machine
                 .exists(&server.data_path("server/db/state.db"))
@@ -295,9 +294,7 @@ async fn from_running_process(
     let is_service = |server: &RunningServer| server.unit.iter().any(|unit| unit.contains("etcd"));
     servers.retain(|server| search == InstallationSearch::Processes || is_service(server));
     let configs: Vec<&EtcdConfig> = servers.iter().map(|server| &server.config).collect();
-    let index = in_target_cluster(&configs, &[])
-        .iter()
-        .position(|is_target| *is_target)?;
+    let index = first_in_main_cluster(&configs)?;
     let server = servers.swap_remove(index);
     let root = format!("/proc/{}/root", server.pid);
     let manifests = machine
@@ -328,12 +325,19 @@ async fn from_running_process(
     })
 }
 
+/// Returns the index of the first member of the main cluster, as opposed to one for Kubernetes events.
+fn first_in_main_cluster(configs: &[&EtcdConfig]) -> Option<usize> {
+    let is_main = in_target_cluster(configs, /* ports */ &[]);
+    is_main.iter().position(|is_main| *is_main)
+}
+
+/// Returns the paths of the CA, `PAIR.crt` and `PAIR.key`.
 fn client_files(directory: &str, ca: &str, pair: &str) -> [String; 3] {
     [ca, &format!("{pair}.crt"), &format!("{pair}.key")].map(|name| format!("{directory}/{name}"))
 }
 
 /// Returns the first candidate whose key exists, or else the last, so that an error names a configured
-/// file.
+/// file. `root` is put before each path, and is empty unless the files are read through `/proc`.
 async fn find_client_certificate_paths(
     machine: &dyn Machine,
     root: &str,
@@ -355,7 +359,7 @@ fn variable(environment: &[String], name: &str) -> Option<String> {
     pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
 }
 
-/// Reads the `NAME=value` lines of a file, without comments and quotes.
+/// Reads the `NAME=value` lines of a file, without comments, quotes and a byte order mark.
 async fn read_assignments(machine: &dyn Machine, file: &str) -> Vec<String> {
     let text = machine.read_text(file).await.unwrap_or_default();
     let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);

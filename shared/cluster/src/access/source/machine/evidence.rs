@@ -69,10 +69,11 @@ pub async fn processes(
             ProcessState::Restarting,
             "Not running; the kubelet restarts it".to_owned(),
         );
-        let mut state = running.first().map_or(restarting_state, state_of);
+        let (state, mut state_text) = running.first().map_or(restarting_state, state_of);
         if let Some(service) = &service {
-            state.1 += &format!("; {} is {}", service.name, service.state_text);
+            state_text += &format!("; {} is {}", service.name, service.state_text);
         }
+        let state = (state, state_text);
         let tail = file_tail(machine, &log.path).await;
         return vec![ProcessObservation {
             kind: ProcessKind::Pod,
@@ -97,7 +98,7 @@ pub async fn processes(
         if server.is_suspended {
             (unit_process.state, unit_process.state_text) = state_of(server);
         }
-        // Prefer the process's settings, unless its `config-file` is gone and so remains a flag.
+        // Prefer the process's settings. If they still include `config-file`, that file could not be read.
         if server.config.get("config-file").is_none() {
             unit_process.config = server.config.clone();
         }
@@ -136,7 +137,9 @@ async fn observe_from_journal(
     let name = installation.unit.as_deref().unwrap_or(default_unit);
     let log = journal_tail(machine, name).await?;
     // If systemd responds, this journal belongs to a unit that does not run the member.
-    Unit::list(machine, &[name]).await.err()?;
+    if Unit::list(machine, &[name]).await.is_ok() {
+        return None;
+    }
     let state = (
         ProcessState::Unknown,
         "Unknown, because systemd is not responding".to_owned(),
@@ -186,6 +189,7 @@ async fn start_hazard(
     let server = RancherServer::load(machine, distribution, Some(unit))
         .await
         .ok()?;
+    // RKE2 and k3s set the data aside at the next start if it has a tombstone file.
     let keeps_data = machine
         .exists(&server.data_path("server/db/etcd/member/wal"))
         .await
@@ -222,6 +226,7 @@ async fn observe_container(
         return None;
     }
     let state = stored.get_mut("State").filter(|state| state.is_object())?;
+    // Docker writes year 1 for "never".
     let has_started = state["StartedAt"]
         .as_str()
         .is_some_and(|time| !time.starts_with("0001-"));

@@ -65,6 +65,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
 
 /// Parses the global addresses in `ip address`, except kube-proxy's Service addresses.
 fn parse_addresses(text: &str) -> Vec<HostAddress> {
+    // A line starts like `2: eth0 inet 10.0.0.5/24 scope global`.
     let parse = |line: &str| {
         let words: Vec<_> = line.split_whitespace().collect();
         let (interface, address) = (words.get(1)?, words.get(3)?.split('/').next()?);
@@ -107,7 +108,8 @@ fn sets_url(line: &str) -> bool {
         && (line.contains("://") || value.trim_matches('"').parse::<std::net::IpAddr>().is_ok())
 }
 
-/// Returns the configured certificates, and the paths of etcd's files that hold none.
+/// Returns the configured certificates, and the paths of etcd's certificate files that are empty or cut
+/// off.
 async fn certificates(
     machine: &dyn Machine,
     installation: &Installation,
@@ -180,6 +182,7 @@ async fn certificates(
     (files.into_iter().flatten().collect(), empty_paths)
 }
 
+/// Reads kube-apiserver's flags. `EtcdConfig` serves only as a flag parser here.
 async fn api_server_flags(machine: &dyn Machine) -> EtcdConfig {
     let text = machine.read_text(API_SERVER_MANIFEST).await;
     let spec = text.ok().and_then(|text| pod_from_yaml(&text)?.spec);
@@ -197,8 +200,8 @@ async fn load_certificate(
         Some(stem) => Some(format!("{stem}-key.pem")),
         None => Some(format!("{}.key", ca.strip_suffix(".crt")?)),
     });
-    let has_ca_key = async { machine.metadata(ca_key.as_ref()?).await.ok() };
-    let (text, has_ca_key) = tokio::join!(machine.read_text(paths.path), has_ca_key);
+    let ca_key_metadata = async { machine.metadata(ca_key.as_ref()?).await.ok() };
+    let (text, ca_key_metadata) = tokio::join!(machine.read_text(paths.path), ca_key_metadata);
     let text = text.ok()?;
     let chain = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
     let mut chain: Vec<_> = chain
@@ -208,11 +211,12 @@ async fn load_certificate(
     if paths.role == CertificateRole::Ca {
         chain.sort_by_key(|facts| std::cmp::Reverse(facts.not_after));
     }
-    // openssl writes one certificate, so a chain, a bundle or a key in the same file would be lost.
+    // Only a file with one PEM block can be issued again. The printed openssl command writes one
+    // certificate, so a chain, a bundle or a key in the same file would be lost.
     let ca = paths
         .ca
         .filter(|_| text.matches("-----BEGIN ").count() == 1);
-    let signing = has_ca_key.and(ca_key).zip(ca);
+    let signing = ca_key.filter(|_| ca_key_metadata.is_some()).zip(ca);
     Some(CertificateFile {
         role: paths.role,
         path: paths.path.to_owned(),

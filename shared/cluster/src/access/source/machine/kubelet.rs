@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubernetes::pod_from_yaml;
 use machine::{Machine, cri};
 
-/// From this release on, the kubelet asks the runtime for its driver (`KubeletCgroupDriverFromCRI`).
+/// From this release on, the kubelet asks the runtime for its cgroup driver (`KubeletCgroupDriverFromCRI`).
 const DRIVER_FROM_RUNTIME_SINCE: Version = Version::new(1, 31, 0);
 
 /// Reads the pod's last termination, its probe ports, and the cgroup drivers of the kubelet and the
@@ -18,7 +18,7 @@ pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Op
         ("io.kubernetes.pod.name", name),
         ("io.kubernetes.container.name", "etcd"),
     ];
-    let (runtime, manifest, config, flags) = tokio::join!(
+    let (runtime, manifest_text, config, flags) = tokio::join!(
         cri::inspect(machine, &labels),
         machine.read_text(manifest),
         machine.read_text("/var/lib/kubelet/config.yaml"),
@@ -38,7 +38,7 @@ pub(super) async fn read(machine: &dyn Machine, pod: &str, manifest: &str) -> Op
         has_kept_sandbox: runtime.is_sandbox_running,
         kubelet_driver: configured_driver.filter(|_| !uses_runtime_driver),
         runtime_driver: runtime.cgroup_driver,
-        probe_ports: probe_ports(&manifest.unwrap_or_default()),
+        probe_ports: probe_ports(&manifest_text.unwrap_or_default()),
     })
 }
 
@@ -81,11 +81,8 @@ fn probe_ports(manifest: &str) -> Vec<u16> {
                 IntOrString::Int(number) => Some(*number),
                 IntOrString::String(name) => {
                     let mut ports = container.ports.iter().flatten();
-                    Some(
-                        ports
-                            .find(|port| port.name.as_ref() == Some(name))?
-                            .container_port,
-                    )
+                    let port = ports.find(|port| port.name.as_ref() == Some(name))?;
+                    Some(port.container_port)
                 }
             })
         });

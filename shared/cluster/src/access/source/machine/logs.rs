@@ -29,7 +29,7 @@ pub struct PodLog {
 pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
     let mut pods = Vec::new();
     for name in machine.list("/var/log/pods").await.unwrap_or_default() {
-        // Hosted control planes and the events cluster have etcd pods too.
+        // Skip the etcd pods of hosted control planes, which are in other namespaces, and those for events.
         let pod = name
             .strip_prefix("kube-system_")
             .and_then(|rest| rest.rsplit_once('_'));
@@ -63,12 +63,8 @@ pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
 
 /// Reads the last lines of a file, in the format that the container runtime wrote.
 pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
-    let offset = machine
-        .metadata(path)
-        .await
-        .ok()?
-        .size_bytes
-        .saturating_sub(TAIL_BYTES);
+    let size_bytes = machine.metadata(path).await.ok()?.size_bytes;
+    let offset = size_bytes.saturating_sub(TAIL_BYTES);
     let bytes = machine.read_range(path, offset, TAIL_BYTES).await.ok()?;
     let text = String::from_utf8_lossy(&bytes);
     // A read from the middle of the file can start inside a line.
@@ -84,7 +80,7 @@ pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
 
 /// Reads the end of a unit's journal with its timestamps, because etcd 3.4 omits its own under systemd.
 pub(super) async fn journal_tail(machine: &dyn Machine, unit: &str) -> Option<LogTail> {
-    // This is how sd_booted(3) detects systemd.
+    // Return early without systemd, which sd_booted(3) detects by this directory.
     machine.metadata("/run/systemd/system").await.ok()?;
     let command = [
         "journalctl",

@@ -53,15 +53,12 @@ fn is_pod(value: &serde_json::Value) -> bool {
     value["kind"] == "Pod" && containers.is_some_and(|containers| !containers.is_empty())
 }
 
-/// Reads the kubelet's static pod directory.
 pub async fn load(machine: &dyn Machine, directory: &str) -> Option<ManifestFolder> {
     let read = |name: String| async move {
         let path = format!("{directory}/{name}");
-        machine
-            .metadata(&path)
-            .await
-            .ok()
-            .filter(|metadata| metadata.is_file())?;
+        if !machine.metadata(&path).await.ok()?.is_file() {
+            return None;
+        }
         match machine.read_text(&path).await {
             Ok(text) => parse(&name, &text),
             // The kubelet skips it too.

@@ -22,7 +22,6 @@ pub struct RunningServer {
     pub(super) environment: Vec<String>,
 }
 
-/// Lists the etcd servers among the machine's processes.
 pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningServer>> {
     let ids = machine.process_ids(&["etcd"]).await?;
     let servers = join_all(ids.into_iter().map(|pid| read_server(machine, pid))).await;
@@ -55,7 +54,7 @@ async fn read_server(machine: &dyn Machine, pid: u32) -> Option<RunningServer> {
             .await
             .unwrap_or(config);
     }
-    // The state follows the program's name, which can itself contain a parenthesis.
+    // The state follows the program's name, which can itself contain a parenthesis. `T` means stopped.
     let stat = stat.unwrap_or_default();
     let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
     Some(RunningServer {
@@ -79,7 +78,7 @@ pub(super) async fn read_config_file(
     )
 }
 
-/// Returns the unit after which the cgroup is named. A cgroup below a unit's is a container's.
+/// Returns `NAME` if a cgroup path ends in `NAME.service`. A deeper path belongs to a container.
 pub(super) fn unit_from_cgroups(cgroups: &str) -> Option<String> {
     let mut names = cgroups.lines().filter_map(|line| line.rsplit('/').next());
     names.find_map(|name| Some(name.strip_suffix(".service")?.to_owned()))

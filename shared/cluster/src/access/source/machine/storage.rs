@@ -134,7 +134,7 @@ async fn container_context(
     let engine = machine.docker_engine().await?;
     let container = engine.inspect_container(process.id.as_ref()?).await.ok()?;
     // A user name only has a meaning inside the image. With `userns-remap`, the same holds for an
-    // id, and the engine keeps its files in a directory that is named after the range of ids.
+    // id, and the engine keeps its files in a directory named `UID.GID`, such as `100000.100000`.
     let mut directories = container["HostnamePath"]
         .as_str()
         .unwrap_or_default()
@@ -190,22 +190,22 @@ async fn ownership(
     etcd_dirs: Vec<String>,
     user: String,
 ) -> Option<Ownership> {
-    // These are `find` expressions, which follow `! -user USER`.
+    // These `find` expressions follow `! -user USER`. The first adds the files that their owner cannot read
+    // and write, and the directories that it cannot enter.
     const OWNER_LACKS_ACCESS: &str = "-o ! -perm -600 -o -type d ! -perm -700";
+    // This matches if neither everyone nor a group other than root's may enter the directory.
     const OTHERS_CANNOT_ENTER: &str = "! -perm -001 ( ! -perm -010 -o -gid 0 )";
-    let inaccessible_data_dir = find_inaccessible(
-        machine,
-        &[data_dir.to_owned()],
-        "0",
-        &user,
-        OWNER_LACKS_ACCESS,
-    )
-    .await?;
+    // These are values of `-maxdepth`. Two levels reach from `member` to `snap/db`.
+    let (path_only, two_levels) = ("0", "2");
+    let data_dir = [data_dir.to_owned()];
+    let inaccessible_data_dir =
+        find_inaccessible(machine, &data_dir, path_only, &user, OWNER_LACKS_ACCESS).await?;
     let inaccessible_file =
-        find_inaccessible(machine, &etcd_dirs, "2", &user, OWNER_LACKS_ACCESS).await?;
+        find_inaccessible(machine, &etcd_dirs, two_levels, &user, OWNER_LACKS_ACCESS).await?;
     Some(Ownership {
         obstacle: inaccessible_data_dir.or(inaccessible_file),
-        closed_parent: find_inaccessible(machine, parents, "0", &user, OTHERS_CANNOT_ENTER).await?,
+        closed_parent: find_inaccessible(machine, parents, path_only, &user, OTHERS_CANNOT_ENTER)
+            .await?,
         user,
         trees: etcd_dirs,
     })

@@ -24,7 +24,7 @@ pub struct Survey {
     pub tls: Result<TlsMaterial, ShownError>,
     pub endpoints: Vec<Endpoint>,
     pub processes: Vec<ProcessObservation>,
-    /// Why the Docker engine showed no container, where that matters.
+    /// Why the Docker engine showed no container. `None` if etcd was found outside Docker.
     pub engine_failure: Option<SourceResult<ProcessObservation>>,
     pub manifest_folder: Option<ManifestFolder>,
 }
@@ -92,6 +92,7 @@ async fn find_processes(
         .map(Installation::endpoints)
         .unwrap_or_default();
     options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
+    // An installation has its own certificates, so the containers' are only read without one.
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
         machine.docker_engine(),
@@ -111,15 +112,11 @@ async fn find_processes(
         is_named: false,
         engine: engine.with_call_timeout(call_timeout),
     });
-    let ((config_sender, mut config_receiver), (sender, mut results)) =
-        (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-    docker::spawn(
-        target.into_iter().collect(),
-        &options,
-        &config_sender,
-        &sender,
-    );
-    drop((config_sender, sender));
+    let (config_sender, mut config_receiver) = mpsc::unbounded_channel();
+    let (result_sender, mut results) = mpsc::unbounded_channel();
+    let targets = Vec::from_iter(target);
+    docker::spawn(targets, &options, &config_sender, &result_sender);
+    drop((config_sender, result_sender));
     let (_, container_tls) =
         docker::collect_endpoints(&mut config_receiver, options.dial_timeout).await;
     let (mut processes, mut engine_failure) = (Vec::new(), None);

@@ -61,9 +61,11 @@ async fn key_matches_ca(machine: &dyn Machine, key: &str, ca: &str) -> Option<bo
     let mut certificates = CertificateDer::pem_slice_iter(ca.as_bytes()).map_while(Result::ok);
     match (public.code?, public.stdout.as_slice()) {
         // A certificate holds its public key in this same encoding.
-        (0, key @ [_, ..]) => {
-            Some(certificates.any(|der| der.windows(key.len()).any(|window| window == key)))
-        }
+        (0, public_key @ [_, ..]) => Some(certificates.any(|der| {
+            der.windows(public_key.len())
+                .any(|window| window == public_key)
+        })),
+        // openssl exits with 1 if it cannot load the key with the empty password given above.
         (1, _) => Some(false),
         _ => None,
     }

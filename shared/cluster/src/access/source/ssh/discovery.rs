@@ -27,6 +27,8 @@ use crate::access::source::machine::{InstallationSearch, Survey, find_installati
 
 /// The most addresses to try from a database, which also holds those of removed members.
 const MAX_STORED_PEERS: usize = 16;
+/// Multiplies the command timeout for all reads on one node. On a failing disk, a read may never return.
+const INSPECTION_TIMEOUT_FACTOR: u32 = 6;
 
 /// One attempt to log in to a node and look at it.
 pub struct NodeVisit {
@@ -125,6 +127,7 @@ impl SshDiscovery<'_> {
             }
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];
+        // These have no `{node}` or `{address}` to fill in, so they are expanded with empty strings.
         let mut explicit_args = self.settings.ssh.iter().filter(|arg| !arg.is_pattern());
         let mut visit = NodeVisit {
             is_named: explicit_args.any(|arg| arg.expand("", "").as_ref() == Ok(&destination)),
@@ -139,8 +142,7 @@ impl SshDiscovery<'_> {
             host_name: String::new(),
         };
         let Ok(machine) = machine else { return visit };
-        // On a failing disk, a read may never return.
-        let limit = self.settings.command_timeout * 6;
+        let limit = self.settings.command_timeout * INSPECTION_TIMEOUT_FACTOR;
         let failure = match timeout(limit, self.inspect(&machine, node_name, &mut visit)).await {
             Ok(()) => machine
                 .check_connection()
@@ -207,7 +209,8 @@ impl SshDiscovery<'_> {
         let mut seen = BTreeSet::new();
         peers.retain(|(name, address)| {
             let is_visited = |visit: &NodeVisit| {
-                visit.node.has_name(address) || visit.survey.is_none() && visit.node.has_name(name)
+                let has_failed_by_name = visit.survey.is_none() && visit.node.has_name(name);
+                visit.node.has_name(address) || has_failed_by_name
             };
             let is_loopback = matches!(address.as_str(), "localhost" | "127.0.0.1" | "::1");
             !is_loopback && !visits.iter().any(is_visited) && seen.insert(address.clone())
@@ -236,8 +239,8 @@ impl SshDiscovery<'_> {
         let mut members = self.member_list(visits, &configured).await;
         if members.is_empty() {
             let stored = timeout(self.settings.command_timeout, peers_from_database(first)).await;
-            let stored = &stored.ok().flatten().unwrap_or_default() - &configured;
-            members = self.member_list(visits, &stored).await;
+            let untried = &stored.ok().flatten().unwrap_or_default() - &configured;
+            members = self.member_list(visits, &untried).await;
             // A stored address may since have gone to another cluster.
             if !members.iter().any(|(_, host)| first.node.has_name(host)) {
                 let connected =
@@ -272,7 +275,8 @@ impl SshDiscovery<'_> {
         while let Some(answer) = answers.next().await {
             if let Some(members) = answer.filter(|members| members.len() > 1) {
                 let peers = members.into_iter().filter_map(|member| {
-                    let peer = Endpoint::parse(member.peer_urls.first()?, true).ok()?;
+                    let peer =
+                        Endpoint::parse(member.peer_urls.first()?, /* default_tls */ true).ok()?;
                     Some((member.name, peer.host))
                 });
                 return peers.collect();
@@ -288,15 +292,15 @@ impl SshDiscovery<'_> {
     ) -> Option<Vec<ListedMember>> {
         let client = EtcdClient::connect(dialer, endpoint, self.settings.command_timeout);
         let mut client = client.await.ok()?;
-        let mut list = client.member_list(false).await;
+        let mut list = client.member_list(/* linearizable */ false).await;
         if let (Err(_), Some(login)) = (&list, &self.settings.login) {
             client
                 .authenticate(&login.name, &login.password)
                 .await
                 .ok()?;
-            list = client.member_list(false).await;
+            list = client.member_list(/* linearizable */ false).await;
         }
-        Some(list.ok()?.1)
+        list.ok().map(|(_, members)| members)
     }
 }
 
@@ -336,6 +340,7 @@ async fn peers_from_database(visit: &NodeVisit) -> Option<BTreeSet<Endpoint>> {
         .filter(|own_endpoint| own_endpoint.tls && is_verified)?;
     let directory = visit.node.installation.as_ref()?.config.get("data-dir")?;
     let database = format!("{directory}/member/snap/db");
+    // Print only the matches (-o) in the first 100 matching NUL-separated records (-z) of the binary file.
     let command = [
         "grep",
         "-aoEz",

@@ -2,8 +2,8 @@
 
 //! Shortens the wait for a machine that is off.
 //!
-//! ssh may take three times as long to connect as etcd. While it tries, a node that was reached dials the
-//! etcd ports of that machine, which the check would otherwise do afterwards.
+//! The ssh timeout is three times etcd's dial timeout. While ssh tries, a node that was already reached dials
+//! the machine's etcd ports. If those time out, the login is abandoned, and they are not dialled again.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -24,7 +24,7 @@ use super::discovery::NodeVisit;
 use crate::access::nodes::{DiscoveredNode, DiscoveredNodes};
 use crate::access::settings::Settings;
 
-/// A dial between two working nodes ends within this time, so a healthy check takes no early samples.
+/// A dial between working nodes ends within this time. Metrics are only sampled during a slower one.
 const USUAL_DIAL_TIME: Duration = Duration::from_millis(100);
 
 /// A node to which the ssh login succeeded.
@@ -33,8 +33,8 @@ struct ReachedNode {
     node: DiscoveredNode,
     config: EtcdConfig,
     tls: Option<TlsMaterial>,
-    /// The client and the peer endpoint of its member.
-    endpoints: [Endpoint; 2],
+    client_endpoint: Endpoint,
+    peer_endpoint: Endpoint,
 }
 
 impl ReachedNode {
@@ -45,7 +45,7 @@ impl ReachedNode {
         }
         let mut members = self.config.get("initial-cluster")?.split(',');
         let url = members.find_map(|entry| entry.strip_prefix(host)?.strip_prefix('='))?;
-        let address = Endpoint::parse(url, false).ok()?.host;
+        let address = Endpoint::parse(url, /* default_tls */ false).ok()?.host;
         address.parse::<IpAddr>().is_ok().then_some(address)
     }
 
@@ -58,7 +58,7 @@ impl ReachedNode {
         let dialer = Dialer::new(tls, settings.dial_timeout).with_tunnel(Arc::new(tunnel));
         let endpoint = Endpoint {
             host,
-            ..self.endpoints[0].clone()
+            ..self.client_endpoint.clone()
         };
         let mut connection = HttpConnection::open(&dialer, &endpoint).await.ok()?;
         let page = connection
@@ -93,10 +93,8 @@ impl PortProbe {
                 node: visit.node.clone(),
                 config: config.clone(),
                 tls: survey.tls.clone().ok(),
-                endpoints: [
-                    endpoint_from_flag("advertise-client-urls")?,
-                    endpoint_from_flag("initial-advertise-peer-urls")?,
-                ],
+                client_endpoint: endpoint_from_flag("advertise-client-urls")?,
+                peer_endpoint: endpoint_from_flag("initial-advertise-peer-urls")?,
             })
         };
         self.first
@@ -126,7 +124,8 @@ impl PortProbe {
             .ok()?
             .clone()?;
         let (machine, address) = (origin.node.machine.clone().ok()?, origin.address_of(host)?);
-        let (limit, templates) = (settings.dial_timeout, origin.endpoints.clone());
+        let limit = settings.dial_timeout;
+        let templates = [origin.client_endpoint.clone(), origin.peer_endpoint.clone()];
         let dials = templates
             .iter()
             .map(|template| timeout(limit, machine.connect(Socket::Tcp(&address, template.port))));
@@ -135,11 +134,12 @@ impl PortProbe {
             let hosts = self.hosts.borrow().clone();
             let mut others =
                 BTreeSet::from_iter(hosts.iter().filter_map(|host| origin.address_of(host)));
-            others.insert(origin.endpoints[0].host.clone());
+            others.insert(origin.client_endpoint.host.clone());
             others.remove(&address);
             join_all(others.into_iter().map(|host| origin.sample(settings, host))).await;
             pending::<bool>().await
         };
+        // `Ok` means that a dial ended before the timeout, so a refused connection is an answer too.
         let has_answered = tokio::select! {
             dials = join_all(dials) => dials.iter().any(Result::is_ok),
             never = sample_others => never,
