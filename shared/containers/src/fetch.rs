@@ -19,7 +19,8 @@ impl InspectSource {
         engine: &Engine,
         containers: &[String],
     ) -> Result<Vec<Self>, EngineError> {
-        fetch_sources(engine, containers, false).await
+        let skip_missing = false;
+        fetch_sources(engine, containers, skip_missing).await
     }
 
     /// Fetches every container, skipping those that are removed in the meantime.
@@ -29,7 +30,8 @@ impl InspectSource {
             .iter()
             .map(|container| text(container, "Id").to_owned())
             .collect();
-        fetch_sources(engine, &ids, true).await
+        let skip_missing = true;
+        fetch_sources(engine, &ids, skip_missing).await
     }
 
     pub async fn fetch(engine: &Engine, container: &str) -> Result<Self, EngineError> {
@@ -55,10 +57,7 @@ async fn fetch_sources(
             .buffered(MAX_CONCURRENT_CALLS)
             .try_collect()
             .await?;
-        Ok::<_, EngineError>(replies.into_iter().flatten().collect::<Vec<Reply>>())
-    };
-    let inspects = async {
-        let replies = inspects.await?;
+        let replies: Vec<Reply> = replies.into_iter().flatten().collect();
         let images = fetch_images(engine, &replies).await?;
         let names = referenced_names(engine, &replies).await?;
         Ok::<_, EngineError>((replies, images, names))
@@ -79,7 +78,8 @@ async fn fetch_sources(
             add_bounding_capabilities(engine, &mut container).await;
         }
         let image = images.get(text(&container, "Image")).cloned().flatten();
-        let image_now = match (&image, container.pointer("/Config/Image")) {
+        // If the image does not list the name that the container used, see what that name refers to now.
+        let current_image_id = match (&image, container.pointer("/Config/Image")) {
             (Some(image), Some(Value::String(reference))) if !refers_to_image(reference, image) => {
                 image_id(engine, reference).await?
             }
@@ -88,7 +88,7 @@ async fn fetch_sources(
         sources.push(InspectSource {
             container,
             image,
-            current_image_id: image_now,
+            current_image_id,
             engine: facts,
             names_by_id: names.clone(),
         });
@@ -179,8 +179,8 @@ async fn image_id(engine: &Engine, reference: &str) -> Result<Option<String>, En
     }
 }
 
-/// Returns whether a network mode looks like a network ID. Nothing else shows this before the
-/// container's first start.
+/// Returns whether a network mode looks like a short (12 digits) or full network ID. Before a
+/// container's first start, its inspect data has no network ID to compare the mode with.
 fn is_network_id(mode: &str) -> bool {
     mode.len() >= 12 && mode.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

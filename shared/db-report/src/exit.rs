@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Maps the verdict of a check to the process's exit code.
+//! Maps the verdict of a check to the process's exit code. Code 2 is reserved for usage errors.
 
 use etcd_files::Verdict;
 

@@ -10,7 +10,7 @@ use etcd_files::{
     WalReport,
 };
 
-/// A plain restore of a snapshot or database loses the writes that are only in the WAL.
+/// `recover` is advised, because a plain restore loses the writes that are only in the write-ahead log (WAL).
 const RECOVER_ADVICE: &str = "if the cluster has no quorum, keep these files and recover it from the data of \
                        all members: `kubectl etcd-replace recover`";
 
@@ -74,11 +74,12 @@ impl<'a> LogState<'a> {
         if newest.is_some_and(|fault| is_damage(fault.severity)) {
             return Self::WithoutSnapshot;
         }
-        let damaged = wal.filter(|wal| wal.verdict == Verdict::Damaged);
-        match damaged.map(|wal| wal.starts_in.as_deref()) {
-            Some(Some(segment)) => Self::DamagedBefore(segment),
-            Some(None) => Self::Damaged,
-            None => Self::Sound,
+        let Some(damaged) = wal.filter(|wal| wal.verdict == Verdict::Damaged) else {
+            return Self::Sound;
+        };
+        match damaged.starts_in.as_deref() {
+            Some(first_needed_segment) => Self::DamagedBefore(first_needed_segment),
+            None => Self::Damaged,
         }
     }
 }
@@ -150,7 +151,7 @@ fn log_step(log: &LogState<'_>, report: &FilesReport) -> Option<String> {
              lost, move all segments before \"{segment}\" out of the WAL directory and keep them; \
              otherwise {replace}"
         )),
-        // A log that was cut at the end of a record looks like one that ended there.
+        // A log that was truncated between two records looks sound, so the user must check where it ends.
         LogState::Sound => {
             let last = report.wal.as_ref()?.last_entry?;
             Some(format!(
@@ -191,7 +192,8 @@ fn restore_steps(report: &FilesReport, is_log_sound: bool) -> Vec<String> {
     }
     let content = database.state.as_ref().and_then(|s| s.content.as_ref());
     let mut prefixes = content.iter().flat_map(|content| &content.largest_by_bytes);
-    if prefixes.any(|prefix| prefix.resource.is_some()) {
+    let has_kubernetes_data = prefixes.any(|prefix| prefix.resource.is_some());
+    if has_kubernetes_data {
         steps.push(
             "a restore lowers the revision, which breaks Kubernetes watches; pass \
              `--bump-revision 1000000000 --mark-compacted` as well (etcd 3.4.27, 3.5.10, 3.6 and \

@@ -292,11 +292,11 @@ fn render_fault(out: &mut String, fault: &Fault) {
     let page = fault
         .page
         .map_or_else(String::new, |page| format!("page {page}, "));
-    let place = match fault.has_offset() {
+    let position = match fault.has_offset() {
         true => format!(": {page}offset {}", fault.offset),
         false => ":".to_owned(),
     };
-    write_spans(out, 1, &[severity_span(fault.severity), (None, &place)]);
+    write_spans(out, 1, &[severity_span(fault.severity), (None, &position)]);
     write_line(out, 2, &fault.words);
     if let Some(place) = describe_place(fault) {
         write_line(out, 2, &place);
@@ -316,6 +316,7 @@ fn render_fault(out: &mut String, fault: &Fault) {
     }
 }
 
+/// Describes where in the database's tree a fault is: its bucket, the pages that lead to it, and its keys.
 fn describe_place(fault: &Fault) -> Option<String> {
     let place = &fault.place;
     let mut parts = Vec::new();
@@ -534,13 +535,13 @@ fn write_heading(out: &mut String, text: &str) {
     write_spans(out, 0, &[(Some(Style::Heading), text)]);
 }
 
-fn write_line(out: &mut String, depth: usize, text: &str) {
-    write_spans(out, depth, &[(None, text)]);
+fn write_line(out: &mut String, indent_level: usize, text: &str) {
+    write_spans(out, indent_level, &[(None, text)]);
 }
 
-/// Writes one line. Every line passes through here, so that only the styles emit control characters.
-fn write_spans(out: &mut String, depth: usize, spans: &[Span<'_>]) {
-    out.push_str(&"  ".repeat(depth));
+/// Writes one line. Every line passes through here, so that no text from a file can control the terminal.
+fn write_spans(out: &mut String, indent_level: usize, spans: &[Span<'_>]) {
+    out.push_str(&"  ".repeat(indent_level));
     for (style, text) in spans {
         let text = printable(text);
         match style {

@@ -19,7 +19,7 @@ use crate::access::{Origin, Settings, kube_options, open};
 use crate::observe::{ObserveOptions, observe};
 
 /// Analyses a running cluster. A `sample` of zero measures no rates. `progress` receives the number of keys
-/// read so far. The commands in the report have no access flags yet.
+/// read so far. The caller must add flags such as `--endpoints` to the commands that the report suggests.
 pub fn read_cluster(
     settings: Settings,
     sample: Duration,
@@ -96,7 +96,8 @@ async fn from_member(
     )
     .await;
     let hint = "this command must be allowed to read every key. For a slow member, raise `--command-timeout`";
-    match result.map_err(|error| error.with_hint(hint))?.1 {
+    let (_, sampled_seconds) = result.map_err(|error| error.with_hint(hint))?;
+    match sampled_seconds {
         Ok(seconds) => report.sample_seconds = seconds,
         Err(error) => report
             .notes
@@ -105,7 +106,8 @@ async fn from_member(
     Ok(tally.into_inner().finish(report))
 }
 
-/// Chooses a voter to read, preferably an up-to-date follower. A learner serves no watch.
+/// Chooses a voter to read, preferably an up-to-date follower. A learner cannot serve the watch that counts
+/// writes. Returns the voter's endpoint, and a report that holds its status but no key counts yet.
 fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
     let view = ClusterView::new(observation);
     let voters = view
@@ -114,10 +116,9 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
     let best = voters
         .filter_map(|member| Some((member, member.observed.status.value()?)))
         .min_by_key(|(member, status)| {
-            (
-                member.observed.linearizable_read.value().is_none(),
-                status.leader == status.header.member_id,
-            )
+            let may_be_stale = member.observed.linearizable_read.value().is_none();
+            let is_leader = status.leader == status.header.member_id;
+            (may_be_stale, is_leader)
         });
     let Some((member, status)) = best else {
         let causes = observation
@@ -171,18 +172,20 @@ fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownE
             .collect(),
         ..Report::default()
     };
-    Ok((Endpoint::parse(member.endpoint(), true)?, report))
+    let default_tls = true;
+    Ok((Endpoint::parse(member.endpoint(), default_tls)?, report))
 }
 
 async fn from_api_server(settings: &Settings, sample: Duration) -> Result<Report, ShownError> {
     let target = KubeLogin::load(&kube_options(settings))?.log_in().await?;
-    // The page has several megabytes.
-    let limit = settings.command_timeout * 4;
-    let (mut before, mut now) = (String::new(), metrics_page(&target, limit).await?);
+    // The metrics page has several megabytes, so it gets more time than an ordinary request.
+    let timeout = settings.command_timeout * 4;
+    // Without a sampling period, `before` stays empty and the report has no rates.
+    let (mut before, mut now) = (String::new(), metrics_page(&target, timeout).await?);
     let began = Instant::now();
     if !sample.is_zero() {
         tokio::time::sleep(sample).await;
-        (before, now) = (now, metrics_page(&target, limit).await?);
+        (before, now) = (now, metrics_page(&target, timeout).await?);
     }
     usage::from_api_metrics(&target.server, &before, &now, began.elapsed().as_secs_f64())
         .ok_or_else(|| ShownError::unknown("they count no stored objects"))

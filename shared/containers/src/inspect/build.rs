@@ -20,7 +20,8 @@ pub fn run_spec(request: &CreateRequest, facts: &EngineFacts) -> RunSpec {
 /// Returns a one-line command that starts the container in the background.
 pub fn one_line_command(request: &CreateRequest, facts: &EngineFacts) -> String {
     let mut spec = run_spec(request, facts);
-    spec.adapt_to_verb(!spec.needs_script());
+    let uses_docker_run = !spec.needs_script();
+    spec.adapt_to_verb(uses_docker_run);
     let style = ShellStyle {
         one_line: true,
         verb: Verb::Run,

@@ -57,14 +57,16 @@ fn describe(field: &str, sides: [(&InspectSource, Option<&Value>); 2]) -> String
                 "Config.Cmd" => mask_command(&source.container["Config"]["Entrypoint"], value?),
                 _ => mask_field(field.trim_end_matches(DUPLICATE_SUFFIX), value?),
             };
-            let items = list(&masked);
-            match common_lengths.and_then(|(prefix_len, suffix_len)| {
+            let differing_items = common_lengths.and_then(|(prefix_len, suffix_len)| {
+                let items = list(&masked);
                 items.get(prefix_len..items.len().checked_sub(suffix_len)?)
-            }) {
+            });
+            let pretty = false;
+            match differing_items {
                 Some([]) => None,
-                Some([item]) => Some(visible_json(item, false)),
-                Some(several) => Some(visible_json(&Value::from(several), false)),
-                None => Some(visible_json(&masked, false)),
+                Some([item]) => Some(visible_json(item, pretty)),
+                Some(several) => Some(visible_json(&Value::from(several), pretty)),
+                None => Some(visible_json(&masked, pretty)),
             }
         })
         .map(|text| text.unwrap_or_else(|| "(absent)".to_owned()));
@@ -100,6 +102,7 @@ fn comparable_fields(source: &InspectSource) -> BTreeMap<String, Value> {
     }
     for endpoint in endpoints::requested(source) {
         let name = format!("NetworkSettings.Networks[{}]", endpoint.network);
+        // This entry makes a network count even if it has no settings.
         fields.insert(name.clone(), serde_json::json!({}));
         for (key, value) in &endpoint.settings {
             fields.insert(format!("{name}.{key}"), value.clone());

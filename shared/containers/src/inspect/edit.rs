@@ -15,7 +15,8 @@ pub struct EditedContainer {
     pub changed: Vec<AppliedChange>,
 }
 
-/// Applies `changes` to the inspect data and derives the create request.
+/// Applies `changes` to the inspect data and derives the create request. With `fresh_volumes`, the request
+/// asks for new anonymous volumes instead of mounting the existing ones.
 pub fn edit_container(
     mut source: InspectSource,
     changes: &Changes,
@@ -51,6 +52,7 @@ impl EditedContainer {
             .map(|difference| difference.line.clone())
             .collect();
         let request = &self.request;
+        // A new image or name is only in the request, so comparing the inspect data does not find it.
         for (field, from, to) in [
             (
                 "Config.Image",

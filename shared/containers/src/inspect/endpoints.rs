@@ -11,7 +11,7 @@ use super::json::{int, is_empty, lookup, pairs, text, texts};
 pub struct Endpoint {
     /// The network as the request names it.
     pub network: String,
-    /// The network's ID, which the docker CLI's lower-casing does not affect.
+    /// The network's ID, which identifies it even if the docker CLI has converted its name to lower case.
     pub network_id: String,
     /// Those of `Aliases`, `IPAMConfig`, `Links`, `DriverOpts`, `MacAddress` and `GwPriority` that
     /// are set.
@@ -40,11 +40,10 @@ pub(super) fn requested(source: &InspectSource) -> Vec<Endpoint> {
     let mode_name = source.names_by_id.get(mode).and_then(Value::as_str);
     let is_primary = |name: &str, endpoint: &Value| {
         let id = text(lookup(endpoint, "NetworkID"));
-        name == mode
-            || mode_name == Some(name)
-            || (mode == "default" && matches!(name, "bridge" | "nat" | "podman"))
-            || (mode == "bridge" && name == "podman")
-            || (mode.len() >= 12 && !id.is_empty() && id.starts_with(mode))
+        let is_default_network = (mode == "default" && matches!(name, "bridge" | "nat" | "podman"))
+            || (mode == "bridge" && name == "podman");
+        let is_short_or_full_id = mode.len() >= 12 && id.starts_with(mode);
+        name == mode || mode_name == Some(name) || is_default_network || is_short_or_full_id
     };
     let mut endpoints = Vec::new();
     for (name, endpoint) in networks {
@@ -98,7 +97,7 @@ fn settings(source: &InspectSource, endpoint: &Value, primary: bool) -> Map<Stri
 }
 
 /// Returns the aliases that the user set. Engines before API 1.44 append the short ID and then the
-/// host name, if it differs. Later engines add both in any position, but only in APIs before 1.45.
+/// host name, if it differs. Later engines add both in any position, if the client uses an API before 1.45.
 fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
     let short_id = text(lookup(container, "Id")).get(..12).unwrap_or_default();
     let mut aliases = texts(lookup(endpoint, "Aliases"));
@@ -106,7 +105,8 @@ fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
         return aliases;
     };
     let hostname = text(lookup(lookup(container, "Config"), "Hostname"));
-    if endpoint.get("DNSNames").is_some() {
+    let is_later_engine = endpoint.get("DNSNames").is_some();
+    if is_later_engine {
         aliases.retain(|alias| *alias != hostname);
     } else if aliases.get(index + 1) == Some(&hostname) {
         aliases.remove(index + 1);

@@ -16,7 +16,7 @@ pub enum InspectError {
         /// For example, `an image, not of a container`.
         what: &'static str,
     },
-    /// The value is not quoted, because it may be a secret.
+    /// The message omits the value, because it may be a secret.
     #[error(
         "{origin} is not the unmodified output of `docker inspect`: {field} must be {expected}"
     )]
@@ -27,7 +27,7 @@ pub enum InspectError {
     },
     #[error("{origin} is not UTF-8 or UTF-16 text")]
     NotText { origin: String },
-    #[error("{origin} is larger than the limit of {} MiB", limit_bytes >> 20)]
+    #[error("{origin} is larger than the limit of {} MiB", limit_bytes / (1024 * 1024))]
     TooLarge { origin: String, limit_bytes: usize },
     #[error(
         "{origin} is the output of `crictl inspect`: the kubelet created this container, not `docker run`"

@@ -38,6 +38,7 @@ pub(super) fn merge_command(request: &CommandLine, image: &CommandLine) -> Comma
             result.entrypoint.clone_from(&image.entrypoint);
         }
     }
+    // `[""]`, which `--entrypoint ""` sends, clears the image's entrypoint.
     if result.entrypoint.as_deref() == Some(&[String::new()]) {
         result.entrypoint = None;
     }
@@ -90,7 +91,7 @@ pub(super) fn requested_command(
         .iter()
         .find(|request| same(&merge_command(request, image), result))
     {
-        Some(same) => Ok(same.clone()),
+        Some(equivalent) => Ok(equivalent.clone()),
         None => Err(CommandLine {
             entrypoint: explicit_entrypoint,
             cmd: result.cmd.clone(),

@@ -22,7 +22,7 @@ pub(super) fn subtract_defaults(
     source: &InspectSource,
 ) {
     config.insert("Env".to_owned(), user_environment(source));
-    remove_defaults(config, host, source);
+    remove_process_defaults(config, host, source);
     for (key, default) in [
         ("UTSMode", "private"),
         ("PidMode", "private"),
@@ -59,6 +59,7 @@ pub(super) fn subtract_defaults(
         .collect();
     host.insert("Ulimits".to_owned(), json!(ulimits));
     resolve_network_mode(host, endpoints);
+    // The test `NONE` disables the health check, so its other settings have no effect.
     if let Some(health) = config.get_mut("Healthcheck").and_then(Value::as_object_mut)
         && texts(map_get(health, "Test")) == ["NONE"]
     {
@@ -67,7 +68,7 @@ pub(super) fn subtract_defaults(
 }
 
 /// Removes the default working directory, stop signal and swappiness.
-fn remove_defaults(
+fn remove_process_defaults(
     config: &mut Map<String, Value>,
     host: &mut Map<String, Value>,
     source: &InspectSource,
@@ -119,6 +120,8 @@ fn convert_capabilities(host: &mut Map<String, Value>, source: &InspectSource) {
         .into_iter()
         .map(str::to_owned)
         .collect();
+    // `BoundingCaps` lists the granted capabilities. Without it, a dropped Docker-only capability shows
+    // that this Podman reports like 4.3, so the ones that it does not list as dropped were added.
     let may_be_granted = |name: &str| match source.container.get("BoundingCaps") {
         Some(granted) => texts(granted)
             .into_iter()
@@ -157,9 +160,9 @@ fn user_environment(source: &InspectSource) -> Value {
         .map(|image| lookup(lookup(image, "Config"), "Env"));
     let image = image.and_then(strings).unwrap_or_default();
     let hostname = format!("HOSTNAME={}", text(lookup(config, "Hostname")));
-    // HOSTNAME has this value with --uts host.
-    let host_variable = source.engine.host_name.as_deref().unwrap_or_default();
-    let host_variable = format!("HOSTNAME={host_variable}");
+    // With `--uts host`, HOSTNAME is the name of the engine's machine.
+    let machine_name = source.engine.host_name.as_deref().unwrap_or_default();
+    let host_variable = format!("HOSTNAME={machine_name}");
     let podman_defaults = [
         "container=podman",
         "container=oci",

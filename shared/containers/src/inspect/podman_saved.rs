@@ -33,6 +33,7 @@ pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
         "HealthcheckMaxLogSize": 500, "HealthcheckOnFailureAction": "none", "Passwd": true,
         "Umask": "0022", "sdNotifyMode": "container",
     });
+    // `CreateCommand` and `CgroupManager` describe how Podman was run, so they are always removed.
     config.retain(|key, value| key != "CreateCommand" && defaults.get(key) != Some(value));
     host.retain(|key, value| key != "CgroupManager" && defaults.get(key) != Some(value));
     // Podman 4 reports the signal as a number.
@@ -77,7 +78,9 @@ fn convert_log_options(log: &mut Map<String, Value>) {
         .unwrap_or_default();
     for (field, option) in [("Size", "max-size"), ("Tag", "tag"), ("Path", "path")] {
         let value = text(map_get(log, field));
-        if !matches!(value, "" | "0B" | "-1B") && !value.ends_with("/userdata/ctr.log") {
+        let is_unset = matches!(value, "" | "0B" | "-1B");
+        let is_default_path = value.ends_with("/userdata/ctr.log");
+        if !is_unset && !is_default_path {
             options.insert(option.to_owned(), value.into());
         }
     }

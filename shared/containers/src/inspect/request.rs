@@ -126,7 +126,7 @@ impl CreateRequest {
         }
     }
 
-    /// Requests new anonymous volumes. Only Podman's requests name the old ones.
+    /// Requests new anonymous volumes. Only Podman needs a change, because it lists the old ones in `Binds`.
     pub fn use_fresh_volumes(&mut self, source: &InspectSource) {
         if source.engine.podman {
             podman::request_fresh_volumes(&mut self.config, &mut self.host_config, source);
@@ -270,36 +270,25 @@ impl CreateRequest {
         let actual = strings(map_get(config, "Env")).unwrap_or_default();
         let (user_env, missing_env) =
             requested_env(&actual, &strings(lookup(image, "Env")).unwrap_or_default());
-        // Reads the command line of the image `value`, or of `config` if `value` is null.
-        let words = |value: &Value, config: &Map<String, Value>| match value {
-            Value::Null => CommandLine {
-                entrypoint: strings(map_get(config, "Entrypoint")),
-                cmd: strings(map_get(config, "Cmd")),
-            },
-            image => CommandLine {
-                entrypoint: strings(lookup(image, "Entrypoint")),
-                cmd: strings(lookup(image, "Cmd")),
-            },
+        let mut stored_line = CommandLine {
+            entrypoint: strings(map_get(config, "Entrypoint")),
+            cmd: strings(map_get(config, "Cmd")),
         };
-        let mut result = words(&Value::Null, config);
         // For a cleared entrypoint, Docker stores null and Podman an empty string.
-        if result.entrypoint.as_deref() == Some(&[String::new()]) {
-            result.entrypoint = None;
+        if stored_line.entrypoint.as_deref() == Some(&[String::new()]) {
+            stored_line.entrypoint = None;
         }
-        let default = match image {
-            Value::Null => CommandLine {
-                entrypoint: None,
-                cmd: None,
-            },
-            image => words(image, config),
+        let image_line = CommandLine {
+            entrypoint: strings(lookup(image, "Entrypoint")),
+            cmd: strings(lookup(image, "Cmd")),
         };
-        let (words, exact) = match requested_command(&result, &default) {
-            Ok(words) => (words, true),
-            Err(words) => (words, false),
+        let (user_line, exact) = match requested_command(&stored_line, &image_line) {
+            Ok(line) => (line, true),
+            Err(closest) => (closest, false),
         };
         config.insert("Env".to_owned(), json!(user_env));
-        config.insert("Entrypoint".to_owned(), json!(words.entrypoint));
-        config.insert("Cmd".to_owned(), json!(words.cmd));
+        config.insert("Entrypoint".to_owned(), json!(user_line.entrypoint));
+        config.insert("Cmd".to_owned(), json!(user_line.cmd));
         for entry in missing_env {
             let name = entry
                 .split_once('=')
@@ -317,10 +306,10 @@ impl CreateRequest {
             );
         }
         for key in ["User", "WorkingDir"] {
-            if is_empty(map_get(&self.config, key))
-                && map_get(&self.config, key) != &Value::Null
-                && !is_empty(lookup(image, key))
-            {
+            // An inherited value was removed above, so it is null here.
+            let value = map_get(&self.config, key);
+            let is_cleared = is_empty(value) && !value.is_null();
+            if is_cleared && !is_empty(lookup(image, key)) {
                 self.add_loss(
                     &format!("Config.{key}"),
                     "the image sets it and the container does not",
@@ -333,12 +322,12 @@ impl CreateRequest {
     fn subtract_engine(&mut self, source: &InspectSource) {
         let host = &mut self.host_config;
         let mode = text(map_get(host, "NetworkMode")).to_owned();
-        let shares_network = |mode: &str| mode.starts_with("container:");
+        let shares_network = mode.starts_with("container:");
         let hostname = text(map_get(&self.config, "Hostname"));
         let short_id = self.id.get(..12).unwrap_or(&self.id);
         let is_host_name = mode == "host" && source.engine.host_name.as_deref() == Some(hostname);
         let shares_uts = text(map_get(host, "UTSMode")) == "host";
-        if shares_network(&mode) || shares_uts || is_host_name || hostname == short_id {
+        if shares_network || shares_uts || is_host_name || hostname == short_id {
             self.config.shift_remove("Hostname");
         } else if mode == "host" && source.engine.api.is_none() && !hostname.is_empty() {
             // Saved output does not name the host, so there is nothing to compare with.
@@ -349,7 +338,7 @@ impl CreateRequest {
             });
             self.config.shift_remove("Hostname");
         }
-        if shares_network(&mode) {
+        if shares_network {
             // The engine rejects these when another container's network is used.
             for key in ["MacAddress", "ExposedPorts"] {
                 self.config.shift_remove(key);
@@ -367,7 +356,7 @@ impl CreateRequest {
             }
         }
         // The engine adds "label=disable" in these cases (moby daemon/create.go,
-        // generateSecurityOpt).
+        // generateSecurityOpt). It counts as the engine's if it comes last and is the only label option.
         let adds_label_option = is_true(map_get(host, "Privileged"))
             || text(map_get(host, "PidMode")) == "host"
             || text(map_get(host, "IpcMode")) == "host";
@@ -429,7 +418,10 @@ pub fn refers_to_image(reference: &str, image: &Value) -> bool {
     let names = texts(lookup(image, "RepoTags"))
         .into_iter()
         .chain(texts(lookup(image, "RepoDigests")));
-    (reference.len() >= 7 && bare(text(lookup(image, "Id"))).starts_with(&bare(reference)))
+    // A reference of under seven characters, such as `db`, could match the ID by chance.
+    let is_id_prefix =
+        reference.len() >= 7 && bare(text(lookup(image, "Id"))).starts_with(&bare(reference));
+    is_id_prefix
         || names
             .map(full_reference)
             .any(|name| name == full_reference(reference))
@@ -491,6 +483,7 @@ fn anonymous_volumes(container: &Value) -> Vec<AnonymousVolume> {
     for mount in list(lookup(container, "Mounts")) {
         let destination = text(lookup(mount, "Destination"));
         let name = volume_name(mount);
+        // A bind is `SOURCE:TARGET[:OPTIONS]`, or only `TARGET` for an anonymous volume.
         let has_bind_source = binds.iter().any(|parts| {
             parts
                 .get(1)

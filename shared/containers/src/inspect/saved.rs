@@ -12,10 +12,10 @@ use super::saved_types::normalize;
 use super::{EngineFacts, InspectError, InspectSource, referred_ids};
 
 /// The size limit of saved output. One container takes about 10 KiB.
-pub const MAX_SAVED_BYTES: usize = 64 << 20;
+pub const MAX_SAVED_BYTES: usize = 64 * 1024 * 1024;
 
 /// Reads the containers in saved output. Their images come from `images`, or from the same output
-/// as `docker inspect CONTAINER IMAGE` prints them.
+/// as `docker inspect CONTAINER IMAGE` prints them. `origin` names the input in errors.
 pub fn parse_containers(
     bytes: &[u8],
     origin: &str,
@@ -31,7 +31,8 @@ pub fn parse_containers(
         });
     }
     if let Some(other) = containers.iter().find(|object| !is_container(object)) {
-        return Err(if other["status"]["metadata"].is_object() {
+        let is_from_crictl = other["status"]["metadata"].is_object();
+        return Err(if is_from_crictl {
             InspectError::Crictl { origin }
         } else {
             InspectError::NotInspect {
@@ -106,7 +107,7 @@ fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
         });
     }
     let mut text = decode(bytes).ok_or_else(|| InspectError::NotText { origin: origin() })?;
-    // JSON cannot contain a raw escape character, so it comes from `jq -C` or a terminal log.
+    // Strip the ANSI colours of `jq -C` or a terminal log. Valid JSON has no raw escape character.
     if text.contains('\u{1b}') {
         text = anstream::adapter::strip_str(&text).to_string();
     }
@@ -132,11 +133,13 @@ fn parse(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError> {
             }
             rest = rest.get(documents.byte_offset()..).unwrap_or_default();
         } else {
-            rest = rest.split_once(['\n', '\r']).unwrap_or_default().1;
+            let (_skipped_line, after) = rest.split_once(['\n', '\r']).unwrap_or_default();
+            rest = after;
         }
         rest = rest.trim_start();
     }
     if objects.is_empty() {
+        // Report the syntax error instead, if there is one.
         serde_json::from_str::<Value>(&text).map_err(|error| not_json(error.to_string()))?;
         return Err(InspectError::NotInspect {
             origin: origin(),
@@ -170,7 +173,7 @@ fn decode(bytes: &[u8]) -> Option<String> {
             .collect::<Result<String, _>>()
             .ok()
     };
-    // UTF-16 starts with a byte order mark, or with a character of which one byte is zero.
+    // UTF-16 starts with a byte order mark (U+FEFF), or with an ASCII character, whose high byte is zero.
     let text = match bytes {
         [0xff, 0xfe, ..] | [1..=255, 0, ..] => utf16(u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, 1..=255, ..] => utf16(u16::from_be_bytes),

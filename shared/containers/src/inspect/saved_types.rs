@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::json::{lookup, text, texts};
 
-// Names are separated by spaces, which takes less room in the binary than a slice.
+// The field names of each type. A space-separated string takes less room in the binary than a slice.
 const INTEGERS: &str = "BlkioWeight Count CpuCount CpuPercent CpuPeriod CpuQuota CpuRealtimePeriod \
     CpuRealtimeRuntime CpuShares Hard IOMaximumBandwidth IOMaximumIOps Interval KernelMemory \
     MaximumRetryCount Memory MemoryReservation MemorySwap MemorySwappiness Mode NanoCpus \
@@ -62,8 +62,9 @@ fn split_entrypoint(object: &Value) -> Option<Value> {
 }
 
 /// Checks `value` and its children. `key` determines the type, and `path` appears in the error.
+/// An empty `key`, used for sections and list items, allows any type.
 fn check_types(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch> {
-    // Convert whole floats such as 1.0 to integers. Larger numbers may have been rounded.
+    // Convert whole floats such as 1.0 to integers. A float of over 15 digits may have been rounded.
     if let Some(number) = value.as_f64()
         && number.abs() < 1e15
         && number as i64 as f64 == number
@@ -96,6 +97,7 @@ fn check_types(path: &str, key: &str, value: &mut Value) -> Result<(), Mismatch>
         }
     }
     match value {
+        // The user also chooses the keys of a driver's `Options`.
         Value::Object(map) if !is_key_in(STRING_MAPS) && key != "Options" => map
             .iter_mut()
             .try_for_each(|(key, value)| check_types(&format!("{path}.{key}"), key, value)),

@@ -39,13 +39,14 @@ impl EngineFacts {
                 .zip(non_empty("Architecture"))
                 .map(|(os, architecture)| format!("{os}/{}", image_architecture(&architecture))),
             host_name: non_empty("Name"),
+            // Only Podman reports the version of Buildah, its image builder.
             podman: !lookup(info, "BuildahVersion").is_null(),
         }
     }
 
     /// Returns the default cgroup namespace mode (moby `daemon/daemon_unix.go`,
-    /// `adaptContainerSettings`). Podman has no such setting. An unknown engine is assumed to use
-    /// cgroup v2, as current systems do.
+    /// `adaptContainerSettings`). On Podman, only the cgroup version decides. An unknown engine is
+    /// assumed to use cgroup v2, as current systems do.
     pub(super) fn cgroup_namespace(&self, privileged: bool) -> &'static str {
         let version = self.cgroup_version.as_deref().unwrap_or("2");
         let private = match self.private_cgroups {
@@ -78,7 +79,7 @@ fn image_architecture(kernel_name: &str) -> &str {
     }
 }
 
-/// The unmodified inspect data of a container, its image and its engine.
+/// The raw inspect data of a container, its image and its engine.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InspectSource {
     /// `docker inspect` of the container.
@@ -93,7 +94,7 @@ pub struct InspectSource {
 }
 
 impl InspectSource {
-    /// Whether the container has this name, or an ID that starts with it.
+    /// Whether the container has this name, or an ID that starts with it. An ID prefix needs 4 or more digits.
     pub fn is_named(&self, name: &str) -> bool {
         text(lookup(&self.container, "Name")).trim_start_matches('/')
             == name.trim_start_matches('/')

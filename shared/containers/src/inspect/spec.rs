@@ -44,7 +44,6 @@ pub struct NetworkConnect {
     pub reconnect: bool,
 }
 
-/// A container's command as plain data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunSpec {
     pub name: String,
@@ -56,7 +55,7 @@ pub struct RunSpec {
     pub command: Vec<String>,
     /// Networks to connect before the start.
     pub connects: Vec<NetworkConnect>,
-    /// The variables that the command names without a value, and so must not inherit.
+    /// The variables passed as a bare `--env NAME`. They must be unset, or docker copies the caller's value.
     pub unset_variables: Vec<String>,
     pub losses: Vec<Loss>,
     /// Set for Podman, which does not report attached streams. Suppresses the notes about them.
@@ -77,10 +76,10 @@ impl RunSpec {
         !self.connects.is_empty()
     }
 
-    /// Adapts the options to `docker run` if `runs` is set, or else to `docker create`, which has
-    /// no `--detach`. A run always detaches, so that Ctrl-C or a closed terminal cannot stop it.
-    pub fn adapt_to_verb(&mut self, runs: bool) {
-        if runs && !self.detach {
+    /// Adapts the options to `docker run` if `is_run` is set, or else to `docker create`, which has no
+    /// `--detach`. `docker run` always detaches, so that Ctrl-C or a closed terminal cannot stop it.
+    pub fn adapt_to_verb(&mut self, is_run: bool) {
+        if is_run && !self.detach {
             self.detach = true;
             // Docker rejects --attach together with --detach.
             self.options.retain(|option| option.flag != "--attach");
@@ -89,7 +88,8 @@ impl RunSpec {
                 "it ran in the foreground; `--detach` is added so that the command returns",
             );
         }
-        if runs || !self.detach || self.streams_unknown {
+        let loses_detach = !is_run && self.detach;
+        if !loses_detach || self.streams_unknown {
             return;
         }
         if self

@@ -37,7 +37,7 @@ const DEFAULT_READONLY: [&str; 5] = [
     "/proc/sys",
     "/proc/sysrq-trigger",
 ];
-/// The additional defaults of other versions.
+/// The additional defaults of other versions, as prefixes: the last one matches `cpu0`, `cpu1` and so on.
 const OTHER_DEFAULTS: [&str; 8] = [
     "/proc/asound",
     "/proc/interrupts",

@@ -79,9 +79,11 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
         return true;
     }
     match (key, requested, stored) {
+        // `[""]` clears the entrypoint, and the engine then stores none.
         ("Entrypoint", _, _) => (is_cleared(requested) || is_empty(requested)) && is_empty(stored),
         ("Env", Value::Array(requested), Value::Array(stored)) => {
-            stored.get(..requested.len()) == Some(requested.as_slice())
+            // The engine appends the image's variables.
+            stored.starts_with(requested)
         }
         ("Binds", _, _) => {
             let sorted = |value| texts(value).into_iter().collect::<BTreeSet<_>>();
@@ -96,12 +98,12 @@ fn is_equivalent(key: &str, requested: &Value, derived: &Value, stored: &Value) 
             Value::Object(requested),
             Value::Object(stored),
         ) => {
-            let extra = derived
+            let has_unrequested_key = derived
                 .as_object()
                 .into_iter()
                 .flatten()
                 .any(|(key, _)| !requested.contains_key(key));
-            !extra
+            !has_unrequested_key
                 && requested
                     .iter()
                     .all(|(key, value)| stored.get(key) == Some(value))
@@ -124,7 +126,7 @@ fn policy(value: &Value) -> (&str, i64) {
     (name, int(lookup(value, "MaximumRetryCount")))
 }
 
-/// Returns each link as the linked container's name and its alias.
+/// Converts each link, stored as `/source:/container/alias`, to `(source, alias)`.
 fn links(value: &Value) -> BTreeSet<(String, String)> {
     texts(value)
         .into_iter()

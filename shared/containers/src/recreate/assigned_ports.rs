@@ -11,16 +11,17 @@ pub fn assigned_ports(container: &Value) -> Vec<String> {
     let host_ports = |list: Option<&Value>| -> BTreeSet<String> {
         let list = list.and_then(Value::as_array).into_iter().flatten();
         let ports = list.filter_map(|binding| binding.get("HostPort")?.as_str());
+        // An empty port or 0 asks the engine to choose one.
         let specific = ports.filter(|port| !matches!(*port, "" | "0"));
         specific.map(str::to_owned).collect()
     };
-    let requested = container.pointer("/HostConfig/PortBindings");
-    let current = container.pointer("/NetworkSettings/Ports");
-    let current = current.and_then(Value::as_object).into_iter().flatten();
-    current
+    let bindings = container.pointer("/HostConfig/PortBindings");
+    let published = container.pointer("/NetworkSettings/Ports");
+    let published = published.and_then(Value::as_object).into_iter().flatten();
+    published
         .filter_map(|(port, list)| {
-            let requested = host_ports(requested.and_then(|requested| requested.get(port)));
-            // A port from a range such as `8000-8010` also counts as requested.
+            let requested = host_ports(bindings.and_then(|bindings| bindings.get(port)));
+            // If a range such as `8000-8010` was requested, every host port counts as requested.
             let is_requested = |host_port: &&String| {
                 requested.contains(*host_port)
                     || requested.iter().any(|wanted| wanted.contains('-'))

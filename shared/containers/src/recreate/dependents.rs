@@ -48,7 +48,8 @@ fn text<'a>(value: &'a Value, pointer: &str) -> &'a str {
 fn reference_kind(other: &Value, id: &str, name: &str) -> Option<&'static str> {
     let is_target = |word: &str| {
         let word = word.trim_start_matches('/');
-        word == name || (word.len() >= 12 && id.starts_with(word))
+        let is_short_or_full_id = word.len() >= 12 && id.starts_with(word);
+        word == name || is_short_or_full_id
     };
     for (pointer, kind) in [
         ("/HostConfig/NetworkMode", "network"),
@@ -66,6 +67,7 @@ fn reference_kind(other: &Value, id: &str, name: &str) -> Option<&'static str> {
         let list = value.and_then(Value::as_array).into_iter().flatten();
         list.filter_map(Value::as_str).map(str::to_owned).collect()
     };
+    // The container comes before the colon, as in `web:ro` or `web:alias`.
     let names_target = |word: &String| word.split(':').next().is_some_and(is_target);
     if words(other.pointer("/HostConfig/VolumesFrom"))
         .iter()
@@ -76,16 +78,12 @@ fn reference_kind(other: &Value, id: &str, name: &str) -> Option<&'static str> {
     let networks = other
         .pointer("/NetworkSettings/Networks")
         .and_then(Value::as_object);
-    let links = networks
+    let mut links = networks
         .into_iter()
         .flatten()
         .flat_map(|(_, endpoint)| words(endpoint.get("Links")))
         .chain(words(other.pointer("/HostConfig/Links")));
-    links
-        .collect::<Vec<_>>()
-        .iter()
-        .any(names_target)
-        .then_some("link")
+    links.any(|link| names_target(&link)).then_some("link")
 }
 
 #[cfg(test)]

@@ -34,13 +34,14 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
             .is_some_and(|rest| rest.starts_with('/'))
     };
     let has_changed_child = |path: &str| {
+        // The set is sorted, so if there is a child, it is the first entry from `path/` on.
         let child_prefix = format!("{path}/");
         changed_paths
             .range(child_prefix.clone()..)
             .next()
             .is_some_and(|next| next.starts_with(&child_prefix))
     };
-    let has_added_parent = |path: &str| {
+    let has_added_ancestor = |path: &str| {
         let mut parent = path;
         while let Some((above, _)) = parent.rsplit_once('/') {
             if added.contains(above) {
@@ -56,7 +57,7 @@ pub fn files_outside_volumes(changes: &Value, container: &Value) -> Vec<String> 
         // A directory is reported as changed whenever its contents change.
         .filter(|(kind, path)| *kind == ADDED || !has_changed_child(path))
         .map(|(_, path)| path)
-        .filter(|path| !has_added_parent(path))
+        .filter(|path| !has_added_ancestor(path))
         // The engine itself creates mount points and their parents.
         .filter(|path| {
             !mount_points

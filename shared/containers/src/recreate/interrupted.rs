@@ -48,6 +48,7 @@ pub async fn refuse_last_copy(
     name: &str,
     leftover_containers: &[Leftover],
 ) -> Result<(), ShownError> {
+    // `leftovers` lists old containers first, so this matches only if there is none.
     let Some(Leftover::UnstartedNew(next)) = leftover_containers.first() else {
         return Ok(());
     };

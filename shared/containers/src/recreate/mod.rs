@@ -4,8 +4,8 @@
 //!
 //! There is no journal. The containers' names record everything that a later run needs.
 //!
-//! 1. Create the new container as `NAME-next-TIME.BY` with the restart policy `no`.
-//! 2. Rename the old one to `NAME-before-TIME.POLICY.RETRIES.STATE.NEWID.BY`. This records its
+//! 1. Create the new container as `NAME-next-TIME.MACHINE` with the restart policy `no`.
+//! 2. Rename the old one to `NAME-before-TIME.POLICY.RETRIES.STATE.NEWID.MACHINE`. This records its
 //!    original state, its replacement and the machine that started the run.
 //! 3. Set the old container's restart policy to `no`, and stop it.
 //! 4. Rename the new container to `NAME`, and start it if the old one was running. Once it stays up

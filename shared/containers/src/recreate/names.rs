@@ -4,6 +4,9 @@
 
 use base::stamp::is_stamp;
 
+const MACHINE_ID_LEN: usize = 8;
+const SHORT_ID_LEN: usize = 12;
+
 /// The state that the old container's name records during a re-creation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OldContainerName {
@@ -24,7 +27,8 @@ pub struct OldContainerName {
     pub machine_id: String,
 }
 
-/// Replaces the restart policy in the name of the copy of a container with `--rm`.
+/// A container with `--rm` is removed when it stops, so a stopped copy is kept as the old container. The
+/// copy's name has this in place of the restart policy.
 pub const AUTO_REMOVE: &str = "rm";
 
 /// The parts of the new container's temporary name.
@@ -43,9 +47,9 @@ pub fn temporary_new_name(next: &NewContainerName) -> String {
     let NewContainerName {
         name,
         time,
-        machine_id: by,
+        machine_id,
     } = next;
-    format!("{name}-next-{time}.{by}")
+    format!("{name}-next-{time}.{machine_id}")
 }
 
 /// Returns the old container's name after the re-creation.
@@ -60,14 +64,14 @@ pub fn temporary_old_name(old: &OldContainerName) -> String {
         time,
         policy,
         retries,
-        was_running: up,
+        was_running,
         new_id,
-        machine_id: by,
+        machine_id,
     } = old;
-    let state = if *up { "up" } else { "down" };
-    let short_id: String = new_id.chars().take(12).collect();
+    let state = if *was_running { "up" } else { "down" };
+    let short_id: String = new_id.chars().take(SHORT_ID_LEN).collect();
     format!(
-        "{}.{policy}.{retries}.{state}.{short_id}.{by}",
+        "{}.{policy}.{retries}.{state}.{short_id}.{machine_id}",
         final_old_name(name, time)
     )
 }
@@ -76,9 +80,9 @@ pub fn temporary_old_name(old: &OldContainerName) -> String {
 pub fn parse_temporary_old_name(text: &str) -> Option<OldContainerName> {
     // Parse from the end, because the original name may contain dots.
     let mut parts = text.rsplitn(6, '.');
-    let by = parts.next().filter(|by| is_hex(by, 8))?;
-    let new_id = parts.next().filter(|id| is_hex(id, 12))?;
-    let up = match parts.next()? {
+    let machine_id = parts.next().filter(|id| is_hex(id, MACHINE_ID_LEN))?;
+    let new_id = parts.next().filter(|id| is_hex(id, SHORT_ID_LEN))?;
+    let was_running = match parts.next()? {
         "up" => true,
         "down" => false,
         _ => return None,
@@ -96,9 +100,9 @@ pub fn parse_temporary_old_name(text: &str) -> Option<OldContainerName> {
         time,
         policy: policy.to_owned(),
         retries,
-        was_running: up,
+        was_running,
         new_id: new_id.to_owned(),
-        machine_id: by.to_owned(),
+        machine_id: machine_id.to_owned(),
     })
 }
 
@@ -109,12 +113,14 @@ pub fn parse_final_old_name(text: &str) -> Option<(String, String)> {
 
 /// Parses a [`temporary_new_name`].
 pub fn parse_temporary_new_name(text: &str) -> Option<NewContainerName> {
-    let (rest, by) = text.rsplit_once('.').filter(|(_, by)| is_hex(by, 8))?;
+    let (rest, machine_id) = text
+        .rsplit_once('.')
+        .filter(|(_, id)| is_hex(id, MACHINE_ID_LEN))?;
     let (name, time) = split_name_and_stamp(rest, "-next-")?;
     Some(NewContainerName {
         name,
         time,
-        machine_id: by.to_owned(),
+        machine_id: machine_id.to_owned(),
     })
 }
 

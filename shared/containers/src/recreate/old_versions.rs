@@ -36,7 +36,7 @@ pub async fn removable_old_versions(
     Ok(candidates.into_iter().map(|(name, _)| name).collect())
 }
 
-/// Returns the current name, original name and timestamp of a stopped container that a run kept.
+/// Returns the current name, original name and timestamp of a stopped container that a re-creation kept.
 /// Skips aliases from links, which contain a slash and can appear anywhere among the names.
 fn parse_old_version(container: &Value) -> Option<(String, String, String)> {
     let state = container.get("State").and_then(Value::as_str);

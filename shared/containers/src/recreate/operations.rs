@@ -28,8 +28,9 @@ pub async fn ensure_restart_policy(
     container: &Value,
     (policy, retries): (&str, i64),
 ) -> Result<(), EngineError> {
-    let current = restart_policy(container);
-    if current == (policy, retries) || !(is_auto_restart(policy) || is_auto_restart(current.0)) {
+    let (current_policy, current_retries) = restart_policy(container);
+    let neither_restarts = !is_auto_restart(policy) && !is_auto_restart(current_policy);
+    if (current_policy, current_retries) == (policy, retries) || neither_restarts {
         return Ok(());
     }
     let policy = if is_auto_restart(policy) {
@@ -39,6 +40,12 @@ pub async fn ensure_restart_policy(
     };
     let id = container["Id"].as_str().unwrap_or_default();
     engine.set_restart_policy(id, policy, retries).await
+}
+
+/// Removes a container and keeps its volumes. The engine refuses if the container is running.
+pub(super) async fn remove_stopped(engine: &Engine, container: &str) -> Result<(), EngineError> {
+    let (volumes, force) = (false, false);
+    engine.remove_container(container, volumes, force).await
 }
 
 /// Creates a container with all its networks. `all_networks` says whether the engine accepts them

@@ -6,8 +6,8 @@ use base::error::ShownError;
 use serde_json::Value;
 
 /// Refuses a container that an orchestrator would replace, and returns a warning for one that a
-/// Compose file or a unit may define. A Compose container requires `removes_old`, because the
-/// project's labels cannot be removed from the old container.
+/// Compose file or a systemd unit may define. A Compose container is refused unless the old container will
+/// be removed (`removes_old`), because its labels cannot be changed and would keep it in the project.
 pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String>, ShownError> {
     let label = |name: &str| {
         container
@@ -35,7 +35,7 @@ pub fn check_owner(container: &Value, removes_old: bool) -> Result<Option<String
              /etc/kubernetes/manifests if it is a static pod",
         ));
     }
-    // Compose attaches every container, even with `up --detach`.
+    // Compose containers are excluded, because they look attached even after `up --detach`.
     if in_foreground(container) && label("com.docker.compose.project").is_none() {
         return Ok(Some("it runs in the foreground; if a systemd unit started it, change the unit too, or the unit will replace the new container".to_owned()));
     }

@@ -46,7 +46,7 @@ pub struct Plan {
     /// How long a container without a health check must stay up.
     pub min_uptime: Duration,
     pub remove_old: bool,
-    /// Eight hexadecimal digits that identify this machine.
+    /// Eight hexadecimal digits that identify this machine in the containers' temporary names.
     pub machine_id: String,
 }
 
@@ -75,8 +75,8 @@ impl Plan {
             });
         }
         let (policy, retries) = restart_policy(&old.container);
-        let up = flag("/State/Running") || flag("/State/Restarting");
-        let auto_removed = (flag("/HostConfig/AutoRemove") && up).then(|| {
+        let was_running = flag("/State/Running") || flag("/State/Restarting");
+        let auto_removed = (flag("/HostConfig/AutoRemove") && was_running).then(|| {
             let mut request = CreateRequest::from_source(old);
             request.reuse_volumes();
             let command = one_line_command(&request, &old.engine);
@@ -87,8 +87,8 @@ impl Plan {
             name,
             request,
             auto_removed,
-            was_running: up,
-            start: up,
+            was_running,
+            start: was_running,
             old_policy: (policy.to_owned(), retries),
             all_networks: old.engine.supports_api(1, 44),
             podman: old.engine.podman,
@@ -96,6 +96,7 @@ impl Plan {
             health_timeout: None,
             min_uptime: Duration::from_secs(3),
             remove_old: false,
+            // This is a placeholder of the right length. The caller sets the real ID.
             machine_id: "00000000".to_owned(),
         })
     }

@@ -10,7 +10,7 @@ use super::retry::retry_transient;
 use crate::inspect::mask_text;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
+const ENGINE_DEFAULT_RETRIES: u64 = 3;
 const MIN_HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the time that a health check needs for its start period and all its retries. A setting
@@ -24,7 +24,8 @@ fn health_check_timeout(container: &Value) -> Duration {
     let time = |key, default| number(key).map_or(default, Duration::from_nanos);
     let engine_default = Duration::from_secs(30);
     let attempt = time("Interval", engine_default).saturating_add(time("Timeout", engine_default));
-    let attempts = u32::try_from(number("Retries").unwrap_or(3)).unwrap_or(u32::MAX);
+    let retries = number("Retries").unwrap_or(ENGINE_DEFAULT_RETRIES);
+    let attempts = u32::try_from(retries).unwrap_or(u32::MAX);
     let total =
         time("StartPeriod", Duration::ZERO).saturating_add(attempt.saturating_mul(attempts));
     total.max(MIN_HEALTH_TIMEOUT)
@@ -78,7 +79,8 @@ pub(super) async fn wait_until_ready(
 
 /// Formats the last lines of a container's log as the suffix of an error message.
 async fn log_excerpt(engine: &Engine, id: &str) -> String {
-    match engine.logs_tail(id, 3, None).await {
+    let (line_count, since) = (3, None);
+    match engine.logs_tail(id, line_count, since).await {
         Ok(lines) if !lines.is_empty() => {
             let texts: Vec<String> = lines
                 .iter()

@@ -14,7 +14,7 @@ use super::names::{
     AUTO_REMOVE, NewContainerName, OldContainerName, final_old_name, parse_temporary_new_name,
     parse_temporary_old_name, temporary_new_name, temporary_old_name,
 };
-use super::operations::{ensure_restart_policy, is_auto_restart};
+use super::operations::{ensure_restart_policy, is_auto_restart, remove_stopped};
 use super::retry::retry_transient;
 use super::rollback::rollback;
 use super::state::{RunState, has_policy, id_of, if_exists, run_state};
@@ -84,13 +84,13 @@ pub(super) async fn remove_orphans(engine: &Engine, finished_run: &OldContainerN
     };
     for name in orphans(&list, finished_run) {
         // The next run retries a failed removal.
-        let _ = engine.remove_container(&name, false, false).await;
+        let _ = remove_stopped(engine, &name).await;
     }
 }
 
 fn orphans(list: &[Value], finished_run: &OldContainerName) -> Vec<String> {
     let is_same_origin =
-        |name: &str, by: &str| name == finished_run.name && by == finished_run.machine_id;
+        |name: &str, machine: &str| name == finished_run.name && machine == finished_run.machine_id;
     let is_temporary = |current: &str| {
         parse_temporary_new_name(current)
             .is_some_and(|next| is_same_origin(&next.name, &next.machine_id))
@@ -132,9 +132,9 @@ pub async fn choose_resolution(
     engine: &Engine,
     old: &OldContainerName,
 ) -> Result<Resolution, RecreateError> {
-    let in_flight = temporary_old_name(old);
+    let temporary_name = temporary_old_name(old);
     let observed = Observed {
-        old: if_exists(engine.inspect_container(&in_flight).await)?,
+        old: if_exists(engine.inspect_container(&temporary_name).await)?,
         new: if_exists(engine.inspect_container(&old.new_id).await)?,
         name_holder: if_exists(engine.inspect_named(&old.name).await)?,
     };
@@ -152,7 +152,8 @@ fn decide(old: &OldContainerName, observed: &Observed) -> Result<Resolution, Amb
         return Err(Ambiguity::CopyWasStarted);
     }
     let is_new = |container: &Value| id_of(container).starts_with(&old.new_id);
-    // Only the original container is older than its copy.
+    // With `--rm`, the original keeps its name until it stops, and must not be taken for a replacement.
+    // It is recognised by being older than its copy.
     let is_old =
         |container: &Value| copy.is_some_and(|copy| created_at(container) < created_at(copy));
     let name_holder = observed.name_holder.as_ref();
@@ -226,10 +227,7 @@ pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), Recr
                 }
             },
             Leftover::UnstartedNew(next) => {
-                let removed = engine
-                    .remove_container(&temporary_new_name(next), false, false)
-                    .await;
-                if_exists(removed)?;
+                if_exists(remove_stopped(engine, &temporary_new_name(next)).await)?;
             }
         }
     }
@@ -239,21 +237,22 @@ pub async fn recover(engine: &Engine, leftovers: &[Leftover]) -> Result<(), Recr
 /// Performs the remaining steps: sets both restart policies and renames the old container.
 async fn complete(engine: &Engine, old: &OldContainerName) -> Result<(), EngineError> {
     let new = if_exists(engine.inspect_container(&old.new_id).await)?;
-    if old.policy != AUTO_REMOVE
-        && is_auto_restart(&old.policy)
-        && new.is_some_and(|new| run_state(&new) == RunState::Running && has_policy(&new, "no", 0))
-    {
+    let had_auto_restart = old.policy != AUTO_REMOVE && is_auto_restart(&old.policy);
+    // The new container was created with the policy `no` and 0 retries.
+    let awaits_policy =
+        new.is_some_and(|new| run_state(&new) == RunState::Running && has_policy(&new, "no", 0));
+    if had_auto_restart && awaits_policy {
         engine
             .set_restart_policy(&old.new_id, &old.policy, old.retries)
             .await?;
     }
-    let in_flight = temporary_old_name(old);
-    let Some(old_container) = if_exists(engine.inspect_container(&in_flight).await)? else {
+    let temporary_name = temporary_old_name(old);
+    let Some(old_container) = if_exists(engine.inspect_container(&temporary_name).await)? else {
         return Ok(());
     };
     ensure_restart_policy(engine, &old_container, ("no", 0)).await?;
     let final_name = final_old_name(&old.name, &old.time);
-    engine.rename_container(&in_flight, &final_name).await
+    engine.rename_container(&temporary_name, &final_name).await
 }
 
 /// Allows for clock skew, and for a crashing container that restarts between the timestamp in its
@@ -278,7 +277,7 @@ mod tests {
 
     const NEW: &str = "0123456789ab";
 
-    fn in_flight(policy: &str) -> OldContainerName {
+    fn old_name(policy: &str) -> OldContainerName {
         OldContainerName {
             name: "web".to_owned(),
             time: "20261122T100000Z".to_owned(),
@@ -300,7 +299,7 @@ mod tests {
     fn a_running_replacement_is_never_rolled_back() {
         const OLD: &str = "aaaaaaaaaaaa";
         const OTHER: &str = "bbbbbbbbbbbb";
-        let always = in_flight("always");
+        let always = old_name("always");
         for (old, new, name_holder, expected) in [
             // The run was killed before the new container started.
             (
@@ -375,7 +374,7 @@ mod tests {
             };
             assert_eq!(decide(&always, &observed), expected, "{observed:?}");
         }
-        let auto_removed = in_flight(AUTO_REMOVE);
+        let auto_removed = old_name(AUTO_REMOVE);
         for (old, new, name_holder, expected) in [
             // The original container still exists beside its copy.
             (
@@ -428,7 +427,7 @@ mod tests {
     #[test]
     fn an_ambiguous_state_is_refused_with_a_hint_for_each_choice() {
         use base::error::{Explain as _, Kind};
-        let error = refusal(&in_flight("no"), Ambiguity::NameHolderStopped);
+        let error = refusal(&old_name("no"), Ambiguity::NameHolderStopped);
         assert_eq!(error.kind(), Kind::Refused);
         let hint = error.hint().unwrap_or_default();
         // The hint must not rename the old container, whose name records the restart policy.
@@ -456,7 +455,7 @@ mod tests {
             ),
         ];
         assert_eq!(
-            orphans(&list, &in_flight("no")),
+            orphans(&list, &old_name("no")),
             [
                 "web-next-20261122T100000Z.89abcdef",
                 "web-before-20261122T100000Z.rm.0.up.0123456789ab.89abcdef"

@@ -22,7 +22,7 @@ pub(super) fn is_transient(error: &EngineError) -> bool {
     )
 }
 
-/// Retries an idempotent call until the engine responds.
+/// Retries an idempotent call until the engine responds or [`RETRY_TIMEOUT`] has passed.
 pub(super) async fn retry_transient<T>(
     mut call: impl AsyncFnMut() -> Result<T, EngineError>,
 ) -> Result<T, EngineError> {

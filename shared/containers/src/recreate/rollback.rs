@@ -7,7 +7,7 @@ use docker_client::{ApiVersion, Engine, EngineError};
 use serde_json::json;
 
 use super::names::{AUTO_REMOVE, OldContainerName, temporary_old_name};
-use super::operations::{connect_missing_networks, create, ensure_restart_policy};
+use super::operations::{connect_missing_networks, create, ensure_restart_policy, remove_stopped};
 use super::retry::{is_transient, retry_transient};
 use super::state::{RunState, id_of, if_exists, run_state};
 use super::{Plan, RecreateError};
@@ -55,15 +55,15 @@ async fn restore_name_and_policy(
     engine: &Engine,
     old: &OldContainerName,
 ) -> Result<String, EngineError> {
-    let in_flight = temporary_old_name(old);
-    let Some(existing) = if_exists(engine.inspect_container(&in_flight).await)? else {
+    let temporary_name = temporary_old_name(old);
+    let Some(existing) = if_exists(engine.inspect_container(&temporary_name).await)? else {
         // The container was never renamed, or has already been renamed back.
         let existing = engine.inspect_named(&old.name).await?;
         return Ok(id_of(&existing).to_owned());
     };
     // Restore the policy first, because only the temporary name records it.
     ensure_restart_policy(engine, &existing, (&old.policy, old.retries)).await?;
-    engine.rename_container(&in_flight, &old.name).await?;
+    engine.rename_container(&temporary_name, &old.name).await?;
     Ok(id_of(&existing).to_owned())
 }
 
@@ -90,19 +90,18 @@ pub(super) async fn restore_after_engine_restart(
 async fn retry_with_backoff(
     mut work: impl AsyncFnMut() -> Result<(), EngineError>,
 ) -> Result<(), EngineError> {
-    let mut attempt = 0;
-    loop {
-        let result = retry_transient(&mut work).await;
-        if result.is_ok() || attempt == 4 {
-            return result;
+    for delay_millis in [500, 1000, 2000, 4000] {
+        if retry_transient(&mut work).await.is_ok() {
+            return Ok(());
         }
-        tokio::time::sleep(Duration::from_millis(500 << attempt)).await;
-        attempt += 1;
+        tokio::time::sleep(Duration::from_millis(delay_millis)).await;
     }
+    retry_transient(&mut work).await
 }
 
 /// How long a container that was started must run to count as running.
 const MIN_UPTIME: Duration = Duration::from_millis(600);
+const START_ATTEMPTS: u32 = 8;
 
 async fn accepts_several_networks(engine: &Engine) -> Result<bool, EngineError> {
     Ok(engine.api_version().await? >= ApiVersion::new(1, 44))
@@ -111,7 +110,7 @@ async fn accepts_several_networks(engine: &Engine) -> Result<bool, EngineError> 
 /// Starts a container repeatedly until it stays up. A stop request from the interrupted re-creation
 /// can still take effect after the first start.
 async fn start_until_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
-    for _ in 0..8 {
+    for _ in 0..START_ATTEMPTS {
         engine.start_container(id).await?;
         tokio::time::sleep(MIN_UPTIME).await;
         if run_state(&engine.inspect_container(id).await?) == RunState::Running {
@@ -126,14 +125,15 @@ async fn start_until_running(engine: &Engine, id: &str) -> Result<(), EngineErro
 async fn remove_new_if_unused(engine: &Engine, old: &OldContainerName) -> Result<(), EngineError> {
     match if_exists(engine.inspect_container(&old.new_id).await)? {
         Some(new) if run_state(&new) == RunState::Unused => {
-            // Without force, the engine refuses if someone has just started the container.
-            if_exists(engine.remove_container(&old.new_id, false, false).await).map(drop)
+            // The engine refuses if someone has just started the container.
+            if_exists(remove_stopped(engine, &old.new_id).await).map(drop)
         }
         _ => Ok(()),
     }
 }
 
-/// Removes the new container that this run created, whatever its state.
+/// Removes the new container that this run created, whatever its state. Its anonymous volumes are removed
+/// only if they are its own (`fresh_volumes`).
 async fn remove_new(
     engine: &Engine,
     old: &OldContainerName,
@@ -147,10 +147,8 @@ async fn remove_new(
             _ => {}
         }
     }
-    match engine
-        .remove_container(&old.new_id, fresh_volumes, true)
-        .await
-    {
+    let (volumes, force) = (fresh_volumes, true);
+    match engine.remove_container(&old.new_id, volumes, force).await {
         // A container with --rm may already be removing itself.
         Ok(()) | Err(EngineError::NotFound { .. } | EngineError::InConflict { .. }) => {}
         Err(error) => return Err(error),
@@ -175,17 +173,16 @@ async fn restore_auto_removed(
     let copy = temporary_old_name(old);
     let existing = if_exists(engine.inspect_named(&old.name).await)?;
     // A container that never ran comes from an earlier rollback, and may be incomplete.
+    let has_run = existing
+        .as_ref()
+        .is_some_and(|container| run_state(container) != RunState::Unused);
     let request = match saved {
-        _ if existing
-            .as_ref()
-            .is_some_and(|container| run_state(container) != RunState::Unused) =>
-        {
-            None
-        }
+        _ if has_run => None,
         Some(saved) => Some(saved.clone()),
         None => request_from_copy(engine, &copy).await?,
     };
-    // The original container may have just stopped and be about to be removed.
+    // The original may have just stopped and be about to be removed. If it disappears below, the error
+    // makes the caller retry, which creates it again.
     let is_original = existing.is_some() && request.is_none();
     let id = match (existing, request) {
         (Some(existing), request) => {
@@ -208,12 +205,13 @@ async fn restore_auto_removed(
         match engine.inspect_container(&id).await {
             // The copy is no longer needed.
             Ok(current) if run_state(&current) == RunState::Running => {}
+            // The restored container exited and removed itself, so the copy is kept.
             Err(EngineError::NotFound { .. }) if !is_original => return Ok(()),
             other => return other.map(drop),
         }
     }
     // Do not force the removal, in case someone has started the copy.
-    if_exists(engine.remove_container(&copy, false, false).await).map(drop)
+    if_exists(remove_stopped(engine, &copy).await).map(drop)
 }
 
 /// Derives the original request of a container with `--rm` from its copy, if the copy exists.

@@ -12,7 +12,7 @@ use super::names::{
     AUTO_REMOVE, NewContainerName, OldContainerName, final_old_name, temporary_new_name,
     temporary_old_name,
 };
-use super::operations::{create, is_auto_restart};
+use super::operations::{create, is_auto_restart, remove_stopped};
 use super::plan::without_restart;
 use super::readiness::wait_until_ready;
 use super::recover::remove_orphans;
@@ -32,7 +32,7 @@ pub struct Recreated {
 
 /// A reason to roll back. It becomes a [`RecreateError`] once the old container is restored.
 enum StepError {
-    Stopped,
+    Cancelled,
     Engine(&'static str, EngineError),
     NotReady(String),
     Mismatch(String),
@@ -44,7 +44,7 @@ pub async fn recreate(
     engine: &Engine,
     plan: &Plan,
     progress: &dyn Fn(&str),
-    stop: &Cancellation,
+    cancellation: &Cancellation,
 ) -> Result<Recreated, RecreateError> {
     let step_error = |step: &str, source| RecreateError::Step {
         step: step.to_owned(),
@@ -59,32 +59,34 @@ pub async fn recreate(
         Ok(created) => created,
         Err(error) => {
             // The engine may have restarted, which removes a container with --rm.
-            if let Some(old) = plan.auto_removed.as_ref().filter(|_| is_transient(&error)) {
-                let restored = restore_after_engine_restart(engine, &plan.name, &old.request).await;
+            if let Some(saved) = plan.auto_removed.as_ref().filter(|_| is_transient(&error)) {
+                let restored =
+                    restore_after_engine_restart(engine, &plan.name, &saved.request).await;
                 restored.map_err(|error| RecreateError::Lost {
                     name: plan.name.clone(),
-                    create_command: old.command.clone(),
+                    create_command: saved.command.clone(),
                     source: Box::new(error),
                 })?;
             }
             return Err(step_error("creating the new container", error));
         }
     };
+    let (old_policy, old_retries) = &plan.old_policy;
     let policy = if plan.auto_removed.is_some() {
         AUTO_REMOVE
     } else {
-        plan.old_policy.0.as_str()
+        old_policy.as_str()
     };
     let old = OldContainerName {
         name: plan.name.clone(),
         time: time.clone(),
         policy: policy.to_owned(),
-        retries: plan.old_policy.1,
+        retries: *old_retries,
         was_running: plan.was_running,
         new_id: new.id.chars().take(12).collect(),
         machine_id: plan.machine_id.clone(),
     };
-    let failure = match swap_containers(engine, plan, &old, progress, stop).await {
+    let failure = match swap_containers(engine, plan, &old, progress, cancellation).await {
         Ok(()) => return finish(engine, plan, &old, new.id, new.warnings, progress).await,
         Err(failure) => failure,
     };
@@ -92,7 +94,7 @@ pub async fn recreate(
     rollback(engine, &old, Some(plan)).await?;
     let name = plan.name.clone();
     Err(match failure {
-        StepError::Stopped => RecreateError::Interrupted { name },
+        StepError::Cancelled => RecreateError::Interrupted { name },
         StepError::Engine(step_name, error) => step_error(step_name, error),
         StepError::NotReady(why) => RecreateError::NotReady { name, why },
         StepError::Mismatch(why) => RecreateError::Mismatch { name, why },
@@ -123,6 +125,7 @@ async fn check_policy_can_be_set(engine: &Engine, plan: &Plan) -> Result<(), Rec
     if !plan.podman || !is_auto_restart(policy) {
         return Ok(());
     }
+    // Check that the container exists, so that "not found" below can only mean the API route.
     engine.inspect_container(&plan.old_id).await?;
     match engine
         .set_restart_policy(&plan.old_id, policy, *retries)
@@ -182,7 +185,8 @@ async fn create_new_container(
                 tokio::time::sleep(NEXT_STAMP_DELAY).await;
             }
             Err(error) => {
-                remove_unused(engine, &next).await;
+                // The failed creation may have left a container. Only the original error is reported.
+                let _ = remove_stopped(engine, &next).await;
                 return Err(error);
             }
         }
@@ -204,9 +208,10 @@ async fn rename_old(engine: &Engine, id: &str, name: &str) -> Result<(), EngineE
         };
         let inspected = engine.inspect_container(id).await?;
         let is_set = |state: &str| inspected.pointer(state).and_then(Value::as_bool) == Some(true);
+        let never_restarted = inspected.get("RestartCount") == Some(&json!(0));
         if is_set("/State/Restarting") {
             engine.stop_container(id, None).await?;
-        } else if is_transient(&error) || inspected.get("RestartCount") == Some(&json!(0)) {
+        } else if is_transient(&error) || never_restarted {
             return Err(error);
         }
         // The container is now stopped or has restarted, so try again.
@@ -221,21 +226,22 @@ async fn swap_containers(
     plan: &Plan,
     old: &OldContainerName,
     progress: &dyn Fn(&str),
-    stop: &Cancellation,
+    cancellation: &Cancellation,
 ) -> Result<(), StepError> {
     let check_cancelled = || {
-        if stop.is_cancelled() {
-            Err(StepError::Stopped)
+        if cancellation.is_cancelled() {
+            Err(StepError::Cancelled)
         } else {
             Ok(())
         }
     };
     let failed_at = |step_name: &'static str| move |error| StepError::Engine(step_name, error);
     let temporary_name = temporary_old_name(old);
-    let mut is_restart_disabled = !is_auto_restart(&plan.old_policy.0);
-    if let Some(old) = &plan.auto_removed {
+    let (old_policy, _) = &plan.old_policy;
+    let mut is_restart_disabled = !is_auto_restart(old_policy);
+    if let Some(saved) = &plan.auto_removed {
         progress("keeping a copy of the old container, which Docker removes when it stops");
-        let mut copy = without_restart(&old.request);
+        let mut copy = without_restart(&saved.request);
         copy.host_config
             .insert("AutoRemove".to_owned(), json!(false));
         let created = create(engine, &temporary_name, &copy, plan.all_networks).await;
@@ -254,7 +260,7 @@ async fn swap_containers(
     if plan.was_running {
         progress(&format!("stopping the old container \"{}\"", plan.name));
     }
-    // Stop it even if `plan.up` is false, because someone may have started it since.
+    // Stop it even if `plan.was_running` is false, because someone may have started it since.
     match engine.stop_container(&plan.old_id, None).await {
         Err(EngineError::NotFound { .. }) if plan.auto_removed.is_some() => {}
         other => other.map_err(failed_at("stopping the old container"))?,
@@ -274,7 +280,7 @@ async fn swap_containers(
         .await;
     renamed.map_err(failed_at("renaming the new container"))?;
     if plan.start {
-        start_new_container(engine, plan, old, progress, stop).await?;
+        start_new_container(engine, plan, old, progress, cancellation).await?;
     }
     let (policy, retries) = plan.new_policy();
     if is_auto_restart(&policy) {
@@ -301,19 +307,19 @@ async fn start_new_container(
     plan: &Plan,
     old: &OldContainerName,
     progress: &dyn Fn(&str),
-    stop: &Cancellation,
+    cancellation: &Cancellation,
 ) -> Result<(), StepError> {
     let failed_at = |step_name: &'static str| move |error| StepError::Engine(step_name, error);
     progress("starting the new container");
     let started = engine.start_container(&old.new_id).await;
     started.map_err(failed_at("starting the new container"))?;
-    if stop.is_cancelled() {
-        return Err(StepError::Stopped);
+    if cancellation.is_cancelled() {
+        return Err(StepError::Cancelled);
     }
     progress("waiting for it to stay up or become healthy");
     let readiness = tokio::select! {
         biased;
-        () = stop.cancelled() => return Err(StepError::Stopped),
+        () = cancellation.cancelled() => return Err(StepError::Cancelled),
         readiness = wait_until_ready(engine, &old.new_id, plan.min_uptime, plan.health_timeout) => readiness,
     };
     match readiness.map_err(failed_at("watching the new container"))? {
@@ -355,13 +361,10 @@ async fn finish(
     }
     progress("removing the old container");
     // Keep the volumes, which the new container may be using.
-    let removed =
-        retry_transient(
-            async || match engine.remove_container(&final_name, false, false).await {
-                Err(EngineError::NotFound { .. }) => Ok(()),
-                other => other,
-            },
-        );
+    let removed = retry_transient(async || match remove_stopped(engine, &final_name).await {
+        Err(EngineError::NotFound { .. }) => Ok(()),
+        other => other,
+    });
     removed
         .await
         .map_err(|error| RecreateError::CleanupFailed {
@@ -376,12 +379,7 @@ async fn finish(
     })
 }
 
-/// Removes the container that a failed creation may have left.
-async fn remove_unused(engine: &Engine, name: &str) {
-    // The caller reports the original error instead.
-    let _ = engine.remove_container(name, false, false).await;
-}
-
+/// Polls for about one minute.
 async fn wait_until_removed(engine: &Engine, id: &str) -> Result<(), EngineError> {
     for _ in 0..600 {
         match engine.inspect_container(id).await {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The blocker for causes that new data does not fix. A new member gets the node, the address and
+//! Refuses a replacement if new data would not fix the member. A new member gets the node, the address and
 //! the settings of the old one, so it would fail in the same way.
 
 use etcd_logs::{MemberState, Origin, Severity};
@@ -23,30 +23,28 @@ struct Cause {
     remedy: String,
 }
 
-/// The refusal for a member that fails for a reason that new data would not fix. It needs no quorum.
+/// The refusal for a member that fails for a reason that new data would not fix. It works without a quorum.
 ///
-/// The evidence is the member's most recent run. The caller must not ask after it has changed the
-/// member, because that run may then be outdated.
+/// The evidence comes from the last time that etcd ran. Do not call this after changing the member, because
+/// that evidence may then be outdated.
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
-    would_fail_refusal(
-        view,
-        member,
-        member.process_state() == ProcessState::Running,
+    let is_running = member.process_state() == ProcessState::Running;
+    if let Some(refusal) = would_fail_refusal(view, member, is_running)
+        && !has_regained_access(member)
+    {
+        return Some(refusal);
+    }
+    let storage = member.storage().filter(|it| it.is_unwritable())?;
+    let sentence = format!(
+        "the user that runs etcd on {} cannot write to {:?}",
+        member.label(),
+        storage.data_dir
+    );
+    let remedy = "Correct its owner first. The health report prints the command.";
+    Some(
+        Refusal::new(RefusalId::WouldFail, sentence, remedy)
+            .with_commands([view.commands().health_command()]),
     )
-    .filter(|_| !has_regained_access(member))
-    .or_else(|| {
-        let storage = member.storage().filter(|it| it.is_unwritable())?;
-        let sentence = format!(
-            "the user that runs etcd on {} cannot write to {:?}",
-            member.label(),
-            storage.data_dir
-        );
-        let remedy = "Correct its owner first. The health report prints the command.";
-        Some(
-            Refusal::new(RefusalId::WouldFail, sentence, remedy)
-                .with_commands([view.commands().health_command()]),
-        )
-    })
 }
 
 /// Whether a stopped member was denied access to data that its user now owns. Only a start would
@@ -56,11 +54,12 @@ fn has_regained_access(member: &MemberView<'_>) -> bool {
     let process = member.observed.process.as_ref();
     let directory = process.and_then(|it| it.config.get("data-dir"));
     let ownership = member.storage().and_then(|it| it.ownership.as_ref());
-    member.process_state() == ProcessState::Exited
-        && ownership.is_some_and(|it| it.obstacle.is_none() && it.closed_parent.is_none())
-        && cause.zip(directory).is_some_and(|(cause, directory)| {
-            cause.id == "perm" && cause.last.text.contains(directory)
-        })
+    let has_access =
+        ownership.is_some_and(|it| it.obstacle.is_none() && it.closed_parent.is_none());
+    let was_denied_permission = cause.zip(directory).is_some_and(|(cause, directory)| {
+        cause.id == "perm" && cause.last.text.contains(directory)
+    });
+    member.process_state() == ProcessState::Exited && has_access && was_denied_permission
 }
 
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -69,11 +68,11 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
         return None;
     }
     let (view, member) = (&candidate.view, candidate.member()?);
-    // A run observes the process only once, so that no longer describes it after the run has begun.
+    // A replacement observes the process only once, so that state is outdated once it has begun.
     let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
     let mut refusal = would_fail_refusal(view, member, is_running)?;
     refusal.remedy += " If its data is also damaged, replace it after that.";
-    // A stopped member keeps its last error in its log until it is started again.
+    // A stopped member's log keeps its last error until the next start, so the start command goes first.
     let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
     let start = view.commands().start_command(process);
@@ -145,11 +144,11 @@ fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Op
     let log = member.log()?;
     let found = log.diagnosis.cause.as_ref()?;
     // A fatal message that the process survived, or an error before it was stopped, is not why it is down.
-    let is_current = log.is_crash_cause(found)
-        || (is_running
-            && log.diagnosis.state != MemberState::Stopped
-            && found.severity != Severity::Fatal);
-    // The listen URLs may have been corrected since that run.
+    let is_ongoing = is_running
+        && log.diagnosis.state != MemberState::Stopped
+        && found.severity != Severity::Fatal;
+    let is_current = log.is_crash_cause(found) || is_ongoing;
+    // The listen URLs may have been corrected since etcd failed to bind to them.
     let is_repaired = found.id == "bind-addr" && member.can_listen();
     (is_current && !is_repaired && signature(found)?.origin == origin).then(|| Cause {
         description: found.cause.clone(),
@@ -174,7 +173,7 @@ fn connection_cause(
     logged_cause(member, Origin::Connection, is_running)
 }
 
-/// The node was reached, but the address that the new member would advertise does not lead to it.
+/// Returns a cause if the node was reached, but not at the address that the new member would advertise.
 /// etcd logs no error about this if it listens on 0.0.0.0.
 fn address_cause(
     view: &ClusterView<'_>,

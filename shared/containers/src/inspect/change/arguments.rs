@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--set-arg` and `--unset-arg`: `--k=v`, `--k v` and the environment form `ETCD_K=v`.
+//! Applies `--set-arg` and `--unset-arg` to an argument in any form: `--k=v`, `--k v` or `ETCD_K=v`.
 
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ use crate::inspect::{InspectError, InspectSource};
 struct CommandLine {
     words: Vec<String>,
     /// The number of words that belong to the entrypoint.
-    entrypoint: usize,
+    entrypoint_len: usize,
     /// Whether `Config.Cmd` was not null originally.
     had_cmd: bool,
 }
@@ -24,11 +24,11 @@ fn command_line(source: &InspectSource) -> CommandLine {
         .into_iter()
         .map(str::to_owned)
         .collect();
-    let entrypoint = words.len();
+    let entrypoint_len = words.len();
     words.extend(texts(lookup(config, "Cmd")).into_iter().map(str::to_owned));
     CommandLine {
         words,
-        entrypoint,
+        entrypoint_len,
         had_cmd: !lookup(config, "Cmd").is_null(),
     }
 }
@@ -36,7 +36,7 @@ fn command_line(source: &InspectSource) -> CommandLine {
 fn store_command_line(source: &mut InspectSource, command: &CommandLine) {
     let (entrypoint, cmd) = command
         .words
-        .split_at_checked(command.entrypoint)
+        .split_at_checked(command.entrypoint_len)
         .unwrap_or((&command.words, &[]));
     if let Some(config) = source
         .container
@@ -94,7 +94,8 @@ fn program_index(words: &[String]) -> usize {
     {
         index += 1;
         while let Some(option) = words.get(index).filter(|word| word.starts_with('-')) {
-            index += 1 + usize::from(INIT_VALUE_OPTIONS.contains(&option.as_str()));
+            let takes_value = INIT_VALUE_OPTIONS.contains(&option.as_str());
+            index += if takes_value { 2 } else { 1 };
             if option == "--" {
                 break;
             }
@@ -164,8 +165,9 @@ fn is_inside_shell_command(words: &[String], name: &str) -> bool {
         .any(is_argument)
 }
 
-/// Returns the container's variables that set the argument. Their prefix is the program's name, or
-/// `ETCD_` if a script runs etcd. Other programs use `ETCD_` variables to locate etcd.
+/// Returns the container's variables that set the argument. For `--data-dir`, these are
+/// `PROGRAM_DATA_DIR` and `ETCD_DATA_DIR`. The latter counts only if the image or the command mentions
+/// etcd, because other programs use `ETCD_` variables to locate etcd.
 fn equivalent_variables(source: &InspectSource, name: &str) -> Vec<String> {
     let upper = |text: &str| text.to_uppercase().replace(['-', '.'], "_");
     let words = command_line(source).words;
@@ -190,7 +192,7 @@ fn strip_dashes(name: &str) -> &str {
 
 /// Returns the name of the inspect field that holds the word at `index`.
 fn field_at(command: &CommandLine, index: usize) -> String {
-    let part = if index < command.entrypoint {
+    let part = if index < command.entrypoint_len {
         "Config.Entrypoint"
     } else {
         "Config.Cmd"
@@ -258,12 +260,16 @@ pub(super) fn unset(
     let mut command = command_line(source);
     let mut changed = Vec::new();
     let occurrences = find_editable(source, &command.words, name)?;
+    // Remove from the end, so that the indices of the earlier occurrences stay valid.
     for occurrence in occurrences.iter().rev() {
         let field = field_at(&command, occurrence.index);
-        for _ in 0..=usize::from(occurrence.has_separate_value) {
+        let word_count = if occurrence.has_separate_value { 2 } else { 1 };
+        for _ in 0..word_count {
             if occurrence.index < command.words.len() {
                 command.words.remove(occurrence.index);
-                command.entrypoint -= usize::from(occurrence.index < command.entrypoint);
+                if occurrence.index < command.entrypoint_len {
+                    command.entrypoint_len -= 1;
+                }
             }
         }
         changed.insert(

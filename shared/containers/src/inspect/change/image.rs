@@ -62,9 +62,9 @@ fn merge_config(requested: &Map<String, Value>, defaults: &Value) -> Vec<(&'stat
         entrypoint: strings(entrypoint),
         cmd: strings(cmd),
     };
-    let user_value = command_line(map_get(requested, "Entrypoint"), map_get(requested, "Cmd"));
+    let user_line = command_line(map_get(requested, "Entrypoint"), map_get(requested, "Cmd"));
     let merged = merge_command(
-        &user_value,
+        &user_line,
         &command_line(lookup(defaults, "Entrypoint"), lookup(defaults, "Cmd")),
     );
     fields.push(("Entrypoint", json!(merged.entrypoint)));

@@ -66,6 +66,7 @@ fn ordered_environment(source: &InspectSource, wanted: &[String]) -> Vec<String>
         .iter()
         .partition(|entry| old_names.contains(env_name(entry)));
     let is_wanted = |entry: &&String| new_names.contains(env_name(entry));
+    // This assumes that `wanted` keeps the container's order, in which the user's variables come first.
     let user_count = requested.iter().filter(is_wanted).count().min(kept.len());
     let (user_entries, inherited) = kept.split_at(user_count);
     // The engine adds each missing variable of the image unless its bare name is listed.

@@ -15,7 +15,7 @@ const SYSCTLS: [&str; 8] = [
     "kernel.shmmni",
     "kernel.shm_rmid_forced",
 ];
-/// docker/go-units `ulimit.go`.
+/// The limits that `--ulimit` accepts (docker/go-units `ulimit.go`).
 const ULIMITS: [&str; 15] = [
     "core",
     "cpu",
@@ -38,8 +38,8 @@ pub(super) fn accepts_sysctl(name: &str) -> bool {
     SYSCTLS.contains(&name) || name.starts_with("net.") || name.starts_with("fs.mqueue.")
 }
 
-/// Returns the generic name of a per-interface sysctl. From API 1.48, such a sysctl must be an
-/// endpoint option (moby `container_routes.go`, `handleSysctlBC`).
+/// Converts a per-interface sysctl such as `net.ipv4.conf.eth0.forwarding` to the form with `IFNAME`. From
+/// API 1.48, such a sysctl must be an endpoint option (moby `container_routes.go`, `handleSysctlBC`).
 pub(super) fn interface_sysctl(name: &str) -> Option<String> {
     match name.splitn(5, '.').collect::<Vec<_>>()[..] {
         ["net", protocol, group, interface, setting] if interface.starts_with("eth") => {

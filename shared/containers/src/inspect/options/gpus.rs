@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `HostConfig.DeviceRequests`: CDI devices (`--device`) and all others (`--gpus`).
+//! Converts `HostConfig.DeviceRequests` to `--gpus`, or to `--device` for the Container Device Interface
+//! (CDI), whose device names look like `nvidia.com/gpu=0`.
 
 use serde_json::Value;
 
@@ -16,11 +17,8 @@ pub(super) fn emit(request: &Value, spec: &mut RunSpec) {
         && int(lookup(request, "Count")) == 0
         && is_empty(lookup(request, "Capabilities"))
         && is_empty(lookup(request, "Options"));
-    if is_cdi
-        && devices
-            .iter()
-            .all(|device| device.contains('/') && device.contains('='))
-    {
+    let is_cdi_name = |device: &&str| device.contains('/') && device.contains('=');
+    if is_cdi && devices.iter().all(is_cdi_name) {
         for device in devices {
             spec.add_option("--device", device, FIELD);
         }
@@ -41,10 +39,10 @@ fn gpus_value(request: &Value) -> Result<String, String> {
         "" => {}
         driver => fields.push(format!("driver={driver}")),
     }
-    match (count, devices.is_empty()) {
-        (-1, _) => fields.push("count=all".to_owned()),
-        (0, false) => {}
-        (count, _) => fields.push(format!("count={count}")),
+    match count {
+        -1 => fields.push("count=all".to_owned()),
+        0 if !devices.is_empty() => {}
+        _ => fields.push(format!("count={count}")),
     }
     if !devices.is_empty() {
         if devices
@@ -90,7 +88,7 @@ mod tests {
 
     #[test]
     fn device_requests_are_converted_to_gpus_values() {
-        let value = |request| gpus_value(&request).map_err(|why: String| why);
+        let value = |request| gpus_value(&request);
         assert_eq!(
             value(json!({"Count": -1, "Capabilities": [["gpu"]], "Options": {}})),
             Ok("all".to_owned())

@@ -64,6 +64,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 pub(in crate::inspect) fn go_duration(nanoseconds: i64) -> String {
     let total = nanoseconds.unsigned_abs();
     let sign = if nanoseconds < 0 { "-" } else { "" };
+    // Formats `total` in a unit of that many nanoseconds, without trailing zeros: 1500 becomes `1.5us`.
     let decimal = |unit: u64, name: &str| {
         let width = unit.ilog10() as usize;
         let text = format!("{}.{:0width$}", total / unit, total % unit);

@@ -3,7 +3,7 @@
 //! The options for the name, platform, host name, labels and restart policy.
 
 use super::view::{OptionFamily, RequestView};
-use crate::inspect::json::{int, is_true, pairs, text};
+use crate::inspect::json::{int, is_true, lookup, pairs, text};
 use crate::inspect::spec::RunSpec;
 
 pub(super) const FAMILY: OptionFamily = OptionFamily {
@@ -59,8 +59,8 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 fn add_restart_policy(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.RestartPolicy";
     let policy = view.host_config("RestartPolicy");
-    let name = text(crate::inspect::json::lookup(policy, "Name"));
-    let count = int(crate::inspect::json::lookup(policy, "MaximumRetryCount"));
+    let name = text(lookup(policy, "Name"));
+    let count = int(lookup(policy, "MaximumRetryCount"));
     match (name, count) {
         ("" | "no", _) => {}
         ("on-failure", count) if count != 0 => {
@@ -79,8 +79,8 @@ pub(super) fn add_key_value_option(
     spec: &mut RunSpec,
 ) {
     // The docker CLI rejects such keys, but another API client may have set them.
-    let blank = |c: char| c.is_whitespace();
-    if key.is_empty() || key.contains('=') || (option == "--label" && key.contains(blank)) {
+    let is_label_with_space = option == "--label" && key.contains(char::is_whitespace);
+    if key.is_empty() || key.contains('=') || is_label_with_space {
         spec.add_loss(field, format!("no option can set the name {key:?}"));
         return;
     }

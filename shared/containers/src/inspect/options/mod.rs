@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The options of `docker run`, one file per family; `families` lists them in printing order.
+//! The options of `docker run`, grouped by topic. `families` lists the groups in printing order.
 
 mod client;
 mod devices;

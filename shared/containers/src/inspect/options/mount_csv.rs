@@ -10,9 +10,10 @@ use crate::inspect::spec::RunSpec;
 
 const FIELD: &str = "HostConfig.Mounts";
 
-/// The keys that `--mount` can express, by section.
-const KNOWN_KEYS: &[(&str, &[&str])] = &[
-    ("", &["Type", "Source", "Target", "ReadOnly", "Consistency"]),
+/// The keys of a mount that `--mount` can express.
+const TOP_LEVEL_KEYS: &[&str] = &["Type", "Source", "Target", "ReadOnly", "Consistency"];
+/// The keys that it can express in each nested section of a mount.
+const SECTION_KEYS: &[(&str, &[&str])] = &[
     (
         "BindOptions",
         &[
@@ -38,8 +39,8 @@ pub(super) fn emit(mount: &Value, has_bind_recursive: bool, spec: &mut RunSpec) 
         spec.add_loss(FIELD, format!("--mount has no key for {key} (of {target})"));
     }
     if is_true(lookup(lookup(mount, "BindOptions"), "CreateMountpoint")) {
-        // Compose sets this for every short bind with a propagation. Only clients from 29.3 on have
-        // a key for it, but `--volume` creates a missing source on all of them.
+        // Compose sets this for a bind with a propagation in its short syntax, such as `/a:/b:rslave`.
+        // `--mount` can create a missing source only from client 29.3 on, but `--volume` always does.
         if let Some(bind) = as_volume(mount) {
             spec.add_harmless_loss(
                 FIELD,
@@ -103,10 +104,7 @@ fn as_volume(mount: &Value) -> Option<String> {
 pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
     let mut unknown = Vec::new();
     for (key, value) in pairs(mount) {
-        let section = KNOWN_KEYS
-            .iter()
-            .find(|(name, _)| *name == key && !name.is_empty());
-        match section {
+        match SECTION_KEYS.iter().find(|(name, _)| *name == key) {
             Some((_, keys)) => {
                 for (inner, value) in pairs(value) {
                     if !keys.contains(&inner) && !is_empty(value) {
@@ -114,14 +112,8 @@ pub(in crate::inspect) fn unknown_keys(mount: &Value) -> Vec<String> {
                     }
                 }
             }
-            None => {
-                let known = KNOWN_KEYS
-                    .first()
-                    .is_some_and(|(_, keys)| keys.contains(&key));
-                if !known && !is_empty(value) {
-                    unknown.push(key.to_owned());
-                }
-            }
+            None if TOP_LEVEL_KEYS.contains(&key) || is_empty(value) => {}
+            None => unknown.push(key.to_owned()),
         }
     }
     unknown

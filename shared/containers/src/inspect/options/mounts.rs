@@ -45,12 +45,10 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
             "HostConfig.VolumeDriver",
         );
     }
+    // Saved output has no API version, so a current Docker is assumed.
+    let has_bind_recursive = view.facts.api.is_none() || view.facts.supports_api(1, 44);
     for mount in list(view.host_config("Mounts")) {
-        mount_csv::emit(
-            mount,
-            view.facts.api.is_none() || view.facts.supports_api(1, 44),
-            spec,
-        );
+        mount_csv::emit(mount, has_bind_recursive, spec);
     }
     for (path, options) in pairs(view.host_config("Tmpfs")) {
         if path.contains(':') {

@@ -59,10 +59,10 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
 
 fn add_builtin_mode(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     // Engines from API 1.45 on write "bridge" for what was "default" before.
-    let omitted = mode.is_empty()
+    let is_default = mode.is_empty()
         || mode == "default"
         || (mode == "bridge" && (view.facts.supports_api(1, 45) || view.facts.podman));
-    if omitted || is_user_defined(mode) {
+    if is_default || is_user_defined(mode) {
         return;
     }
     spec.add_option("--network", mode, "HostConfig.NetworkMode");
@@ -91,7 +91,7 @@ fn add_published_ports(view: &RequestView<'_>, spec: &mut RunSpec) {
             spec.add_option("--expose", port_value(port), field);
         }
         for binding in bindings {
-            let (ip, host) = (
+            let (ip, host_port) = (
                 text(lookup(binding, "HostIp")),
                 text(lookup(binding, "HostPort")),
             );
@@ -101,10 +101,10 @@ fn add_published_ports(view: &RequestView<'_>, spec: &mut RunSpec) {
                 ip.to_owned()
             };
             let port = port_value(port);
-            let value = match (ip.as_str(), host) {
+            let value = match (ip.as_str(), host_port) {
                 ("", "") => port.to_owned(),
-                ("", host) => format!("{host}:{port}"),
-                (ip, host) => format!("{ip}:{host}:{port}"),
+                ("", host_port) => format!("{host_port}:{port}"),
+                (ip, host_port) => format!("{ip}:{host_port}:{port}"),
             };
             spec.add_option("--publish", value, field);
         }

@@ -13,34 +13,26 @@ use crate::inspect::spec::{NetworkConnect, RunSpec};
 const FIELD: &str = "NetworkSettings.Networks";
 
 pub(super) fn emit(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
-    let mut endpoints = view.request.endpoints.iter();
-    let first_matches_mode = endpoints.len() > 0
-        && view
-            .request
-            .endpoints
-            .first()
-            .is_some_and(|first| first.network == mode);
+    let mut endpoints = view.request.endpoints.iter().peekable();
+    let mode_endpoint = endpoints.next_if(|first| first.network == mode);
     // The network was removed, or the saved output lists no networks.
-    if !first_matches_mode && is_user_defined(mode) {
+    if mode_endpoint.is_none() && is_user_defined(mode) {
         spec.add_option("--network", mode, "HostConfig.NetworkMode");
     }
     // Several `--network` options need API 1.44 and user-defined networks.
     let allows_several = view.facts.supports_api(1, 44) && is_user_defined(mode);
     let mac = text(view.config("MacAddress"));
-    if first_matches_mode && let Some(first) = endpoints.next() {
+    if let Some(first) = mode_endpoint {
         add_first_endpoint(first, mode, mac, allows_several, spec);
     } else if !mac.is_empty() {
         spec.add_option("--mac-address", mac, "Config.MacAddress");
     }
     for endpoint in endpoints {
-        let long = if allows_several {
-            long_form(endpoint)
+        if allows_several && let Some(value) = long_form(endpoint) {
+            spec.add_option("--network", value, FIELD);
         } else {
-            None
-        };
-        match long {
-            Some(value) => spec.add_option("--network", value, FIELD),
-            None => add_connect_command(endpoint, false, spec),
+            let reconnect = false;
+            add_connect_command(endpoint, reconnect, spec);
         }
     }
 }
@@ -56,12 +48,13 @@ fn add_first_endpoint(
     let needs_long_form = !pairs(map_get(settings, "DriverOpts")).is_empty()
         || int(map_get(settings, "GwPriority")) != 0;
     if needs_long_form && is_user_defined(mode) {
-        if let (true, Some(value)) = (allows_several, long_form(endpoint)) {
+        if allows_several && let Some(value) = long_form(endpoint) {
             spec.add_option("--network", value, FIELD);
             add_links(settings, spec);
         } else {
             spec.add_option("--network", mode, "HostConfig.NetworkMode");
-            add_connect_command(endpoint, true, spec);
+            let reconnect = true;
+            add_connect_command(endpoint, reconnect, spec);
         }
         return;
     }
@@ -99,7 +92,8 @@ fn add_links(settings: &serde_json::Map<String, Value>, spec: &mut RunSpec) {
 }
 
 /// Returns `name=…,alias=…,ip=…`, unless the docker CLI would alter it. The CLI converts it to
-/// lower case, trims spaces and splits it at commas (docker/cli `opts/network.go`).
+/// lower case, trims spaces and splits it at commas (docker/cli `opts/network.go`). This form has no
+/// key for links, so an endpoint with links also gives `None`.
 fn long_form(endpoint: &Endpoint) -> Option<String> {
     let settings = &endpoint.settings;
     if !texts(map_get(settings, "Links")).is_empty() {

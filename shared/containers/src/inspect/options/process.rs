@@ -85,7 +85,7 @@ fn add_entrypoint_and_command(view: &RequestView<'_>, spec: &mut RunSpec) {
             command.splice(0..0, rest.iter().cloned());
         }
     }
-    if let (Some([]), true) = (entrypoint.as_deref(), is_empty(view.config("Cmd"))) {
+    if matches!(entrypoint.as_deref(), Some([])) && is_empty(view.config("Cmd")) {
         spec.add_loss(
             "Config.Cmd",
             "docker rejects a container that has neither an entrypoint nor a command",

@@ -45,8 +45,8 @@ pub(super) const FAMILY: OptionFamily = OptionFamily {
     emit,
 };
 
-/// Docker's default `--shm-size` of 64 MiB.
-const DEFAULT_SHM_BYTES: i64 = 67_108_864;
+/// Docker's default `--shm-size`. Podman's default differs, so there this size must be printed.
+const DEFAULT_SHM_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Options whose number is printed as it is, omitted at 0.
 const NUMERIC_OPTIONS: &[(&str, &str)] = &[
@@ -203,13 +203,13 @@ fn number(value: &Value) -> String {
 }
 
 /// Formats a size in the largest exact unit. Docker's units are powers of 1024.
-fn format_size(count: i64) -> String {
+fn format_size(bytes: i64) -> String {
     for (shift, unit) in [(30, "g"), (20, "m"), (10, "k")] {
-        if count > 0 && count % (1 << shift) == 0 {
-            return format!("{}{unit}", count >> shift);
+        if bytes > 0 && bytes % (1 << shift) == 0 {
+            return format!("{}{unit}", bytes >> shift);
         }
     }
-    count.to_string()
+    bytes.to_string()
 }
 
 /// Formats billionths of a processor as an exact decimal number.

@@ -49,7 +49,7 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     for value in texts(view.host_config("SecurityOpt")) {
         add_security_option(value, spec);
     }
-    system_paths(view, spec);
+    add_system_paths(view, spec);
     for (option, field) in [
         ("--userns", "HostConfig.UsernsMode"),
         ("--uts", "HostConfig.UTSMode"),
@@ -107,8 +107,9 @@ fn add_security_option(value: &str, spec: &mut RunSpec) {
     }
 }
 
-/// Adds `systempaths=unconfined`, which the CLI sends as two empty lists instead of nulls.
-fn system_paths(view: &RequestView<'_>, spec: &mut RunSpec) {
+/// Adds `systempaths=unconfined` if `MaskedPaths` and `ReadonlyPaths` are both empty lists, which is how
+/// the CLI sends it. Any other change to those lists is recorded as a loss.
+fn add_system_paths(view: &RequestView<'_>, spec: &mut RunSpec) {
     let paths = system_paths_of(&view.request.host_config);
     if paths.unconfined {
         spec.add_option(

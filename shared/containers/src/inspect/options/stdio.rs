@@ -38,17 +38,17 @@ const ATTACH_COMBINATIONS: [&[&str]; 7] = [
     &["stdin", "stdout", "stderr"],
 ];
 
-/// Returns the flags that the docker CLI sets for these options (docker/cli
-/// `cli/command/container/opts.go`).
-fn streams_for(interactive: bool, detach: bool, attach: &[&str]) -> Streams {
-    if detach {
-        return Streams {
-            stdin: false,
-            stdout: false,
-            stderr: false,
-            stdin_once: false,
-        };
-    }
+/// The flags that `--detach` sets.
+const DETACHED: Streams = Streams {
+    stdin: false,
+    stdout: false,
+    stderr: false,
+    stdin_once: false,
+};
+
+/// Returns the flags that the docker CLI sets without `--detach`, given `--interactive` and the values of
+/// `--attach` (docker/cli `cli/command/container/opts.go`).
+fn foreground_streams(interactive: bool, attach: &[&str]) -> Streams {
     let stdin = interactive || attach.contains(&"stdin");
     let attaches_outputs = attach.is_empty();
     Streams {
@@ -73,17 +73,18 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     if is_true(view.config("Tty")) {
         spec.add_switch("--tty", "Config.Tty");
     }
-    if streams_for(interactive, false, &[]) == wanted {
+    let without_attach = foreground_streams(interactive, &[]);
+    if wanted == without_attach {
         return;
     }
-    if streams_for(interactive, true, &[]) == wanted {
+    if wanted == DETACHED {
         spec.detach = true;
         spec.streams_unknown = view.facts.podman;
         return;
     }
     if let Some(attach) = ATTACH_COMBINATIONS
         .iter()
-        .find(|attach| streams_for(interactive, false, attach) == wanted)
+        .find(|attach| foreground_streams(interactive, attach) == wanted)
     {
         for stream in *attach {
             spec.add_option("--attach", *stream, "Config.AttachStdin");
@@ -92,7 +93,10 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     }
     // Another API client set this combination. Only StdinOnce affects how the process runs.
     spec.detach = !(wanted.stdout || wanted.stderr || wanted.stdin);
-    let actual = streams_for(interactive, spec.detach, &[]);
+    let actual = match spec.detach {
+        true => DETACHED,
+        false => without_attach,
+    };
     for (field, wanted, actual) in [
         ("Config.AttachStdin", wanted.stdin, actual.stdin),
         ("Config.AttachStdout", wanted.stdout, actual.stdout),

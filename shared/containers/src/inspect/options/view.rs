@@ -7,9 +7,8 @@ use crate::inspect::json::{is_empty, map_get};
 use crate::inspect::spec::RunSpec;
 use crate::inspect::{CreateRequest, EngineFacts};
 
-/// One family of options.
 pub(super) struct OptionFamily {
-    /// The fields that the family handles. A field that no family handles is reported as a loss.
+    /// The fields that the family handles. A field that no family handles is reported as not reproducible.
     pub(super) fields: &'static [&'static str],
     /// Adds the family's options to the command.
     pub(super) emit: fn(&RequestView<'_>, &mut RunSpec),

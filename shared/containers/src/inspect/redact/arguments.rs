@@ -71,8 +71,10 @@ impl ArgumentScanner {
         } else {
             expected_after(word)
         };
-        if !self.follows_option {
-            self.password_flag = password_flag_of(word).or(self.password_flag);
+        if !self.follows_option
+            && let Some(flag) = password_flag_of(word)
+        {
+            self.password_flag = Some(flag);
         }
         self.follows_option = word.starts_with('-');
     }
@@ -84,11 +86,9 @@ impl ArgumentScanner {
 
     /// Masks a secret that is attached to its option, as in `-phunter2` or `-uelastic:changeme`.
     pub fn mask_attached(&self, word: &str) -> Option<String> {
-        let candidate = self
-            .password_flag
-            .filter(|password_flag| word.len() > password_flag.len());
-        if let Some(password_flag) =
-            candidate.filter(|password_flag| word.starts_with(password_flag))
+        if let Some(password_flag) = self.password_flag
+            && word.starts_with(password_flag)
+            && word.len() > password_flag.len()
         {
             return Some(format!("{password_flag}{MASK}"));
         }
@@ -103,7 +103,7 @@ impl ArgumentScanner {
     }
 }
 
-/// The option that holds a password for this program.
+/// Returns the password option if `word` is a listed program, as a bare name or in a `bin` directory.
 fn password_flag_of(word: &str) -> Option<&'static str> {
     let (folder, program) = word.rsplit_once('/').unwrap_or(("bin", word));
     let lists_program = |(_, programs): &&(_, &[&str])| programs.contains(&program);

@@ -60,8 +60,8 @@ pub(super) fn is_secret(name: &str) -> bool {
         .collect();
     let last = words.last().copied().unwrap_or_default();
     let name = name.to_lowercase();
-    // The shell's own variables.
-    if LOCATION_WORDS.contains(&last) || matches!(name.as_str(), "pwd" | "oldpwd") {
+    let is_working_directory = matches!(name.as_str(), "pwd" | "oldpwd");
+    if LOCATION_WORDS.contains(&last) || is_working_directory {
         return false;
     }
     SECRET_SUBSTRINGS.iter().any(|part| name.contains(part))

@@ -37,13 +37,12 @@ pub(super) fn mask_nested(text: &str, depth: usize) -> String {
     let text = mask_urls(text);
     let mut out = String::with_capacity(text.len());
     let mut scanner = ArgumentScanner::default();
-    for piece in split_words(&text) {
-        let (word, separator) = piece;
+    for (word, separator) in split_words(&text) {
         let (open, unquoted, close) = split_quotes(word);
         if word.is_empty() {
             // Two separators in a row.
         } else if scanner.next == ExpectedWord::Secret && !unquoted.starts_with('-') {
-            // `Authorization: Bearer …`
+            // In `Authorization: Bearer TOKEN`, the scheme stays visible and the next word is the secret.
             let is_scheme =
                 ["bearer", "basic", "token"].contains(&unquoted.to_lowercase().as_str());
             let shown = if is_scheme { unquoted } else { MASK };
@@ -95,6 +94,7 @@ fn split_words(text: &str) -> Vec<(&str, &str)> {
         match quote {
             Some(open) if c == open => quote = None,
             Some(_) => {}
+            // A quote opens only if it is closed later, unlike the apostrophe in `it's`.
             None if matches!(c, '\'' | '"')
                 && text.get(index + 1..).is_some_and(|t| t.contains(c)) =>
             {
@@ -117,17 +117,12 @@ fn split_words(text: &str) -> Vec<(&str, &str)> {
 
 /// Splits a word into its opening quote, content and closing quote.
 fn split_quotes(word: &str) -> (&str, &str, &str) {
-    for quote in ['\'', '"'] {
+    for quote in ["'", "\""] {
         let inner = word
             .strip_prefix(quote)
             .and_then(|rest| rest.strip_suffix(quote));
         if let Some(inner) = inner {
-            let close = word.len().saturating_sub(1);
-            return (
-                word.get(..1).unwrap_or_default(),
-                inner,
-                word.get(close..).unwrap_or_default(),
-            );
+            return (quote, inner, quote);
         }
     }
     ("", word, "")
@@ -159,6 +154,7 @@ fn url_login(after: &str) -> Option<&str> {
     if let Some((login, _)) = authority.rsplit_once('@') {
         return Some(login);
     }
+    // The text before the first slash is either `host:port` or the start of `user:pass/word@host`.
     let (_, port) = authority.split_once(':')?;
     let is_host = authority.starts_with('[') || port.bytes().all(|b| b.is_ascii_digit());
     url.split_once('@')

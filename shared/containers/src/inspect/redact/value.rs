@@ -27,7 +27,7 @@ pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<St
             (Some(masked), _) => masked,
             _ if scanner.next == ExpectedWord::Secret && is_value => MASK.to_owned(),
             _ if scanner.next == ExpectedWord::Login && is_value => mask_user(word),
-            (_, Some((name, value))) if !value.is_empty() && is_option(name) && is_secret(name) => {
+            (_, Some((name, value))) if !value.is_empty() && is_secret_word(name) => {
                 format!("{name}={MASK}")
             }
             _ => mask_nested(word, 0),
@@ -38,8 +38,9 @@ pub(super) fn mask_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<St
     words.into_iter().map(mask).collect()
 }
 
-fn is_option(name: &str) -> bool {
-    !name.contains(char::is_whitespace)
+/// A name with spaces is the start of a shell command, whose words are masked one by one instead.
+fn is_secret_word(name: &str) -> bool {
+    !name.contains(char::is_whitespace) && is_secret(name)
 }
 
 /// Masks the values whose keys suggest a secret, and the secrets within the other values.
@@ -55,6 +56,7 @@ pub(super) fn mask_map(map: &Map<String, Value>, depth: usize) -> Map<String, Va
     map.iter().map(mask).collect()
 }
 
+/// `depth` is how deeply `value` is nested in other text. [`mask_nested`] limits it.
 pub(super) fn mask_json(value: &Value, depth: usize) -> Value {
     match value {
         Value::String(text) => json!(mask_nested(text, depth)),

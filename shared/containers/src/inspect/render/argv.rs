@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::inspect::spec::{RunSpec, Value as OptValue};
 
-/// Renders the command as a JSON array. Adds a loss to `spec` for anything that needs a shell or a
-/// second command.
+/// Renders `docker run`, or `docker create` if `create` is set, as a JSON array. Anything that needs a shell
+/// or a second command is recorded in `spec.losses`.
 pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
     let mut words = vec![spec.program().to_owned()];
     words.push(if create { "create" } else { "run" }.to_owned());
@@ -18,6 +18,7 @@ pub fn argv(spec: &mut RunSpec, create: bool) -> Value {
         match &option.value {
             None => words.push(option.flag.to_owned()),
             Some(OptValue::Word(word)) if word.starts_with('-') || word.is_empty() => {
+                // Joining with "=" prevents the value from being read as an option.
                 words.push(format!("{}={word}", option.flag));
             }
             Some(OptValue::Word(word)) => {

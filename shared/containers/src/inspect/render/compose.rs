@@ -152,6 +152,7 @@ fn add_entrypoint_and_command(request: &CreateRequest, file: &mut ComposeFile) {
     let entrypoint = map_get(&request.config, "Entrypoint");
     match list(entrypoint) {
         [Value::String(only)] if only.is_empty() => {
+            // `[""]` clears the entrypoint. Compose writes that as `[]`, which `set` would skip.
             file.service.insert("entrypoint".to_owned(), json!([]));
         }
         [] => {}
@@ -286,6 +287,7 @@ fn add_networking(request: &CreateRequest, file: &mut ComposeFile) {
         file.set(key, host(field).clone());
     }
     let mut links = std::mem::take(&mut file.links);
+    // Convert the stored `/source:/container/alias` to `source:alias`.
     links.extend(texts(host("Links")).into_iter().map(|link| {
         let (source, target) = link.split_once(':').unwrap_or((link, link));
         let alias = target.rsplit('/').next().unwrap_or(target);

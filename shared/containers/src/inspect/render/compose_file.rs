@@ -12,6 +12,7 @@ pub(super) struct ComposeFile {
     pub(super) service: Map<String, Value>,
     pub(super) volumes: Map<String, Value>,
     pub(super) networks: Map<String, Value>,
+    /// The settings that the file cannot reproduce.
     pub(super) losses: Vec<Loss>,
     /// The links of the service's networks, which become its `external_links`.
     pub(super) links: Vec<String>,

@@ -71,6 +71,7 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
     if let Value::Bool(init) = host("Init") {
         file.set("init", json!(init));
     }
+    // Zero is a real setting, and -1 means unset.
     if let Some(swappiness) = host("MemorySwappiness")
         .as_i64()
         .filter(|value| *value >= 0)
@@ -91,7 +92,7 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
     }
     let shm = int(host("ShmSize"));
     // Omit Docker's default of 64 MiB.
-    if shm != 0 && shm != 67_108_864 {
+    if shm != 0 && shm != 64 * 1024 * 1024 {
         file.set("shm_size", json!(shm));
     }
     let ipc = text(host("IpcMode"));
@@ -99,7 +100,7 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
         file.set("ipc", json!(ipc));
     }
     let cgroup = text(host("CgroupnsMode"));
-    let default = facts.cgroup_namespace(host("Privileged").as_bool() == Some(true));
+    let default = facts.cgroup_namespace(is_true(host("Privileged")));
     if !cgroup.is_empty() && cgroup != default {
         file.set("cgroup", json!(cgroup));
     }
@@ -115,15 +116,15 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
 
 fn add_security_options(request: &CreateRequest, file: &mut ComposeFile) {
     let mut options: Vec<Value> = list(map_get(&request.host_config, "SecurityOpt")).to_vec();
-    let is_profile = |option: &Value| {
+    let is_inline_profile = |option: &Value| {
         let text = text(option);
         let profile = text
             .strip_prefix("seccomp=")
             .or(text.strip_prefix("seccomp:"));
         profile.is_some_and(|profile| profile.trim_start().starts_with('{'))
     };
-    if options.iter().any(is_profile) {
-        options.retain(|option| !is_profile(option));
+    if options.iter().any(is_inline_profile) {
+        options.retain(|option| !is_inline_profile(option));
         file.add_loss(
             "HostConfig.SecurityOpt",
             "compose reads a seccomp profile only from a file",

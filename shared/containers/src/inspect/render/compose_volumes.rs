@@ -15,16 +15,15 @@ pub(super) fn add(request: &CreateRequest, file: &mut ComposeFile) {
     let mut volumes = Vec::new();
     for bind in texts(host("Binds")) {
         let source = bind.split(':').next().unwrap_or_default();
-        if !source.starts_with('/') && bind.contains(':') {
-            file.volumes.insert(
-                source.to_owned(),
-                json!({ "name": source, "external": true }),
-            );
+        let is_named_volume = !source.starts_with('/') && bind.contains(':');
+        if is_named_volume {
+            let external = json!({ "name": source, "external": true });
+            file.volumes.insert(source.to_owned(), external);
         }
         volumes.push(json!(bind));
     }
     for (path, _) in pairs(map_get(&request.config, "Volumes")) {
-        // A bind at the same path replaces the anonymous volume.
+        // A bind (`SOURCE:TARGET`) at the same path replaces the anonymous volume.
         let mounted = texts(host("Binds")).iter().any(|bind| {
             bind.split(':')
                 .nth(1)

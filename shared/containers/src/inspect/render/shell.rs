@@ -33,6 +33,7 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
     let mut text = String::new();
     if spec.redacted {
         text.push_str(if style.one_line {
+            // A `#` would comment out the whole line, so the note is an argument of the no-op `:`.
             ": 'REDACTED: values are masked, so this does not create the same container' && "
         } else {
             "# REDACTED: values are masked, so this does not create the same container\n"

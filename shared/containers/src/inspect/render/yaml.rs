@@ -25,6 +25,7 @@ fn write_block(value: &Value, depth: usize, out: &mut String) {
                 out.push_str(&format!("{indent}-"));
                 match value {
                     Value::Object(map) if !map.is_empty() => {
+                        // The first key goes on the line of the dash, so its indentation is removed.
                         let mut inner = String::new();
                         write_block(value, depth + 1, &mut inner);
                         out.push(' ');
