@@ -60,9 +60,10 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 /// Reruns this script when a target is installed, so that the next build embeds it.
 pub fn watch_installed_targets() {
-    if let Some(targets) = library_directory(TARGETS[0].1[0])
-        .and_then(|path| Some(path.parent()?.parent()?.to_owned()))
-    {
+    // Any triple leads to `SYSROOT/lib/rustlib`, which has a directory for each installed target.
+    let (_, triples) = TARGETS[0];
+    let library = library_directory(triples[0]);
+    if let Some(targets) = library.as_deref().and_then(|path| path.parent()?.parent()) {
         println!("cargo::rerun-if-changed={}", targets.display());
     }
 }
@@ -134,7 +135,7 @@ pub fn build_release(
         .args(["--target", triple])
         .arg("--target-dir")
         .arg(target_dir)
-        // The settings of the outer build must not affect this one.
+        // The settings of the outer build must not affect this one. Cargo separates flags with 0x1f.
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
         .env_remove("RUSTFLAGS")
         .env_remove("RUSTC_WORKSPACE_WRAPPER")

@@ -49,6 +49,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let Some(binary) = built else { continue };
         let path = out.join(format!("etcd-inspector-{architecture}.lzma"));
         let file = io::BufWriter::new(fs::File::create(&path)?);
+        // 6 is the default compression level, and `None` leaves the size out of the header.
         let mut encoder = LzmaWriter::new_use_header(file, &LzmaOptions::with_preset(6), None)?;
         io::copy(&mut fs::File::open(binary)?, &mut encoder)?;
         encoder.finish()?.into_inner()?;

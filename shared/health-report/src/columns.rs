@@ -9,10 +9,8 @@ use diagnosis::model::{
 };
 use diagnosis::view::process_state;
 
-/// Shown where a value is not known.
 const UNKNOWN: &str = "<unknown>";
 
-/// The headers of the default table.
 pub(crate) const DEFAULT_HEADERS: &[&str] = &[
     "MEMBER",
     "STATUS",
@@ -80,13 +78,9 @@ pub(crate) fn status_word(observed: &MemberObservation, assessed: &MemberAssessm
 
 fn role(observed: &MemberObservation) -> String {
     let Some(listed) = &observed.listed else {
+        // If a failed login kept the member list from being read, the member may still be in it.
         let is_unknown = observed.cannot_serve_login() && observed.member_list.value().is_none();
-        return if is_unknown {
-            "<unknown>"
-        } else {
-            "not listed"
-        }
-        .to_owned();
+        return if is_unknown { UNKNOWN } else { "not listed" }.to_owned();
     };
     let is_leader = observed
         .status

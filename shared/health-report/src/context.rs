@@ -91,7 +91,8 @@ impl ContextReport {
     }
 
     pub(crate) fn verdict_name(&self) -> &'static str {
-        VERDICTS[self.rank()].1
+        let (_, name) = VERDICTS[self.rank()];
+        name
     }
 
     pub(crate) fn summary(&self) -> &str {
@@ -118,6 +119,7 @@ impl ContextReport {
                 .filter(|member| member.health.is_healthy());
             format!("{}/{}", healthy.count(), report.members.len())
         });
+        // A managed control plane has no verdict, and no details that a command could show.
         let command = self
             .verdict()
             .map(|_| with_invoked_names(&self.command).into_owned());

@@ -2,7 +2,6 @@
 
 //! The report for many clusters: one entry for each kubeconfig context.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use base::wrap::{TextWidth, one_line};
@@ -11,7 +10,7 @@ use diagnosis::model::{Assessment, Verdict};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::context::{ContextReport, VERDICTS};
+use crate::context::ContextReport;
 use crate::json::pretty_json;
 use crate::table::table;
 use crate::{OutputFormat, ReportOptions, metrics};
@@ -34,7 +33,7 @@ impl FleetReport {
         self.0.iter().filter_map(ContextReport::verdict)
     }
 
-    /// Formats the report. Formats that describe the members of one cluster give the table.
+    /// Formats the report. A format that only suits one cluster, such as `name`, falls back to the table.
     pub fn render(&self, options: ReportOptions) -> String {
         match options.format {
             OutputFormat::Json => pretty_json(&self.document()),
@@ -46,13 +45,10 @@ impl FleetReport {
     }
 
     fn summary(&self) -> String {
-        let mut counts = BTreeMap::<usize, usize>::new();
-        for report in &self.0 {
-            *counts.entry(report.rank()).or_default() += 1;
-        }
-        let counts: Vec<_> = counts
-            .iter()
-            .map(|(rank, count)| format!("{count} {}", VERDICTS[*rank].1))
+        // The reports are sorted, so those with the same verdict are adjacent.
+        let groups = self.0.chunk_by(|a, b| a.rank() == b.rank());
+        let counts: Vec<_> = groups
+            .map(|group| format!("{} {}", group.len(), group[0].verdict_name()))
             .collect();
         let noun = if self.0.len() == 1 {
             "context"
@@ -71,6 +67,7 @@ impl FleetReport {
         let mut headers = vec!["CONTEXT", "VERDICT", "HEALTHY", "TOP FINDING", "DETAILS"];
         headers.extend(wide.then_some("SUMMARY"));
         let mut out = table(Some(&headers), &rows);
+        // The wide table already shows each error in its SUMMARY column.
         let mut failed = self
             .0
             .iter()
@@ -89,7 +86,7 @@ impl FleetReport {
                     .join("\n    ")
             );
         }
-        // Last, because the top of a long table scrolls off the screen.
+        // The summary comes last, because the top of a long table scrolls off the screen.
         let _ = writeln!(out, "\n{}", self.summary());
         out
     }

@@ -19,12 +19,10 @@ pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
         OutputFormat::Table | OutputFormat::Wide => render_text(assessment, options),
         OutputFormat::Prometheus => {
             let outcome = Outcome::Assessed(Box::new(assessment.clone()));
+            // The report of a single cluster needs neither a context name nor a command for details.
             metrics::encode(&[ContextReport::new(String::new(), String::new(), outcome)])
         }
-        OutputFormat::Json => {
-            let json = to_json(assessment);
-            serde_json::to_string_pretty(&json).unwrap_or_default() + "\n"
-        }
+        OutputFormat::Json => pretty_json(&to_json(assessment)),
         OutputFormat::Yaml => serde_saphyr::to_string(&to_json(assessment)).unwrap_or_default(),
         OutputFormat::ComponentStatus => component_status_table(assessment, !options.no_headers),
         OutputFormat::ComponentStatusJson => pretty_json(&component_status_list(assessment)),

@@ -14,6 +14,7 @@ pub fn encode(reports: &[ContextReport]) -> String {
 
 fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
     let registry = Registry::new();
+    // Every gauge has the label `context`, followed by its own `labels`, if any.
     let gauge = |name: &str, labels: &[&str], help: &str| {
         let options = Opts::new(name, help).namespace("etcd_health");
         let gauge = IntGaugeVec::new(options, &[&["context"], labels].concat())?;
@@ -43,7 +44,8 @@ fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
     )?;
     let expiry = gauge(
         "certificate_expiry_timestamp_seconds",
-        // In this order because the library identifies a series by its joined label values.
+        // The library identifies a series by its concatenated label values. The port separates the
+        // context from the member, so that `a`, `bc` and `ab`, `c` remain different series.
         &["port", "member"],
         "Unix time of the earliest expiry in the certificate chain that a port presents.",
     )?;
@@ -60,7 +62,7 @@ fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
         let Some(assessment) = report.assessment() else {
             continue;
         };
-        // Unreachable members are not dead, so an unknown cluster gets no numbers that say so.
+        // Unreachable members may be healthy, so the counts are omitted if the verdict is unknown.
         if assessment.verdict != Verdict::Unknown {
             let quorum = assessment.quorum;
             tolerated

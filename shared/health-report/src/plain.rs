@@ -42,7 +42,7 @@ pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
         let status = cells.next().unwrap_or_default().to_lowercase();
         let facts: Vec<String> = names
             .iter()
-            .skip(2)
+            .skip(2) // The member and its status are already taken.
             .zip(cells)
             .filter(|(_, cell)| !matches!(cell.as_str(), "" | "<unknown>" | "<none>"))
             .map(|(name, cell)| format!(", {name} {cell}"))
@@ -106,13 +106,10 @@ fn write_finding(
             );
         }
     }
-    for command in finding
-        .remedy
-        .commands
-        .iter()
-        .filter(|_| choices.is_empty())
-    {
-        let _ = writeln!(out, "Command: {}", with_invoked_names(command));
+    if choices.is_empty() {
+        for command in &finding.remedy.commands {
+            let _ = writeln!(out, "Command: {}", with_invoked_names(command));
+        }
     }
     if options.is_wide() && !finding.echoes.is_empty() {
         let _ = writeln!(out, "Related findings: {}.", finding.echoes.join(", "));

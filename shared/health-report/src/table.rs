@@ -19,6 +19,7 @@ pub fn table(headers: Option<&[&str]>, rows: &[Vec<String>]) -> String {
         return String::new();
     }
     let mut table = builder.build();
+    // The order of the padding is left, right, top and bottom.
     table.with(Style::empty()).with(Padding::new(0, 3, 0, 0));
     table.modify(
         Columns::last().not(Columns::first()),

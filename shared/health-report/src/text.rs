@@ -94,7 +94,10 @@ fn member_table(
             .lines()
             .map(|line| anstream::adapter::strip_str(line).to_string())
             .all(|line| text_width.fits(line.chars().count()));
-        let next = optional_headers.next().filter(|_| !fits && !wide);
+        if fits || wide {
+            return table;
+        }
+        let next = optional_headers.next();
         let Some(column) = next.and_then(|name| names.iter().position(|n| n == name)) else {
             return table;
         };
@@ -278,6 +281,7 @@ fn write_commands(out: &mut String, indentation: usize, commands: &[String]) {
 fn evidence_lines(finding: &Finding, limit: usize, text_width: TextWidth) -> Vec<String> {
     let mut shown = Vec::new();
     for Evidence { source, text } in finding.evidence.iter().take(limit) {
+        // The source is omitted if the text already starts with the source's last word.
         let names_source = source.rsplit(' ').next() == text.split(' ').next();
         let text = if names_source {
             one_line(text)
@@ -301,6 +305,7 @@ fn evidence_lines(finding: &Finding, limit: usize, text_width: TextWidth) -> Vec
     shown
 }
 
+/// Writes `label: text`, with further lines aligned under the text.
 fn write_labelled(out: &mut String, label: &str, text: &str, text_width: TextWidth) {
     let mut prefix = format!("   {label}: ");
     let width = prefix.len();

@@ -163,7 +163,7 @@ pub enum Outcome {
         #[serde(default)]
         absent: bool,
     },
-    /// Follows the last chunk of the start of a directory's first file.
+    /// Ends the output of `head`, which prints the start of the first matching file in a directory.
     Head {
         path: String,
         bytes: u64,
@@ -235,6 +235,7 @@ fn parse_line(line: &str) -> Result<Outcome, UnexpectedLine> {
     if envelope.ok == Some(false) {
         return Ok(Outcome::Failed {
             command: envelope.did,
+            // Only some commands name the path at fault. For the others, use their first argument.
             path: envelope
                 .fault
                 .or(envelope.path)

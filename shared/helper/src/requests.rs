@@ -4,7 +4,7 @@
 
 use crate::frames::{MAX_ARGUMENTS, MAX_PAYLOAD};
 
-/// Encodes the arguments of a start frame. Returns `None` if there are too many or one contains a NUL.
+/// Encodes the arguments of a start frame. Returns `None` if they do not fit or one contains a NUL.
 pub fn encode_arguments(words: &[&str]) -> Option<Vec<u8>> {
     let encoded: Vec<u8> = words
         .iter()

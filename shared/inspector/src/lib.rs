@@ -22,6 +22,7 @@ pub fn binary_for_elf_header(header: &[u8]) -> Option<Vec<u8>> {
     };
     let (_, compressed) = EMBEDDED.iter().find(|(name, _)| *name == architecture)?;
     let mut binary = Vec::new();
+    // The data comes from this build, so it needs no memory limit. It has no preset dictionary.
     let mut reader = LzmaReader::new_mem_limit(*compressed, u32::MAX, None).ok()?;
     reader.read_to_end(&mut binary).ok()?;
     Some(binary)

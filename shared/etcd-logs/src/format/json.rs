@@ -15,6 +15,7 @@ pub(crate) fn split_string(text: &str) -> Option<(&str, &str)> {
         if bytes.get(offset) == Some(&b'"') {
             return Some((text.get(..offset)?, text.get(offset + 1..)?));
         }
+        // Skip the backslash and the character that it escapes.
         offset += 2;
     }
 }
@@ -44,12 +45,12 @@ pub(crate) fn unescape(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// Calls `field` with each name and still-escaped value in `text`, which starts inside an object.
+/// Calls `on_field` with each name and still-escaped value in `text`, which starts inside an object.
 /// Returns `None` if the object is incomplete.
 #[inline]
 pub(super) fn for_each_field<'t>(
     mut text: &'t str,
-    mut field: impl FnMut(&'t str, &'t str),
+    mut on_field: impl FnMut(&'t str, &'t str),
 ) -> Option<()> {
     loop {
         text = text.strip_prefix(',').unwrap_or(text).trim_ascii_start();
@@ -64,15 +65,16 @@ pub(super) fn for_each_field<'t>(
         let rest = rest.strip_prefix(':')?.trim_ascii_start();
         let (value, rest) = match rest.strip_prefix('"') {
             Some(string) => split_string(string).or_else(|| {
-                // Part of a message is useful. Part of an ID would name the wrong member.
+                // The string is cut off, and a pager may have marked the cut with `>` or `…`. Part of a
+                // message is still useful, but part of an ID would name the wrong member.
                 if matches!(name, "msg" | "error") {
-                    field(name, string.trim_end_matches(['>', '…']));
+                    on_field(name, string.trim_end_matches(['>', '…']));
                 }
                 None
             })?,
             None => split_unquoted(rest)?,
         };
-        field(name, value);
+        on_field(name, value);
         text = rest;
     }
 }
@@ -85,6 +87,7 @@ fn split_unquoted(text: &str) -> Option<(&str, &str)> {
             b',' | b'}' if depth == 0 => return text.split_at_checked(offset),
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth = depth.checked_sub(1)?,
+            // Move to the closing quote, so that brackets in the string are ignored.
             b'"' => offset += split_string(text.get(offset + 1..)?)?.0.len() + 1,
             _ => {}
         }

@@ -11,8 +11,9 @@ use crate::line::{Format, sanitize};
 
 /// Fields after this many are ignored. etcd's start line has about 60.
 const MAX_FIELDS: usize = 256;
+const USUAL_FIELDS: usize = 12;
 
-/// The fields that evidence shows: who, where and how long.
+/// The fields that [`Record::summary`] shows: who, where and how long.
 const SHOWN_FIELDS: &[&str] = &[
     "remote-peer-id",
     "peer-id",
@@ -69,6 +70,7 @@ impl<'l> Record<'l> {
                 record.truncated |= record.message.is_empty();
             }
             Format::ZapConsole => {
+                // A line without fields is read as if it ended with an empty object.
                 let (columns, fields) = body.split_once("\t{").unwrap_or((body, "}"));
                 record.source = columns
                     .split('\t')
@@ -92,7 +94,7 @@ impl<'l> Record<'l> {
     }
 
     fn read_fields(&mut self, text: &'l str) {
-        self.fields.reserve_exact(12);
+        self.fields.reserve_exact(USUAL_FIELDS);
         let complete = for_each_field(text, |name, value| match name {
             "msg" => self.message = unescape(value),
             "caller" => self.source = Some(value),

@@ -14,8 +14,9 @@ impl Record<'_> {
         // Each step is written as `trace[ID] 'NAME' DETAIL (duration: TIME)`.
         let times = steps.split("] '").filter_map(|step| {
             let (name, rest) = step.split_once('\'')?;
-            names.iter().find(|it| *it == name)?;
-            seconds(rest.rsplit_once("(duration: ")?.1.split_once(')')?.0)
+            let (_, rest) = rest.rsplit_once("(duration: ")?;
+            let (duration, _) = rest.split_once(')')?;
+            seconds(duration).filter(|_| names.iter().any(|wanted| wanted == name))
         });
         let spent: f64 = times.sum();
         spent > 0.0

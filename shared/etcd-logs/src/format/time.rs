@@ -8,6 +8,7 @@ use jiff::Timestamp;
 /// Parses `text`, which must be exactly one time with a zone. zap omits the colon in the zone (`+0200`).
 pub(crate) fn parse_rfc3339(text: &str) -> Option<Timestamp> {
     let (time, rest) = split_leading_time(text.as_bytes())?;
+    // The zone follows the 19 bytes of `YYYY-MM-DDTHH:MM:SS`.
     let has_zone = text.get(19..)?.contains(['Z', '+', '-']);
     (rest.is_empty() && has_zone).then_some(time)
 }
@@ -99,6 +100,7 @@ fn two_digits(tens: u8, ones: u8) -> Option<u32> {
 fn days_since_epoch(year: u32, month: u32, day: u32) -> Option<i64> {
     const BEFORE_MONTH: [u32; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
     let days_before_month = BEFORE_MONTH.get(month.checked_sub(1)? as usize)?;
+    // A leap day counts only once its February is over.
     let last_february_year = year.checked_sub(u32::from(month <= 2))?;
     let leap_days = last_february_year / 4 - last_february_year / 100 + last_february_year / 400;
     // 719,528 is the value of this sum for 1970-01-01.

@@ -24,8 +24,8 @@ const SECRET_NAMES: &[&str] = &[
     "::node",
 ];
 
-/// Settings that end in `token` but are not secret. All peers know the first, and the second holds a token
-/// type and key paths (server/etcdmain/help.go).
+/// Settings that end in `token` but are not secret. All peers know `initial-cluster-token`, and
+/// `auth-token` holds a token type and key paths (server/etcdmain/help.go).
 const PUBLIC_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
 
 /// Redacts the value of a setting, whose name is written as a flag without the leading dashes. The name
@@ -46,14 +46,11 @@ pub fn sanitize(text: &str) -> String {
     let mut out: String = text
         .chars()
         .take(MAX_SHOWN_CHARS)
-        .map(|c| {
-            if matches!(c, '\t' | '\n' | '\r') {
-                ' '
-            } else {
-                c
-            }
+        .map(|c| match c {
+            '\t' | '\n' | '\r' => ' ',
+            _ if controls_terminal(c) => char::REPLACEMENT_CHARACTER,
+            _ => c,
         })
-        .map(|c| if controls_terminal(c) { '\u{fffd}' } else { c })
         .collect();
     if text.chars().nth(MAX_SHOWN_CHARS).is_some() {
         out.push('…');
@@ -94,8 +91,7 @@ fn hide_secret_values(text: &str) -> String {
     let lower = text.to_ascii_lowercase();
     let mut out = String::with_capacity(text.len());
     let mut processed_bytes = 0;
-    while let Some(found) = next_secret(&lower, processed_bytes) {
-        let (name_end, value_start) = found;
+    while let Some((name_end, value_start)) = next_secret(&lower, processed_bytes) {
         let (Some(before_value), Some(value)) = (
             text.get(processed_bytes..value_start),
             text.get(value_start..),

@@ -20,6 +20,8 @@ const MAX_GAP_BYTES: usize = 16 * 1024;
 pub(crate) const MAX_SEARCHED_BYTES: usize = 256 * 1024;
 /// Positions tried per pattern and text. Without a bound, backtracking could take cubic time.
 const MAX_ATTEMPTS: usize = 256;
+/// The least length of [`Pattern::prefilter_key`].
+const MIN_KEY_BYTES: usize = 4;
 
 /// The type of text that a gap matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +112,7 @@ impl FromStr for Pattern {
         let first =
             Box::new(Finder::new(literals(&pieces).next().unwrap_or_default()).into_owned());
         let pattern = Self { first, pieces };
-        if has_adjacent_gaps || pattern.prefilter_key().len() < 4 {
+        if has_adjacent_gaps || pattern.prefilter_key().len() < MIN_KEY_BYTES {
             return Err(PatternError::Unsearchable(text.to_owned()));
         }
         Ok(pattern)
@@ -142,7 +144,7 @@ fn parse_piece(inside: &str) -> Result<Piece, PatternError> {
 
 impl Pattern {
     /// Returns the longest literal that is the same inside and outside JSON, where quotes, backslashes and
-    /// `<>&` are escaped.
+    /// `<>&` are escaped. A line without this literal cannot match, so it is searched for first.
     pub fn prefilter_key(&self) -> &str {
         literals(&self.pieces)
             .flat_map(|literal| literal.split(['"', '\\', '<', '>', '&', '\t', '\n']))
@@ -240,6 +242,7 @@ impl Gap {
                 escaped = c == '\\' && !escaped;
                 closes
             })?;
+            // The length includes both quotes.
             return Some(close + 2);
         }
         let end = rest.find(|c| !self.accepts(c)).unwrap_or(rest.len());
@@ -254,7 +257,7 @@ struct Search<'c, 'p> {
 }
 
 impl<'p> Search<'_, 'p> {
-    /// Matches `pieces` at the start of `text`. Open gaps try the nearest literal first.
+    /// Matches `pieces` at the start of `text`. An `any` or `word` gap takes as little text as possible.
     fn match_pieces(&mut self, pieces: &'p [Piece], text: &str) -> Option<()> {
         self.attempts_left = self.attempts_left.checked_sub(1)?;
         let Some((piece, remaining_pieces)) = pieces.split_first() else {

@@ -39,11 +39,11 @@ impl Prefilter {
         let (mut samples, mut short_keys) = (Vec::new(), Vec::new());
         for (key_index, key) in keys.iter().enumerate() {
             // Many keys start with the same words, so their ends are sampled.
-            let Some(first) = key.len().checked_sub(MIN_LONG_KEY_BYTES) else {
+            let Some(tail_start) = key.len().checked_sub(MIN_LONG_KEY_BYTES) else {
                 short_keys.push(key_index);
                 continue;
             };
-            for offset in first..first + STRIDE {
+            for offset in tail_start..tail_start + STRIDE {
                 if let Some(sample) = sample(&key.as_bytes()[offset..]) {
                     samples.push((sample, key_index, offset));
                 }
@@ -51,6 +51,7 @@ impl Prefilter {
         }
         samples.sort_unstable_by_key(|(sample, ..)| hash(*sample));
         let mut bucket_ends = vec![0; 1 << HASH_BITS];
+        // The last sample with each hash overwrites the others, which leaves its index plus one.
         for (end, (sample, ..)) in (1..=u16::MAX).zip(&samples) {
             bucket_ends[hash(*sample)] = end;
         }
@@ -92,6 +93,7 @@ impl Prefilter {
         }
     }
 
+    /// Adds the long keys that contain `sample` and occur around `sample_start` in `text`.
     #[cold]
     fn check_sample(
         &self,
@@ -103,8 +105,8 @@ impl Prefilter {
         let equal = self.samples[..usize::from(self.bucket_ends[hash(sample)])]
             .iter()
             .rev()
-            .take_while(|entry| hash(entry.0) == hash(sample))
-            .filter(|entry| entry.0 == sample);
+            .take_while(|(known, ..)| hash(*known) == hash(sample))
+            .filter(|(known, ..)| *known == sample);
         for (_, key, offset) in equal {
             let start = sample_start.checked_sub(*offset);
             occurrences.extend(start.and_then(|start| self.occurrence(text, start, *key)));

@@ -33,6 +33,9 @@ const LABEL_FIELDS: &[&str] = &[
     "container",
 ];
 
+/// The bytes kept of the name of a pod, host, container or program.
+const MAX_NAME_BYTES: usize = 256;
+
 /// One entry of an export.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Entry {
@@ -82,7 +85,7 @@ impl Entry {
         if let Some(rank) = rank(MESSAGE_FIELDS) {
             self.message.offer(rank, value);
         } else if let Some(rank) = rank(LABEL_FIELDS) {
-            self.label.offer(rank, truncate(value, 256));
+            self.label.offer(rank, truncate(value, MAX_NAME_BYTES));
         } else if rank(&["timestamp", "time", "date"]).is_some() {
             self.time = self.time.or_else(|| parse_rfc3339(value));
         } else if name == "REALTIME_TIMESTAMP" {
@@ -91,11 +94,12 @@ impl Entry {
                 .ok()
                 .and_then(|micros| Timestamp::from_microsecond(micros).ok());
         } else if name == "SYSLOG_IDENTIFIER" {
-            truncate(value, 256).clone_into(&mut self.program);
+            truncate(value, MAX_NAME_BYTES).clone_into(&mut self.program);
         } else if Header::parse(value).is_some_and(|header| header.format.is_structured())
             && !name.starts_with("std")
         {
-            // Ansible repeats `stdout` and `stderr` as arrays of lines.
+            // Any other field that holds a log record has the worst rank. `stdout` and `stderr` are
+            // skipped, because Ansible repeats them as arrays of lines.
             self.message.offer(MESSAGE_FIELDS.len(), value);
         }
     }
@@ -127,6 +131,7 @@ pub(super) struct CsvHeader {
 impl CsvHeader {
     /// The table that `line` starts, if one of its columns holds log lines.
     pub(super) fn from_header(line: &str) -> Option<Self> {
+        // A very long line, or one with JSON or a time, is not a list of column names.
         if line.len() > 16 * 1024 || line.contains(['{', ':']) {
             return None;
         }
@@ -135,6 +140,7 @@ impl CsvHeader {
             separator,
             columns: cells(line, separator).collect(),
         };
+        // Read as a row, the header yields an entry only if it names a message column.
         table.parse_row(line).is_some().then_some(table)
     }
 

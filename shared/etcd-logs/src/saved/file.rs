@@ -3,7 +3,8 @@
 //! Reads one file and passes each record to the timeline of its member.
 //!
 //! A label is the pod, host or container that a line's prefix names. A timeline puts the lines of one
-//! label in time order, and yields the scanned segments of the log.
+//! label in time order, and yields the scanned segments of the log. A candidate is a catalogue pattern
+//! that a line may match, according to a quick search for its literal text.
 
 use std::io::Read;
 
@@ -21,6 +22,9 @@ use crate::scan::{Line, Scanner};
 use crate::wrapper::{
     Producer, SplitLineJoiner, Unwrapped, member_label_in_prefix, producer_of, unwrap_line,
 };
+
+const LAST_CSV_HEADER_LINE: u64 = 5;
+const MAX_LABEL_BYTES: usize = 1024;
 
 /// Returns one segment for each member in the file. `template` has read nothing and supplies the settings.
 pub(super) fn read_file<'c>(
@@ -57,6 +61,7 @@ pub(super) fn read_file<'c>(
         .partition(|segment| segment.scanner.stats.recognized_lines > 0);
     let mut members = join_by_member(members)?;
     let has_one_member = members.len() == 1;
+    // Lines that belong to no member are counted in the first member's statistics.
     let stats = &mut members
         .first_mut()
         .ok_or(LogError::NotALog {
@@ -152,6 +157,7 @@ impl FileReader<'_> {
             return Ok(());
         }
         let mut unwrapped = unwrap_line(line);
+        // JSON shows by its own syntax whether it is complete.
         unwrapped.meta.truncated = truncated && unwrapped.meta.header.format != Format::ZapJson;
         if self.router.joiner.needs_joining(&unwrapped) {
             return self.router.route_decoded(line, unwrapped);
@@ -178,9 +184,8 @@ impl FileReader<'_> {
                 .read(json, &mut |entry| self.router.route_entry(&entry))?;
         } else if starts_journal_entry(line) {
             self.journal = Some(Entry::default());
-        } else if let Some(table) = (self.lines <= 5)
-            .then(|| CsvHeader::from_header(line))
-            .flatten()
+        } else if self.lines <= LAST_CSV_HEADER_LINE
+            && let Some(table) = CsvHeader::from_header(line)
         {
             self.table = Some(table);
         } else {
@@ -233,7 +238,6 @@ struct Router<'c> {
     timelines: Vec<Timeline<'c>>,
     /// The timeline of the previous record.
     current: usize,
-    /// The current line number.
     line_number: u64,
     /// The number of words in front of the previous record.
     prefix_words: usize,
@@ -259,7 +263,8 @@ impl Router<'_> {
         Ok(())
     }
 
-    /// Routes text that was decoded or rejoined, so the search of its block does not apply.
+    /// Routes text that was decoded or rejoined, and searches it for candidates again. `raw` is the line
+    /// with its wrapper. It is needed only for a part of a split line, and may otherwise be empty.
     fn route_decoded(&mut self, raw: &str, unwrapped: Unwrapped<'_>) -> Result<(), LogError> {
         let whole = if self.joiner.needs_joining(&unwrapped) {
             self.joiner.join(raw, unwrapped)
@@ -281,8 +286,9 @@ impl Router<'_> {
                 .map_or("", |(_, rest)| rest.trim_ascii_start());
         }
         let before = truncate(&line.text, line.text.len() - rest.len());
-        let label = member_label_in_prefix(truncate(before, 1024));
+        let label = member_label_in_prefix(truncate(before, MAX_LABEL_BYTES));
         let is_prefix = match label.as_str() {
+            // Words that name no member are a prefix only if they start like a time or a number.
             "" => line.meta.wrapper.is_none() && before.starts_with(|c: char| c.is_ascii_digit()),
             label => self
                 .timelines
@@ -314,15 +320,17 @@ impl Router<'_> {
             self.timelines
                 .get(self.current)
                 .is_some_and(|timeline| match &*line.label {
+                    // Unlabelled plain text, such as a stack trace, stays with the previous record.
                     "" => timeline.label.is_empty() || !is_record,
                     label => timeline.label == label,
                 });
         if !is_same_timeline {
-            self.select_timeline(truncate(&line.label, 1024))?;
+            self.select_timeline(truncate(&line.label, MAX_LABEL_BYTES))?;
         }
+        let may_have_panic = || candidates.contains(&Candidate::ParseTrigger);
         if is_record
             && !candidates.is_empty()
-            && find_next_record(&line.text, candidates.contains(&Candidate::ParseTrigger)).is_some()
+            && find_next_record(&line.text, may_have_panic()).is_some()
         {
             return self.route_each_record(line);
         }

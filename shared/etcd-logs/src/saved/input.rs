@@ -18,13 +18,14 @@ const BLOCK_BYTES: usize = 192 * 1024;
 /// other commands.
 pub type BlockFilter<'f> = &'f mut dyn FnMut(&str) -> Option<String>;
 
-/// Calls `block` with consecutive blocks of whole lines, and returns the size of the text.
+/// Calls `on_block` with consecutive blocks of whole lines, and returns the size of the text.
 pub(super) fn read_blocks(
     reader: &mut dyn Read,
     filter: BlockFilter<'_>,
-    block: &mut dyn FnMut(&str) -> Result<(), LogError>,
+    on_block: &mut dyn FnMut(&str) -> Result<(), LogError>,
 ) -> Result<u64, LogError> {
     let (mut start, mut reader) = peek(reader)?;
+    // UTF-16 starts with a byte order mark, or with ASCII characters that alternate with zero bytes.
     let utf16 = match start.as_slice() {
         [0xff, 0xfe, ..] | [1..=127, 0, 1..=127, 0, ..] => Some(UTF_16LE),
         [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=127, ..] => Some(UTF_16BE),
@@ -40,6 +41,7 @@ pub(super) fn read_blocks(
     refuse_binary(&start)?;
 
     let mut buffer = Vec::new();
+    // The buffer starts with `leftover_bytes` of a line that the previous read left unfinished.
     let (mut leftover_bytes, mut total) = (0, 0);
     loop {
         if buffer.len() < leftover_bytes + BLOCK_BYTES {
@@ -50,6 +52,7 @@ pub(super) fn read_blocks(
             &mut buffer[leftover_bytes..leftover_bytes + BLOCK_BYTES],
         )
         .map_err(LogError::Read)?;
+        let is_first = total == 0;
         total += read as u64;
         let new_bytes = &buffer[leftover_bytes..leftover_bytes + read];
         if leftover_bytes + memchr(b'\n', new_bytes).unwrap_or(read) > MAX_LINE_BYTES {
@@ -67,14 +70,8 @@ pub(super) fn read_blocks(
             let text = std::str::from_utf8(bytes)
                 .map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
             let text = normalize_text(&text);
-            let is_first_or_last = is_last || total == read as u64;
-            block(
-                is_first_or_last
-                    .then(|| filter(&text))
-                    .flatten()
-                    .as_deref()
-                    .unwrap_or(&text),
-            )?;
+            let replacement = (is_first || is_last).then(|| filter(&text)).flatten();
+            on_block(replacement.as_deref().unwrap_or(&text))?;
             buffer.copy_within(end..leftover_bytes + read, 0);
         }
         if is_last {
@@ -196,6 +193,7 @@ pub(super) fn normalize_text(text: &str) -> Cow<'_, str> {
     if memchr(b'\n', bytes).is_none() && memchr(b'\r', bytes).is_some() {
         text = text.replace('\r', "\n").into();
     }
+    // Strip ANSI escapes, such as colours. Each has ESC, `[`, parameters and a final letter.
     if memchr(0x1b, bytes).is_some() {
         let mut parts = text.split('\x1b');
         let first = parts.next();
@@ -208,6 +206,7 @@ pub(super) fn normalize_text(text: &str) -> Cow<'_, str> {
         });
         text = first.into_iter().chain(rest).collect::<String>().into();
     }
+    // Everything in `REPLACEMENTS` starts with one of these bytes or is not ASCII.
     if memchr3(0, b'&', b'#', bytes).is_some() || !bytes.is_ascii() {
         for (from, to) in REPLACEMENTS {
             if memchr::memmem::find(text.as_bytes(), from.as_bytes()).is_some() {

@@ -14,6 +14,10 @@ use crate::matching::MAX_SEARCHED_BYTES;
 /// Arrays whose strings are log lines: a bare array, Ansible's results and Loki's API.
 const LINE_ARRAYS: &[&str] = &["", "msg", "values", "log", "logs"];
 
+/// An entry keeps the offered value with the lowest rank.
+const BEST_RANK: usize = 0;
+const WORST_RANK: usize = usize::MAX;
+
 type Sink<'s> = &'s mut dyn FnMut(Entry) -> Result<(), LogError>;
 
 /// An open object or array.
@@ -25,7 +29,8 @@ struct Container {
     /// The name whose value comes next.
     key: Option<String>,
     entry: Entry,
-    /// The object's own fields as JSON, in case it is a zap record that a tool reformatted.
+    /// `level`, `time` and `fields` rebuild a zap record that a tool has reformatted. The last two hold
+    /// JSON in the form `,"name":value`, and `msg` comes first in `fields`.
     level: String,
     time: String,
     fields: String,
@@ -50,6 +55,7 @@ impl JsonExport {
     pub(super) fn find_start(line: &str) -> Option<usize> {
         match line.strip_prefix(['{', '[']).map(str::trim_ascii_start) {
             Some(rest) => (rest.is_empty() || rest.starts_with(['"', '{', '['])).then_some(0),
+            // Ansible prints `ok: [HOST] => {`.
             None => line.ends_with("=> {").then(|| line.len() - 1),
         }
     }
@@ -124,6 +130,7 @@ impl JsonExport {
         Ok(())
     }
 
+    /// Reads a key or a value. `quote` is `"` for a string, and empty for a number or a literal.
     fn read_scalar(&mut self, value: &str, quote: &str, sink: Sink<'_>) -> Result<(), LogError> {
         let Some(container) = self.stack.last_mut() else {
             return Ok(());
@@ -131,9 +138,10 @@ impl JsonExport {
         if container.is_array {
             let holds_lines =
                 LINE_ARRAYS.contains(&container.name.as_str()) || container.name.ends_with("lines");
+            // Loki pairs each line with a time that consists of digits.
             if holds_lines && !value.bytes().all(|b| b.is_ascii_digit()) {
                 let mut entry = Entry::default();
-                entry.message.offer(0, &unescape(value));
+                entry.message.offer(BEST_RANK, &unescape(value));
                 return self.emit(entry, sink);
             }
             return Ok(());
@@ -142,6 +150,7 @@ impl JsonExport {
             container.key = Some(truncate(value, 256).to_owned());
             return Ok(());
         };
+        // `"pod": {"name": "x"}` is read as `"pod": "x"`.
         let name = if key == "name" { &container.name } else { &key };
         // A value this long is a whole log, and keeping one per nesting level would take too much memory.
         if value.len() > MAX_SEARCHED_BYTES {
@@ -180,9 +189,8 @@ impl JsonExport {
             return Ok(());
         };
         if !level.is_empty() && fields.starts_with(",\"msg\":") {
-            entry
-                .message
-                .offer(0, &format!("{{\"level\":\"{level}\"{time}{fields}}}"));
+            let record = format!("{{\"level\":\"{level}\"{time}{fields}}}");
+            entry.message.offer(BEST_RANK, &record);
         }
         match self.stack.last_mut() {
             // The label and the message are often in different objects of the same entry.
@@ -195,7 +203,7 @@ impl JsonExport {
             _ if entry.message.get().is_some() => self.emit(entry, sink),
             // A document without log lines counts as one unrecognized line.
             None if !self.has_log_lines => {
-                entry.message.offer(0, "{}");
+                entry.message.offer(BEST_RANK, "{}");
                 self.emit(entry, sink)
             }
             _ => Ok(()),
@@ -207,7 +215,7 @@ impl JsonExport {
         for outer in self.stack.iter().rev() {
             entry.label.merge(&outer.entry.label);
         }
-        entry.label.offer(usize::MAX, &self.label);
+        entry.label.offer(WORST_RANK, &self.label);
         sink(entry)
     }
 }

@@ -52,23 +52,18 @@ impl Layout {
                 incomplete += usize::from(record.truncated);
             } else {
                 incomplete += usize::from(ends_abruptly(&record.message));
-                message_prefixes.push(
-                    record
-                        .message
-                        .replace(|c: char| c.is_ascii_hexdigit(), "")
-                        .chars()
-                        .take(12)
-                        .collect::<String>(),
-                );
+                // Repeats of one message start alike once their numbers and IDs are removed.
+                let words = record.message.chars().filter(|c| !c.is_ascii_hexdigit());
+                message_prefixes.push(words.take(12).collect::<String>());
             }
         }
         message_prefixes.sort_unstable();
         message_prefixes.dedup();
         // Repeats of one message have the same length anyway. Different messages rarely do.
         let has_width_limit = incomplete > 0 || message_prefixes.len() > 2;
-        if continued * 2 > full_width_lines
-            && (has_width_limit || continued > 1 && !message_prefixes.is_empty())
-        {
+        let are_most_continued = continued * 2 > full_width_lines;
+        let has_continued_text = continued > 1 && !message_prefixes.is_empty();
+        if are_most_continued && (has_width_limit || has_continued_text) {
             Self::Wrapped(widest)
         } else if has_width_limit {
             Self::Truncated(widest)
@@ -110,6 +105,8 @@ pub(super) fn is_continuation(line: &str) -> bool {
 pub(super) fn find_next_record(text: &str, may_have_panic: bool) -> Option<usize> {
     /// The length of `2021-07-30 06:56:50.766417 E `.
     const BEFORE_BAR: usize = 29;
+    // A zap record starts at a `{`, and a capnslog record starts `BEFORE_BAR` bytes before a `|`. The
+    // search begins after the first record's own `{` or `|`.
     let skipped = BEFORE_BAR + 1;
     let rest = text.as_bytes().get(skipped..)?;
     let record = memchr::memchr2_iter(b'{', b'|', rest).find_map(|offset| {
@@ -141,7 +138,9 @@ fn starts_record(line: &str) -> bool {
 fn ends_abruptly(message: &str) -> bool {
     let count = |c: char| message.matches(c).count();
     let quotes = count('"') - message.matches("\\\"").count();
-    message.ends_with('…') || message.ends_with('>') && !message.contains('<') || count('(') > count(')') || quotes % 2 == 1
+    let has_pager_mark = message.ends_with('…') || message.ends_with('>') && !message.contains('<');
+    let is_unbalanced = count('(') > count(')') || quotes % 2 == 1;
+    has_pager_mark || is_unbalanced
         // gRPC's connection errors are the usual long lines of an API server.
         || message.contains("createTransport") && message.split_once(" Err: ").is_some_and(|(_, error)| "connection error: desc = ".starts_with(error))
         // A slow request in 3.4 is the usual long line, and its last words identify it.

@@ -52,7 +52,7 @@ impl MemberLog {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LogFile<'a> {
     pub name: &'a str,
-    /// Evidence names its file only if there are several.
+    /// Whether other files are read too. Only then does a quoted line name its file.
     pub is_one_of_several: bool,
     /// The pod or node, if the file's place in a bundle shows it.
     pub member: Option<&'a str>,

@@ -44,13 +44,12 @@ impl Segment<'_> {
         let ran_together = same_id == Some(false) && overlaps;
         if !self.label.is_empty() && !later.label.is_empty() {
             let is_generic = matches!(self.label.as_str(), "etcd" | "localhost");
-            return self.label == later.label
-                && (same_log || !ran_together && same_name.unwrap_or(!is_generic));
+            let is_same_across_logs = !ran_together && same_name.unwrap_or(!is_generic);
+            return self.label == later.label && (same_log || is_same_across_logs);
         }
-        !ran_together
-            && same_name
-                .or(same_id)
-                .unwrap_or(same_log && self.label == later.label && !outlives_exit)
+        // The names decide if both are known, then the IDs, and otherwise the file and the label.
+        let continues_log = same_log && self.label == later.label && !outlives_exit;
+        !ran_together && same_name.or(same_id).unwrap_or(continues_log)
     }
 
     /// Returns the member's name, unless it is etcd's default, which identifies nobody.
@@ -65,7 +64,7 @@ impl Segment<'_> {
 
 /// Joins the segments of each member in time order.
 pub(super) fn join_by_member(mut segments: Vec<Segment<'_>>) -> Result<Vec<Segment<'_>>, LogError> {
-    // A crash without any time is assumed to be current.
+    // A segment without times, such as a bare stack trace, is assumed to be the newest.
     segments
         .sort_by_cached_key(|segment| segment.scanner.stats.last_time.unwrap_or(Timestamp::MAX));
     let mut members: Vec<Segment<'_>> = Vec::new();

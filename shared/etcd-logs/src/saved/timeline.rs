@@ -88,6 +88,7 @@ impl<'c> Timeline<'c> {
             (None, None) => (5, meta.wrapper_time.map(|time| time.as_nanosecond())),
         };
         if let Some(time) = time {
+            // An `Ordering` converts to -1, 0 or 1.
             self.trend += self.last_buffered_times[clock]
                 .replace(time)
                 .map_or(Ordering::Equal, |last| time.cmp(&last)) as i64;
@@ -101,13 +102,8 @@ impl<'c> Timeline<'c> {
         });
         // Ending a batch at a timed line keeps a crash together with its trace.
         let can_end = time.is_some() && self.trend != 0;
-        if self.batch_bytes
-            > if can_end {
-                BATCH_BYTES
-            } else {
-                4 * BATCH_BYTES
-            }
-        {
+        let limit = BATCH_BYTES * if can_end { 1 } else { 4 };
+        if self.batch_bytes > limit {
             self.scan_batch();
         }
     }
@@ -144,8 +140,9 @@ impl<'c> Timeline<'c> {
                 _ => self.finished.push(newer),
             }
         }
+        // The next batch is older, so it may continue into this batch's oldest segment.
         self.newer = (first < self.finished.len()).then(|| self.finished.remove(first));
-        // One batch in the other direction is enough to change the decision.
+        // Keep only a slight trend, so that one oldest-first batch can change the direction.
         self.trend = -1;
     }
 
@@ -172,7 +169,8 @@ impl<'c> Timeline<'c> {
             }
             self.seconds[clock] = second;
         }
-        if let Some(other) = self.current.scan_line(line, self.label.is_empty()) {
+        let reject_other_members = self.label.is_empty();
+        if let Some(other) = self.current.scan_line(line, reject_other_members) {
             self.change_member(other, line);
         }
     }
@@ -193,6 +191,7 @@ impl<'c> Timeline<'c> {
             }
         };
         self.switch_to(next);
+        // The line belongs to the new scanner, so it must not be rejected again.
         self.current.scan_line(line, false);
     }
 

@@ -5,7 +5,7 @@
 
 use super::types::{Failure, Hit, PanicTrace};
 
-/// Parts of the names of functions that decode a file, and the signature for that file.
+/// Parts of the names of functions that decode a file, each with the catalogue ID for damage to that file.
 const DECODER_FUNCTIONS: &[(&str, &str)] = &[
     ("bolt.", "db-crash"),
     ("bbolt/internal/", "db-crash"),

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Applies events, such as a start or an election, to the scanner's current run.
+//!
+//! A run lasts from one start of the process to its exit. `Candidate::Event` holds two catalogue indexes:
+//! an event that a line may show, and one of that event's texts (message patterns).
 
 use jiff::Timestamp;
 
@@ -72,18 +75,18 @@ impl Scanner<'_> {
     /// explains the line.
     pub(super) fn apply_event(
         &mut self,
-        event: usize,
-        text: usize,
+        event_index: usize,
+        text_index: usize,
         line: &Line<'_>,
         record: &Record<'_>,
     ) -> bool {
         let catalogue = self.catalogue;
-        let Some(event) = catalogue.event(event) else {
+        let Some(event) = catalogue.event(event_index) else {
             return false;
         };
         let Some(text) = event
             .texts
-            .get(text)
+            .get(text_index)
             .filter(|text| matches_record(text, record, &mut |_, _| ()))
         else {
             return false;
@@ -99,6 +102,7 @@ impl Scanner<'_> {
         let line_number = line.number;
         let values = captured_values(std::slice::from_ref(text), record);
         let peer = values.get("peer").map(String::as_str);
+        // One of etcd's own messages with no time or level shows that this log omits them.
         self.has_bare_messages |= record.header.format == Format::Plain
             && text.pattern.matches_whole(&record.message, &mut |_, _| ())
             && !line.meta.producer.is_other_program_about_etcd()
@@ -107,31 +111,25 @@ impl Scanner<'_> {
             EventKind::Start => self.apply_start(event.step, line_number, record),
             EventKind::Ready | EventKind::Datastore => {
                 if event.event == EventKind::Datastore {
-                    self.run
-                        .resolve(catalogue, ResolvingEvent::Datastore, None, self.time);
+                    self.resolve(ResolvingEvent::Datastore);
                 }
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Ready, None, self.time);
+                self.resolve(ResolvingEvent::Ready);
                 self.run.mark_ready(line_number, self.time);
             }
             EventKind::ClientWorks => {
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Ready, None, self.time);
+                self.resolve(ResolvingEvent::Ready);
                 self.run.mark_working();
             }
             EventKind::Defragmented if has_freed_space(record) => {
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Defragmented, None, self.time)
+                self.resolve(ResolvingEvent::Defragmented)
             }
             EventKind::Consistent => {
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Consistent, None, self.time);
+                self.resolve(ResolvingEvent::Consistent);
                 self.run.mark_working();
                 self.check_signs_of_work(line.text);
             }
             EventKind::Leader if !self.precedes(record, self.run.leadership.leaderless_at) => {
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Leader, None, self.time);
+                self.resolve(ResolvingEvent::Leader);
                 self.run.mark_leader_seen(catalogue, self.time);
                 self.run.leadership.elected_term = parse_term(&record.message);
                 self.run.mark_working();
@@ -140,14 +138,8 @@ impl Scanner<'_> {
             EventKind::PublishTimeout if self.run.leadership.has_leader != Some(true) => {
                 self.count_leaderless(line, record)
             }
-            EventKind::SnapshotApplied => {
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Applied, None, self.time)
-            }
-            EventKind::Configured => {
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Configured, None, self.time)
-            }
+            EventKind::SnapshotApplied => self.resolve(ResolvingEvent::Applied),
+            EventKind::Configured => self.resolve(ResolvingEvent::Configured),
             EventKind::Voters => {
                 let ids = values
                     .get("voters")
@@ -159,13 +151,15 @@ impl Scanner<'_> {
                     .collect();
             }
             EventKind::Exit if !self.run.crashed() => {
+                // The supervisor gives no reason, so the list of matched signatures is empty.
                 self.record_failure(line_number, record, &[], ExitReporter::Supervisor)
             }
             EventKind::PeerActive | EventKind::PeerRemoved => {
                 if let Some(peer) = peer {
                     self.run.mark_peer_connected(peer, self.time);
                 }
-                // If the ID was cut off, assume any peer. The prober reports those that are still down.
+                // If the ID was cut off, `None` resolves the problems of all peers, and etcd logs those
+                // that are still down again. The empty ID resolves only problems that name no peer.
                 self.run.resolve(
                     catalogue,
                     ResolvingEvent::Peer,
@@ -173,10 +167,7 @@ impl Scanner<'_> {
                     self.time,
                 );
             }
-            EventKind::Disarmed => {
-                self.run
-                    .resolve(catalogue, ResolvingEvent::Disarm, None, self.time)
-            }
+            EventKind::Disarmed => self.resolve(ResolvingEvent::Disarm),
             EventKind::Shutdown if self.run.summary.signal.is_none() => {
                 let signal = values.get("signal").map_or("unknown", String::as_str);
                 self.run.summary.signal = Some(sanitize(signal));
@@ -208,7 +199,12 @@ impl Scanner<'_> {
         true
     }
 
-    /// Whether the line was written before `time`. Only zap's times are precise enough to compare.
+    /// Resolves the problems that `event` ends, whichever peer they name.
+    fn resolve(&mut self, event: ResolvingEvent) {
+        self.run.resolve(self.catalogue, event, None, self.time);
+    }
+
+    /// Whether the line was written just before `time`. Only zap's times are precise enough to compare.
     fn precedes(&self, record: &Record<'_>, time: Option<Timestamp>) -> bool {
         let times = self
             .time
@@ -231,13 +227,15 @@ impl Scanner<'_> {
         // A request for votes already has the term of the leader that it may elect.
         let term = parse_term(&record.message).filter(|_| !record.message.contains("MsgVote"));
         leadership.leaderless_term = leadership.leaderless_term.max(term);
+        // Count the line as a match of text 0 of the signature for a lost quorum, with no peer.
         let tally = self.run.active.0.entry(self.catalogue.no_quorum_index);
         tally
             .or_insert_with(|| Tally::new(line, self.time, self.file.clone()))
             .add(line, self.time, 0, None);
     }
 
-    /// Continues the start that is in progress, or begins a new run.
+    /// Continues the start that is in progress, or begins a new run. `step` is the position of the message
+    /// among those that one start prints.
     fn apply_start(&mut self, step: u8, line_number: u64, record: &Record<'_>) {
         self.has_rancher_starts |= step == Event::RANCHER_START_STEP;
         if !self.run.is_same_start(step) {

@@ -49,6 +49,7 @@ impl Scanner<'_> {
         if !later.voters.is_empty() {
             self.voters = later.voters;
         }
+        // If `later` contains a start, only the lines before that start continue this segment's run.
         if let Some(lines_before_start) = later.lines_before_start {
             self.run
                 .append(self.catalogue, lines_before_start, overlaps);
@@ -56,6 +57,7 @@ impl Scanner<'_> {
             if self.stats.starts == 0 {
                 self.first_step = later.first_step;
             }
+            // A start whose lines span both segments was counted in each.
             self.stats.starts -= u64::from(same_start);
             later.run.summary.number += self.stats.starts;
             let mut previous_run = std::mem::replace(&mut self.run, later.run);
@@ -116,6 +118,7 @@ impl Scanner<'_> {
         if !self.run.is_same_start(Event::NAME_STEP) {
             return other;
         }
+        // The previous run becomes the current one again, so undo what `archive_run` counted.
         self.stats.crashes -= u64::from(self.previous_run.as_ref().is_some_and(Run::crashed));
         if let Some(previous) = &self.previous_run {
             self.restarts.remove(previous);

@@ -63,6 +63,7 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
             .any(|haystack| words.iter().any(|word| haystack.contains(word.as_str())))
     };
     text.fatal_only && !record.header.is_fatal()
+        // A missing `error` field excludes the record only if it may have been cut off.
         || text.when_error.as_ref().is_some_and(|needed| {
             record
                 .field("error")
@@ -77,6 +78,7 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
 /// for events, because the errors in such a log may be unreadable and it must not look healthy.
 pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bool {
     let is_message = |piece: &str| {
+        // Drop everything up to the end of a source location such as `server.go:123`.
         let piece = piece.rsplit_once(".go:").map_or(piece, |(_, after)| {
             after.trim_start_matches(|c: char| c.is_ascii_digit())
         });
@@ -124,7 +126,7 @@ pub(super) fn matches_record<'p>(
 }
 
 impl Catalogue {
-    /// Returns the signature and index of every text that matches `line`, including wrapper texts.
+    /// Returns the signature and index of every text that matches `line`, even one that only wraps an error.
     pub fn matching_texts(&self, line: &LogLine) -> Vec<(&Signature, usize)> {
         let unwrapped = unwrap_line(&line.raw);
         let record = Record::parse(&unwrapped.text, unwrapped.meta.header);

@@ -48,6 +48,7 @@ pub(super) fn leading_member_id(message: &str) -> Option<&str> {
     let message = message.strip_prefix("raft.node: ").unwrap_or(message);
     let length = message.bytes().position(|byte| !byte.is_ascii_hexdigit())?;
     let (id, rest) = message.split_at(length);
+    // An ID has 16 hexadecimal digits, but raft omits leading zeros.
     ((12..=16).contains(&length) && rest.starts_with(' ')).then_some(id)
 }
 
@@ -61,6 +62,7 @@ pub(super) fn parse_term(text: &str) -> Option<u64> {
 
 /// Returns a key that sorts the messages of elections in the order in which raft writes them.
 pub(crate) fn election_order(text: &str) -> Option<(u64, usize)> {
+    // A term begins with its candidate. The pre-vote for the next election still has the old term.
     const STAGES: [&str; 8] = [
         "became candidate",
         "MsgVote",

@@ -63,14 +63,17 @@ impl Restarts {
         let (mut any_ready, mut longest_gap) = (*is_ready, SignedDuration::ZERO);
         for (start, was_ready) in self.0.iter().rev().skip(1) {
             let gap = first.time.zip(start.time).map(|(b, a)| b.duration_since(a));
-            // A start that became ready ends a series of starts that did not.
-            if *is_ready && !was_ready || gap.map_or(*was_ready, |gap| gap > MAX_RESTART_GAP) {
+            let has_recovered = *is_ready && !was_ready;
+            // Without times, an earlier start that became ready is assumed to be long ago.
+            let is_long_ago = gap.map_or(*was_ready, |gap| gap > MAX_RESTART_GAP);
+            if has_recovered || is_long_ago {
                 break;
             }
             (first, count) = (start, count + 1);
             any_ready |= was_ready;
             longest_gap = longest_gap.max(gap.unwrap_or_default());
         }
+        // A serving member has left the loop once it has run for longer than between any two starts.
         let limit = if is_serving {
             longest_gap
         } else {

@@ -169,6 +169,7 @@ impl Run {
             self.mark_working();
         }
         self.summary.alarm_unconfirmed |= later.summary.alarm_unconfirmed;
+        // Errors are expected after a shutdown signal, unless `later` became ready or crashed.
         if self.summary.signal.is_none() || later.has_outcome() {
             self.active.absorb(later.active);
             self.unknown_errors.append(later.unknown_errors);
@@ -183,6 +184,7 @@ impl Run {
             self.summary.served_seconds = later.summary.served_seconds;
         }
         match (&mut self.summary.failure, later.summary.failure) {
+            // A failure that matches no signature does not replace an earlier failure.
             (Some(known), Some(more)) if more.ids.is_empty() => known.panicked |= more.panicked,
             (known, Some(more)) => *known = Some(more),
             (_, None) => {}
@@ -215,7 +217,6 @@ impl Run {
         )
     }
 
-    /// Notes that `peer` is connected.
     pub(super) fn mark_peer_connected(&mut self, peer: &str, time: Option<Timestamp>) {
         if let Some(time) = time
             && (self.connected.len() < MAX_PEERS || self.connected.contains_key(peer))
@@ -291,6 +292,7 @@ impl Run {
             }
             _ => {}
         }
+        // These events only suggest that an alarm has ended. If etcd logs alarms, wait for it to say so.
         if matches!(
             event,
             ResolvingEvent::Defragmented | ResolvingEvent::Consistent
@@ -316,7 +318,9 @@ impl Run {
             }
             if let Some(peer) = peer {
                 let names_peer = tally.peers.remove(peer);
-                if !tally.peers.is_empty() || !names_peer && !tally.has_lines_without_peer {
+                let concerns_peer = names_peer || tally.has_lines_without_peer;
+                let has_other_peers = !tally.peers.is_empty();
+                if has_other_peers || !concerns_peer {
                     continue;
                 }
                 if names_peer {

@@ -56,15 +56,14 @@ impl Catalogue {
                     && line.meta.producer != Producer::Supervisor
                     && !line.text.is_empty()
             }) {
-                scanner.scan_line(
-                    &Line {
-                        number,
-                        text: &line.text,
-                        meta: &line.meta,
-                        candidates: &self.candidates(&line.text),
-                    },
-                    false,
-                );
+                let line = Line {
+                    number,
+                    text: &line.text,
+                    meta: &line.meta,
+                    candidates: &self.candidates(&line.text),
+                };
+                let reject_other_members = false;
+                scanner.scan_line(&line, reject_other_members);
             }
         }
         (scanner.stats.lines, scanner.stats.bytes) = (number, bytes);
@@ -107,7 +106,7 @@ pub(crate) struct Scanner<'c> {
     collected_later: bool,
     /// Whether messages lack a time and level, as when systemd starts etcd 3.4.
     pub(super) has_bare_messages: bool,
-    /// The last such message that matched nothing, and how many lines had been read by then.
+    /// The line count at the last such message that matched nothing, and that message.
     pub(super) last_bare_message: (u64, String),
     /// The functions of a crash are being collected.
     pub(super) is_in_stack_trace: bool,
@@ -153,6 +152,7 @@ impl<'c> Scanner<'c> {
             format => format.is_structured() && !line.meta.truncated,
         };
         let is_routine = header.level.is_some_and(|level| level < Level::Warning);
+        // Most lines are routine, and are counted without being parsed.
         if is_complete
             && is_routine
             && line
@@ -291,7 +291,8 @@ impl<'c> Scanner<'c> {
         }
     }
 
-    /// Returns whether another program than etcd wrote a line that has no log format.
+    /// Returns whether a program other than etcd wrote this plain line. If etcd wrote it, also checks it for
+    /// signs of work.
     fn examine_plain(&mut self, line: &Line<'_>, matched: bool) -> bool {
         let is_other_program = line.meta.producer.is_other_program_about_etcd()
             || matched && !self.has_bare_messages && !line.text.contains(".go:");
@@ -340,6 +341,7 @@ impl<'c> Scanner<'c> {
             return;
         };
         if text.starts_with("goroutine ") {
+            // The first goroutine is the one that crashed, so the second ends the collection.
             self.is_in_stack_trace = panic.functions.is_empty();
         } else if !is_source_location(text) && panic.functions.len() < MAX_FUNCTIONS {
             let name = match text.strip_prefix("created by ") {
@@ -362,6 +364,7 @@ impl<'c> Scanner<'c> {
     }
 
     pub(crate) fn finish(mut self) -> Scan {
+        const RESOLVED: bool = true;
         let catalogue = self.catalogue;
         self.stats.crashes += u64::from(self.run.crashed())
             + u64::from(self.lines_before_start.as_ref().is_some_and(Run::crashed));
@@ -406,10 +409,10 @@ impl<'c> Scanner<'c> {
             hits: restart_loop
                 .into_iter()
                 .chain(crash)
-                .chain(run.active.into_hits(catalogue, false))
-                .chain(run.resolved.into_hits(catalogue, true))
+                .chain(run.active.into_hits(catalogue, !RESOLVED))
+                .chain(run.resolved.into_hits(catalogue, RESOLVED))
                 .collect(),
-            earlier: earlier.into_hits(catalogue, true).collect(),
+            earlier: earlier.into_hits(catalogue, RESOLVED).collect(),
             panics: run.panics,
             unknown_errors: run.unknown_errors.recurring(self.stats.last_time),
             leader_seen_at: run.leadership.leader_seen_at,
@@ -429,7 +432,7 @@ fn is_disconnect(error: &str) -> bool {
         "EOF",
         "reset by peer",
         "broken pipe",
-        "clos",
+        "clos", // "closed" or "closing"
         "client disconnected",
     ]
     .iter()

@@ -17,7 +17,8 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
 
-/// Signatures up to this rank end the process whatever the level of their line.
+/// A signature (a known problem) with fatal severity and a catalogue `rank` up to this one ends the process,
+/// whatever the level of its line.
 const LAST_FATAL_RANK: u8 = 20;
 /// The number of panics that are kept for each run.
 const MAX_PANICS: usize = 4;
@@ -66,7 +67,7 @@ impl Scanner<'_> {
             }
             ends_process |= entry.severity == Severity::Fatal && entry.rank <= LAST_FATAL_RANK;
             let wrapper = entry.texts[text].wrapper;
-            match found.iter_mut().find(|found| found.signature == signature) {
+            match found.iter_mut().find(|known| known.signature == signature) {
                 Some(known) => known.wrapper &= wrapper,
                 None => found.push(SignatureMatch {
                     signature,
@@ -76,8 +77,8 @@ impl Scanner<'_> {
             }
         }
         // A message that only wraps a known reason is not a finding of its own.
-        if found.len() > 1 && found.iter().any(|found| !found.wrapper) {
-            found.retain(|found| !found.wrapper);
+        if found.len() > 1 && found.iter().any(|matched| !matched.wrapper) {
+            found.retain(|matched| !matched.wrapper);
         }
         // Errors are expected while a member shuts down.
         if self.run.summary.signal.is_none() || is_fatal {
@@ -175,12 +176,9 @@ impl Scanner<'_> {
         });
         failure.panicked |= header.format == Format::GoPanic;
         failure.fatal |= header.level == Some(Level::Fatal);
-        for found in found {
-            let id = self
-                .catalogue
-                .signatures()
-                .get(found.signature)
-                .map(|s| s.id.clone());
+        for matched in found {
+            let signature = self.catalogue.signatures().get(matched.signature);
+            let id = signature.map(|signature| signature.id.clone());
             if let Some(id) = id.filter(|id| !failure.ids.contains(id)) {
                 failure.ids.push(id);
             }
@@ -198,13 +196,15 @@ impl Scanner<'_> {
         peer: Option<&str>,
     ) {
         let all_signatures = self.catalogue.signatures();
-        let signatures = || found.iter().map(|found| &all_signatures[found.signature]);
+        let signatures = || found.iter().map(|it| &all_signatures[it.signature]);
+        // A probe is stale if it may have run before its peer reconnected. It then counts as resolved.
         let is_stale_for =
             |peer: &str| signatures().any(|s| self.run.is_stale_probe(s, Some(peer), self.time));
         let is_stale_probe = match peer {
             Some(peer) => is_stale_for(peer),
             None => record.truncated && self.run.connected.keys().any(|peer| is_stale_for(peer)),
         };
+        // A problem with a peer, other than a periodic probe, means that it is no longer connected.
         if let Some(peer) = peer
             && signatures().any(|s| s.group == 'H' && s.repeats_seconds.is_none())
         {
@@ -232,7 +232,7 @@ impl Scanner<'_> {
             {
                 tally.note_client(&host);
             }
-            // klog writes no year, so the previous line's time decides when this one is outdated.
+            // klog writes no year, so this line has no time. Use the last known time instead.
             if line.meta.producer == Producer::Client
                 && self.time.is_none()
                 && let Some(time) = self.stats.last_time

@@ -12,7 +12,7 @@ use crate::catalogue::Catalogue;
 use crate::format::{Header, Record};
 use crate::line::{sanitize, truncate};
 
-/// Peers kept per signature.
+/// Peers, and likewise clients, kept per signature.
 pub(super) const MAX_PEERS: usize = 32;
 /// Times kept per signature.
 const MAX_RECENT_TIMES: usize = 8;
@@ -50,7 +50,8 @@ impl Sample {
 pub(super) struct Tally {
     count: u64,
     first: Sample,
-    /// The last line for each of the signature's texts, which capture different values. Oldest first.
+    /// The index of each message pattern (text) that matched, with its last line, oldest first. Different
+    /// patterns capture different values.
     latest: Vec<(usize, Sample)>,
     pub(super) peers: BTreeSet<String>,
     clients: BTreeSet<String>,
@@ -93,6 +94,7 @@ impl Tally {
         if let Some(time) = time {
             self.note_time(time);
         }
+        // Make this text's sample the last one, and then overwrite it in place to reuse its memory.
         if self.latest.last().is_none_or(|(last, _)| *last != text) {
             self.set_latest_sample(text, self.first.clone());
         }

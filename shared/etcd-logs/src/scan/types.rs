@@ -33,9 +33,7 @@ pub struct Hit {
     pub id: String,
     /// The number of matching lines.
     pub count: u64,
-    /// The first matching line.
     pub first: Evidence,
-    /// The last matching line.
     pub last: Evidence,
     /// The latest value of each placeholder in the patterns, such as a page number, path or ID.
     pub captured: BTreeMap<String, String>,
@@ -52,7 +50,7 @@ pub struct Hit {
 }
 
 impl Hit {
-    /// A hit that follows from several lines instead of matching a text.
+    /// A hit that follows from several lines instead of matching a pattern.
     pub(super) fn derived(id: &str, count: u64, first: &Evidence, last: &Evidence) -> Self {
         Self {
             id: id.to_owned(),
@@ -220,7 +218,7 @@ pub(crate) struct Line<'l> {
     pub(crate) number: u64,
     pub(crate) text: &'l str,
     pub(crate) meta: &'l LineMetadata,
-    /// The texts whose literals occur in the line.
+    /// The catalogue patterns that may match, because their literal text occurs in the line.
     pub(crate) candidates: &'l [Candidate],
 }
 
@@ -228,7 +226,7 @@ pub(crate) struct Line<'l> {
 pub(super) struct SignatureMatch {
     /// The index of the signature in the catalogue.
     pub(super) signature: usize,
-    /// The index of the matching text in the signature.
+    /// The index of the matching pattern in the signature.
     pub(super) text: usize,
     /// Whether the matched message only wraps another error.
     pub(super) wrapper: bool,

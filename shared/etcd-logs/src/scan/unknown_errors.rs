@@ -19,7 +19,7 @@ const MIN_SILENCE: SignedDuration = SignedDuration::from_mins(5);
 
 #[derive(Clone, Debug)]
 struct UnknownError {
-    /// The words of the message, without those that contain numbers.
+    /// The first eight words of the message that contain no digit. Repeats of an error share them.
     key: String,
     /// The number of occurrences from which the error counts as recurring.
     min_count: u64,

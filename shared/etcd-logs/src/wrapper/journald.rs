@@ -20,6 +20,7 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
         rest = after;
         (!word.is_empty()).then_some((word, after))
     };
+    // The time is among the first six words.
     let (timestamp, clock) = std::iter::from_fn(&mut next_word)
         .take(6)
         .find_map(|(word, _)| Some((word, parse_clock(word)?)))?;
@@ -27,6 +28,7 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
     // At most a zone, a host and the program's tag follow the time.
     for _ in 0..3 {
         let (word, text) = next_word()?;
+        // Classic syslog has a bare `HH:MM:SS` and a host, and its date does not start with `YYYY-`.
         let is_syslog =
             timestamp.len() == 8 && !host.is_empty() && line.as_bytes().get(4) != Some(&b'-');
         if let Some(program) = program_in_tag(word, is_syslog) {
@@ -66,15 +68,15 @@ pub(super) fn strip_header_without_time(line: &str) -> Option<Unwrapped<'_>> {
 fn parse_clock(word: &str) -> Option<u32> {
     let bytes = word.as_bytes();
     time_of_day(bytes)
-        .or_else(|| time_of_day(bytes.get(10..)?.strip_prefix(b"T")?))
+        .or_else(|| time_of_day(bytes.get("YYYY-MM-DD".len()..)?.strip_prefix(b"T")?))
         .or_else(|| {
             let (seconds, fraction) = word.trim_matches(['[', ']']).split_once('.')?;
             seconds.parse().ok().filter(|_| fraction.len() == 6)
         })
 }
 
-/// The program in a tag. An incomplete tag could be the start of a message, so it needs a known name
-/// or the classic syslog layout.
+/// The program in a tag such as `etcd[123]:`. An incomplete tag could be the start of a message, so it needs
+/// a known name or the classic syslog layout.
 fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
     let tag = word.strip_suffix(':');
     let with_pid = tag
@@ -86,10 +88,12 @@ fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
     let name = with_pid.or(tag)?;
     let is_known = matches!(name, "etcd" | "kernel" | "systemd" | "k3s" | "rke2");
     let is_message = matches!(name, "" | "error" | "Error" | "panic" | "raft.node");
-    (is_known || !is_message && tag.is_some() && (with_pid.is_some() || is_syslog)).then_some(name)
+    let has_tag_form = tag.is_some() && (with_pid.is_some() || is_syslog);
+    (is_known || has_tag_form && !is_message).then_some(name)
 }
 
 /// Classifies a journal entry by the program that wrote it, and by whether it concerns etcd.
+/// An entry from `Producer::Unknown`, such as an OOM kill, is scanned as if it had no header.
 pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
     let contains_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
     match program {
@@ -108,7 +112,7 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
             if contains_any(&["oom", "OOM"]) {
                 Producer::Unknown
             } else if contains_any(&[
-                "ain process exited",
+                "ain process exited", // "Main" or "main"
                 "Failed with result",
                 "Deactivated",
                 "Succeeded",

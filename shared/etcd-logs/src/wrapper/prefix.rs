@@ -52,6 +52,7 @@ pub(super) fn strip_unknown_prefix(line: &str) -> Option<Unwrapped<'_>> {
             continue;
         }
         let (before, rest) = line.split_at(offset);
+        // A zap record may be quoted in a JSON string (`\"`) or in a CSV cell (`""`).
         let text: Cow<'_, str> = if rest.starts_with(r#"{\"level\""#) {
             unescape(split_string(rest).map_or(rest, |(content, _)| content))
         } else if rest.starts_with(r#"{""level"""#) {
@@ -85,7 +86,7 @@ fn starts_record(text: &str) -> bool {
         || runtime::klog_clock(text).is_some()
 }
 
-/// Strips quotation marks of an email, and the line numbers of `grep -n` and `cat -n`.
+/// Strips the `>` of a quoted email, and the line numbers of `grep -n` and `cat -n`.
 pub(super) fn strip_decoration(line: &str) -> Option<Unwrapped<'_>> {
     let line = line.trim_ascii_start();
     let rest = line.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -119,6 +120,7 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
         };
         let word = word.rsplit('=').next().unwrap_or(word);
         let is_name = word.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/' || c == '.');
+        // Next to a time, a short word is taken for a month, a weekday or a zone.
         let is_date =
             has_date && word.chars().count() <= 4 && word.chars().all(char::is_alphabetic);
         // A UUID or a trace ID differs on every line. A container ID has 12 or 64 digits.
@@ -126,14 +128,8 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
             && word
                 .bytes()
                 .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
-        if is_address
-            || is_name
-                && !is_event_id
-                && !is_date
-                && !IGNORED_WORDS
-                    .iter()
-                    .any(|noise| noise.eq_ignore_ascii_case(word))
-        {
+        let is_word = |ignored: &&str| ignored.eq_ignore_ascii_case(word);
+        if is_address || is_name && !is_event_id && !is_date && !IGNORED_WORDS.iter().any(is_word) {
             if !label.is_empty() {
                 label.push(' ');
             }
@@ -145,6 +141,7 @@ pub(crate) fn member_label_in_prefix(prefix: &str) -> String {
 
 /// The part of a path that stays the same when a log is rotated or its container restarts.
 pub(crate) fn log_stem(path: &str) -> &str {
+    // The files in /var/log/containers are named `POD_NAMESPACE_CONTAINER-ID.log`.
     for directory in ["containers/", "containers."] {
         if let Some((_, file)) = path.split_once(directory)
             && let Some((pod, _)) = file.split_once('_')

@@ -11,7 +11,7 @@ use crate::line::{Level, Wrapper};
 const DOCKER_PART_BYTES: usize = 16 * 1024;
 
 /// Parses `{"log":"…\n","stream":"stderr","time":"2026-11-22T07:32:27.1Z"}`. Only the last part of a
-/// split line ends with a line feed. Objects with further fields are handled as JSON exports.
+/// split line ends with a line feed. Objects with Kubernetes metadata are handled as JSON exports.
 pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let (log, rest) = split_string(line.strip_prefix(r#"{"log":""#)?)?;
     let (_, time) = rest
@@ -21,7 +21,7 @@ pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
     let time = parse_rfc3339(time).filter(|_| !rest.contains("kubernetes"))?;
     let complete = log.strip_suffix("\\n");
     let mut unwrapped = Unwrapped::new(Wrapper::DockerJson, unescape(complete.unwrap_or(log)));
-    // Log shippers use the same layout without the line feed.
+    // Log shippers use the same layout without the line feed, so only a long text counts as a part.
     unwrapped.partial = complete.is_none() && log.len() >= DOCKER_PART_BYTES / 2;
     unwrapped.meta.wrapper_time = Some(time);
     Some(unwrapped)
@@ -29,7 +29,7 @@ pub(super) fn strip_docker_json(line: &str) -> Option<Unwrapped<'_>> {
 
 /// Parses `2026-11-22T07:32:27.123456789Z stderr F <line>`. The tag `P` marks part of a line.
 pub(super) fn strip_cri(line: &str) -> Option<Unwrapped<'_>> {
-    if line.as_bytes().get(10) != Some(&b'T') {
+    if line.as_bytes().get("YYYY-MM-DD".len()) != Some(&b'T') {
         return None;
     }
     let (time, rest) = line.split_once(' ')?;
@@ -53,7 +53,7 @@ pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
     if is_logrus_on_terminal(line) {
         let (header, message) = line.split_once("] ")?;
         let mut unwrapped = Unwrapped::new(Wrapper::Logrus, message.trim_ascii());
-        unwrapped.meta.clock_seconds = header.get(5..)?.parse().ok();
+        unwrapped.meta.clock_seconds = header.get("INFO[".len()..)?.parse().ok();
         return Some(classify_rancher_message(
             unwrapped,
             header.starts_with("FATA"),
@@ -149,7 +149,7 @@ pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
     Some(unwrapped)
 }
 
-/// The seconds since midnight in a klog header.
+/// The seconds since midnight in a klog header, which is a level letter, `MMDD`, a space and the time.
 pub(super) fn klog_clock(line: &str) -> Option<u32> {
     match line.as_bytes() {
         [

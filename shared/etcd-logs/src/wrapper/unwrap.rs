@@ -42,7 +42,7 @@ pub(crate) enum Producer {
     Client,
     /// systemd, reporting that etcd's process exited.
     Supervisor,
-    /// A program whose name says nothing. Only complete log records count.
+    /// A program with an unfamiliar name. Its lines count only if they have one of etcd's log formats.
     Unrelated,
     /// Certainly not etcd.
     Foreign,
@@ -147,7 +147,7 @@ impl<'l> Unwrapped<'l> {
         }
     }
 
-    /// Adds the label, time and origin of the enclosing wrapper.
+    /// Adds the label, time and producer of the enclosing wrapper.
     pub(crate) fn with_outer_wrapper(mut self, outer: Self) -> Self {
         if !outer.label.is_empty() {
             self.label = outer.label;
@@ -214,7 +214,8 @@ impl SplitLineJoiner {
 
     /// Returns the complete line if `part` is its last part. `raw` is the part with its wrapper.
     pub(crate) fn join<'l>(&mut self, raw: &str, part: Unwrapped<'l>) -> Option<Unwrapped<'l>> {
-        // The last part starts mid-record, where text can resemble a further wrapper.
+        // The last part starts mid-record, where text can resemble a further wrapper. Start again from
+        // `raw`, and remove only the runtime's wrapper.
         let exact = runtime::strip_docker_json(raw).or_else(|| runtime::strip_cri(raw));
         let part = exact.map_or(part, |exact| exact.into_owned());
         self.buffered.push_str(truncate(

@@ -12,7 +12,7 @@ pub struct Arguments {
 
 impl Arguments {
     /// # Safety
-    /// `stack` points to the kernel's process entry block.
+    /// `stack` must be the initial stack pointer, where the kernel has put `argc` and then `argv`.
     pub unsafe fn from_stack(stack: *const usize) -> Self {
         // SAFETY: by the contract the first word is argc and argv follows.
         let words = unsafe {
@@ -25,7 +25,7 @@ impl Arguments {
     }
 
     /// # Safety
-    /// `words` point to C strings; they, the slice and a NULL behind it stay until the process ends.
+    /// `words` must point to C strings and be followed by NULL. All must stay valid until the process ends.
     pub unsafe fn from_words(words: &[*const core::ffi::c_char]) -> Self {
         // SAFETY: by the contract.
         let words = unsafe { core::slice::from_raw_parts(words.as_ptr(), words.len()) };
@@ -37,7 +37,7 @@ impl Arguments {
         self.words
             .split(|word| as_c_str(*word) == c"--")
             .map(|words| Command { words })
-            .filter(|words| !words.words.is_empty())
+            .filter(|command| !command.words.is_empty())
     }
 }
 

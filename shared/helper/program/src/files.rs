@@ -79,7 +79,7 @@ pub fn parent(path: &[u8]) -> &[u8] {
     }
 }
 
-/// Removes trailing slashes.
+/// Removes trailing slashes, except for the one that names the root.
 pub fn trim_trailing_slashes(path: &[u8]) -> &[u8] {
     let end = path
         .iter()

@@ -12,7 +12,6 @@ pub const GREETING: &str = "kubectl-etcd:agent=1\n";
 pub const CHANNELS: usize = 128;
 /// The number of arguments that one process can have.
 pub const MAX_ARGUMENTS: usize = 256;
-/// The largest payload.
 pub const MAX_PAYLOAD: usize = 64 << 10;
 /// The unacknowledged input allowed per channel, in bytes.
 pub const INPUT_WINDOW: usize = 256 << 10;
@@ -34,7 +33,6 @@ pub const EXIT: u8 = b'X';
 /// The exit code of a process that was killed or could not be started.
 pub const KILLED: usize = 256;
 
-/// Encodes a frame header.
 pub fn header(kind: u8, channel: u8, number: usize) -> [u8; 6] {
     let [a, b, c, d] = (number as u32).to_le_bytes();
     [kind, channel, a, b, c, d]

@@ -16,7 +16,8 @@ pub unsafe extern "C" fn memcpy(to: *mut u8, from: *const u8, count: usize) -> *
 /// As C's memmove.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn memmove(to: *mut u8, from: *const u8, count: usize) -> *mut u8 {
-    // SAFETY: the caller's contract; copied backwards where the ranges overlap that way.
+    // SAFETY: the caller's contract. If `to` lies inside the source range, the copy runs backwards, so that
+    // no byte is overwritten before it is read.
     unsafe {
         if (to as usize).wrapping_sub(from as usize) >= count {
             copy_forward(to, from, count);

@@ -10,6 +10,7 @@ use crate::arguments::Arguments;
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn _start() -> ! {
     core::arch::naked_asm!(
+        // Clear the frame pointer, pass the stack pointer to `begin`, and align the stack to 16 bytes.
         "xor ebp, ebp",
         "mov rdi, rsp",
         "and rsp, -16",
@@ -25,6 +26,7 @@ pub unsafe extern "C" fn _start() -> ! {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn _start() -> ! {
     core::arch::naked_asm!(
+        // Clear the frame pointer and the return address, and pass the stack pointer to `begin`.
         "mov x29, xzr",
         "mov x30, xzr",
         "mov x0, sp",

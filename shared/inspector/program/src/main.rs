@@ -7,7 +7,7 @@
 //! | `member SNAP_DIRECTORY WAL_DIRECTORY FILE…` | A `MemberSummary`, if every FILE can be read |
 //! | `database FILE` | A `DatabaseSummary` |
 //! | `log DIRECTORY` | The `WalHistory`, or `null` if the log has a fault |
-//! | `probe` | `null` |
+//! | `probe` | `null`, which shows that the binary can run |
 //!
 //! The plugin that embeds this binary is its only caller, so the output has no stable format.
 
@@ -49,7 +49,8 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// The check skips free pages, but a bad sector in one of them would make a later copy fail.
+/// Reads every byte of the files. The database check skips free pages, but a bad sector in one of them would
+/// make a later copy fail.
 fn check_readable(files: &[PathBuf]) -> Result<(), String> {
     for path in files {
         let read = || {

@@ -2,8 +2,8 @@
 
 //! Runs a credential plugin without a terminal, for a check of many contexts.
 //!
-//! kube runs the plugin three times for each client, on the user's terminal, and cannot stop it. That
-//! does not work for hundreds of contexts. A check is short, so its credentials need no renewal.
+//! The kube crate runs the plugin three times for each client, on the user's terminal, and cannot stop it.
+//! That does not work for hundreds of contexts. A check is short, so its credentials need no renewal.
 
 use std::io;
 use std::process::{Output, Stdio};
@@ -85,7 +85,7 @@ async fn run_in_background(mut command: Command) -> io::Result<Output> {
     let child = command.spawn()?;
     let mut group = ProcessGroup(child.id());
     let output = child.wait_with_output().await;
-    // A plugin that has finished may leave an agent running on purpose.
+    // Do not kill the group now, because a finished plugin may leave an agent running on purpose.
     group.0.take();
     output
 }

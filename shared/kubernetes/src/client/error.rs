@@ -128,14 +128,8 @@ impl KubeError {
 
 /// Finds an authentication error among the causes. A token can also expire in the middle of a run.
 fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
-    let mut next = Some(error);
-    while let Some(error) = next {
-        if let Some(found) = error.downcast_ref() {
-            return Some(found);
-        }
-        next = error.source();
-    }
-    None
+    std::iter::successors(Some(error), |&error| error.source())
+        .find_map(|error| error.downcast_ref())
 }
 
 /// The term for an exec plugin in messages.
@@ -197,7 +191,8 @@ fn root_cause(error: &(dyn Error + 'static)) -> String {
 }
 
 impl KubeError {
-    /// Whether the API server is reachable and rejected the request.
+    /// Whether the API server is reachable and rejected the request, or belongs to a managed control plane.
+    /// Status 429 only asks the client to slow down.
     pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Answered { code, .. } if (400..500).contains(code) && *code != 429)
             || matches!(self, Self::Managed { .. })

@@ -41,7 +41,7 @@ impl Fleet {
     }
 }
 
-// A kubeconfig holds credentials.
+// The contents are left out, because a kubeconfig holds credentials.
 impl std::fmt::Debug for Fleet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Fleet").finish_non_exhaustive()
@@ -81,7 +81,7 @@ pub fn context_names(options: &KubeOptions) -> Result<Vec<String>, KubeError> {
 pub(crate) fn is_non_interactive(options: &KubeOptions) -> bool {
     match ResolvedContext::read(options) {
         Ok(Some(resolved)) => resolved.user.exec.is_none() && resolved.user.auth_provider.is_none(),
-        // A service account never prompts.
+        // Without a kubeconfig, the pod's service account is used, which never prompts.
         Ok(None) => true,
         Err(_) => false,
     }
@@ -123,10 +123,8 @@ impl ResolvedContext {
         let cluster_entry = cluster_entry
             .and_then(|named| named.cluster)
             .ok_or_else(|| unusable(format!("it has no cluster named \"{cluster}\"")))?;
-        let is_user = |user: &&NamedAuthInfo| match (&options.user, &context.user) {
-            (Some(name), _) | (None, Some(name)) => user.name == *name,
-            (None, None) => false,
-        };
+        let user_name = options.user.as_ref().or(context.user.as_ref());
+        let is_user = |user: &&NamedAuthInfo| Some(&user.name) == user_name;
         let user = kubeconfig.auth_infos.iter().find(is_user).cloned();
         if let (Some(name), None) = (&options.user, &user) {
             return Err(unusable(format!("it has no user named \"{name}\"")));
@@ -140,6 +138,7 @@ impl ResolvedContext {
     }
 
     fn fingerprint(&self) -> String {
+        // This conversion loads the CA, whether it is inline or in a file.
         let info = ExecAuthCluster::try_from(&self.cluster).ok();
         let tls = TlsMaterial {
             ca: info.and_then(|info| ca_pem(info, &self.files)),
@@ -205,6 +204,7 @@ fn ca_pem(cluster: ExecAuthCluster, file: &str) -> Option<Pem> {
     })
 }
 
+/// The kubeconfig path or list of paths, for messages.
 fn file_name(options: &KubeOptions) -> String {
     let file = options.kubeconfig.as_ref();
     file.map(|file| file.display().to_string())

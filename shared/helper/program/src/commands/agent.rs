@@ -4,7 +4,8 @@
 //! one ssh session, container or exec is enough for a node. When the input ends, all of them are killed.
 //!
 //! `--requests` is for short file operations in a container or pod. A command that has started always
-//! runs to its end and prints its output then. The agent exits after an hour without a frame.
+//! runs to its end and prints its output then. The agent exits after an hour without a frame, which is
+//! a message of the protocol in [`crate::frames`].
 
 use core::ffi::{CStr, c_char};
 
@@ -19,7 +20,8 @@ use crate::arguments::{Arguments, Command};
 use crate::frames::{self, CHANNELS, INPUT_WINDOW, MAX_ARGUMENTS, MAX_PAYLOAD, OUTPUT_WINDOW};
 use crate::{files, system};
 
-/// A process that has closed its output is polled, because on a failing disk it may never exit.
+/// A process that has closed its output is checked this often. A blocking wait is unsafe, because on a
+/// failing disk the process may never exit.
 const REAP_INTERVAL: Timespec = Timespec {
     tv_sec: 0,
     tv_nsec: 1_000_000,
@@ -39,6 +41,7 @@ struct Process {
     /// Its standard input and output (one socket), and its standard error.
     sockets: [Option<OwnedFd>; 2],
     pending_input: usize,
+    /// The bytes of output that may be sent before the workstation acknowledges more.
     output_window: usize,
 }
 
@@ -65,9 +68,11 @@ pub fn run(args: Command) -> i32 {
     for process in agent.processes.iter_mut().filter_map(Option::take) {
         let _ = rustix::process::kill_process(process.pid, Signal::KILL);
     }
-    // A container ends with its first process, which inherits the commands that are still running.
+    // In a container, the agent is the first process and inherits the commands that are still running. It
+    // waits for them, because its exit would end the container.
     while agent.serves_requests && rustix::process::wait(WaitOptions::empty()).is_ok() {}
     match result {
+        // The workstation closed the connection.
         Err(Errno::PIPE) => crate::SUCCESS,
         _ => crate::FAILED,
     }
@@ -88,6 +93,7 @@ impl Agent {
         let stdin = unsafe { rustix::stdio::stdin() };
         let mut watched: [_; 2 * CHANNELS + 1] =
             core::array::from_fn(|_| PollFd::from_borrowed_fd(stdin, PollFlags::IN));
+        // Entry 0 of `watched` is stdin. `owners` has the channel and socket index of each later entry.
         let mut owners = [(0, 0); 2 * CHANNELS + 1];
         let (mut count, mut timeout) = (1, self.serves_requests.then_some(&IDLE_LIMIT));
         for (channel, process) in self.processes.iter().enumerate() {
@@ -200,7 +206,7 @@ impl Agent {
         let ((stdio, child_stdio), (stderr, child_stderr)) = (pair()?, pair()?);
         let Some(pid) = system::fork()? else {
             self.processes = [const { None }; CHANNELS];
-            // The agent dies of SIGPIPE if the connection drops while it is writing.
+            // This is the child. It must end with the agent, which SIGPIPE kills if the connection drops.
             let ready = rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
                 .and_then(|()| rustix::stdio::dup2_stdin(&child_stdio))
                 .and_then(|()| rustix::stdio::dup2_stdout(&child_stdio))

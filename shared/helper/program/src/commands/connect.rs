@@ -65,7 +65,7 @@ fn bridge(socket: &OwnedFd) -> Result<(), Errno> {
     let (stdin, stdout) = unsafe { (rustix::stdio::stdin(), rustix::stdio::stdout()) };
     let mut buffer = [0_u8; 65536];
     loop {
-        let ready = {
+        let [stdin_is_ready, socket_is_ready] = {
             let mut watched = [
                 PollFd::new(&stdin, PollFlags::IN),
                 PollFd::new(socket, PollFlags::IN),
@@ -73,14 +73,14 @@ fn bridge(socket: &OwnedFd) -> Result<(), Errno> {
             rustix::io::retry_on_intr(|| rustix::event::poll(&mut watched, None))?;
             watched.map(|descriptor| !descriptor.revents().is_empty())
         };
-        if ready[0] {
+        if stdin_is_ready {
             let read = rustix::io::retry_on_intr(|| rustix::io::read(stdin, &mut buffer))?;
             let Some(bytes) = buffer.get(..read).filter(|bytes| !bytes.is_empty()) else {
                 return Ok(());
             };
             files::write_all(socket, bytes)?;
         }
-        if ready[1] {
+        if socket_is_ready {
             let read = rustix::io::retry_on_intr(|| rustix::io::read(socket, &mut buffer))?;
             let Some(bytes) = buffer.get(..read).filter(|bytes| !bytes.is_empty()) else {
                 return Ok(());

@@ -39,6 +39,7 @@ pub fn run(_: &CStr, args: Command) -> Result<()> {
 }
 
 fn print_file(path: &Path) -> Result<()> {
+    // The last byte is never filled, so the text always ends with a NUL.
     let mut buffer = [0; 16384];
     let file = rustix::fs::open(
         path.as_c_str(),

@@ -13,7 +13,7 @@ pub fn run(args: Command) -> i32 {
     // etcd refuses to start on unlisted architectures without this, even for its version.
     let arch = c"ETCD_UNSUPPORTED_ARCH=arm64";
     let environment = [arch.as_ptr().cast::<u8>(), core::ptr::null()];
-    // SAFETY: argv is the tail of the kernel's own block and ends with NULL; so does environment.
+    // SAFETY: both arrays end with NULL. For `argv`, that is because this is the last command.
     let error = unsafe { crate::system::execve(program, argv, environment.as_ptr()) };
     Line::new("exec")
         .text("path", program.to_bytes())

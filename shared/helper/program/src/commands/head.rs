@@ -7,7 +7,7 @@
 use core::mem::MaybeUninit;
 
 use rustix::fd::AsFd;
-use rustix::fs::{Mode, OFlags, RawDir};
+use rustix::fs::RawDir;
 use rustix::io::Errno;
 
 use crate::arguments::Command;
@@ -33,6 +33,7 @@ pub fn run(args: Command) -> i32 {
     crate::SUCCESS
 }
 
+/// Returns the number of bytes printed, or `None` if there is no such file.
 fn head(directory: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str, Errno)> {
     let mut path = Path::new(directory).map_err(|error| ("path", error))?;
     let opened = match files::open_directory(rustix::fs::CWD, path.as_c_str()) {
@@ -45,12 +46,7 @@ fn head(directory: &[u8], suffix: &[u8]) -> Result<Option<usize>, (&'static str,
     };
     path.push(first.as_bytes())
         .map_err(|error| ("path", error))?;
-    let file = rustix::fs::open(
-        path.as_c_str(),
-        OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
-        Mode::empty(),
-    )
-    .map_err(|error| ("open", error))?;
+    let file = files::open_no_follow(path.as_c_str()).map_err(|error| ("open", error))?;
     let mut total = 0;
     let mut buffer = [0_u8; 1024];
     while total < MAX_BYTES {

@@ -43,8 +43,9 @@ fn holders(args: Command) -> Result<u64> {
         return Ok(found);
     }
     for _ in 0..EXIT_CHECKS {
+        // Polling no descriptors only sleeps.
         let _ = rustix::event::poll(&mut [], Some(&POLL_INTERVAL));
-        if count_holders(args, true)? == 0 {
+        if count_holders(args, should_kill)? == 0 {
             return Ok(found);
         }
     }

@@ -18,8 +18,8 @@ use crate::files;
 use crate::line::Line;
 use crate::system::tcp_info;
 
-/// The kernel repeats a lost SYN only after a second. Many short attempts tell loss from a firewall,
-/// and the last allows for a long round trip.
+/// The kernel repeats a lost SYN only after a second. Many short attempts distinguish packet loss from a
+/// firewall that drops everything. The last attempt allows for a long round trip.
 const CONNECT_MILLISECONDS: [u64; 9] = [150, 150, 150, 150, 150, 150, 150, 150, 1000];
 /// Announces a TLS record of 16 KiB, which is never completed. A TLS server waits for the rest, and
 /// a plain HTTP server waits for the end of the line.
@@ -72,6 +72,7 @@ fn connect(to: SocketAddr) -> Result<OwnedFd> {
         sockopt::set_tcp_nodelay(&socket, true)?;
         sockopt::set_socket_timeout(&socket, Timeout::Send, Some(Duration::from_millis(limit)))?;
         match rustix::net::connect(&socket, &to) {
+            // The send timeout has expired, so try again.
             Err(Errno::INPROGRESS) => {}
             result => return result.map(|()| socket),
         }

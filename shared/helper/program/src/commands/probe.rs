@@ -34,6 +34,7 @@ pub fn run(args: Command) -> i32 {
     }
 }
 
+/// Returns whether the disk is full. Once the file exists, errors are reported only after it is unlinked.
 fn probe(directory: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, Errno)> {
     let path = |name: &[u8]| -> Result<Path, (&'static str, Errno)> {
         let mut path = Path::new(directory.to_bytes()).map_err(|error| ("path", error))?;
@@ -65,7 +66,6 @@ fn probe(directory: &CStr, like: Option<&CStr>) -> Result<bool, (&'static str, E
     Ok(is_full)
 }
 
-/// Gives a file the owner of `like`.
 fn copy_owner(file: impl AsFd, like: &CStr) -> Result<(), Errno> {
     match rustix::fs::statat(rustix::fs::CWD, like, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => Ok(()),

@@ -15,9 +15,9 @@ use crate::arguments::Command;
 use crate::files;
 use crate::line::Line;
 
-/// Protects the stack. Real data directories are much shallower.
+/// Limits recursion, so that the stack cannot overflow. Real data directories are much shallower.
 const MAX_DEPTH: usize = 16;
-/// A killed run's last request may still add a few files to the copy, so removal is retried.
+/// A copy command can outlive the plugin that sent it and still add files, so removal is retried.
 const MAX_RETRIES: usize = 64;
 
 pub fn run(args: Command) -> i32 {
@@ -37,8 +37,7 @@ pub fn run(args: Command) -> i32 {
         removed = remove(path);
     }
     match removed {
-        Ok(()) => line.flag("ok", true).print(),
-        Err(Errno::NOENT) => line.flag("ok", true).print(),
+        Ok(()) | Err(Errno::NOENT) => line.flag("ok", true).print(),
         Err(error) => {
             line.failure("remove", error).print();
             return crate::FAILED;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! `same FROM TO OFFSET LENGTH`: checks that two files have the same size and the same bytes in a
-//! range. TO is read from disk instead of the page cache. A difference is the failure `compare`.
+//! range. TO is read from disk instead of the page cache. A difference fails with `"tried":"compare"`.
 
 use core::ffi::CStr;
 use core::num::NonZeroU64;

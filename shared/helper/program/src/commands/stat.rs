@@ -45,6 +45,7 @@ pub fn add_metadata(line: Line, base_dir: impl AsFd, path: &CStr) -> (Line, Resu
         .text("kind", kind)
         .number("size_bytes", u64::try_from(stat.st_size).unwrap_or(0))
         .number(
+            // `st_blocks` counts units of 512 bytes.
             "disk_bytes",
             u64::try_from(stat.st_blocks)
                 .unwrap_or(0)

@@ -10,7 +10,7 @@ use rustix::io::{Errno, Result};
 use crate::arguments::Command;
 use crate::files;
 
-/// `append FILE`: adds standard input to a file in a recovery's work directory, and to no other.
+/// `append FILE`: appends standard input to a file. Refuses a file outside a recovery's work directory.
 pub fn append(path: &CStr, _: Command) -> Result<()> {
     let mut components = path.to_bytes().split(|byte| *byte == b'/');
     if !components.any(|name| name.starts_with(b".kubectl-etcd-recover")) {
@@ -28,6 +28,7 @@ pub fn data_end(path: &CStr, _: Command) -> Result<()> {
     let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::NONBLOCK, Mode::empty())?;
     let mut end = rustix::fs::fstat(&file)?.st_size as u64;
     let mut buffer = [0; 65536];
+    // Step back over blocks of zeros, comparing 16 bytes at a time for speed.
     while end >= 65536
         && files::read_at(&file, &mut buffer, end - 65536)? == buffer.len()
         && buffer

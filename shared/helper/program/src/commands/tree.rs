@@ -17,7 +17,7 @@ use crate::arguments::Command;
 use crate::files::{self, Path};
 use crate::line::Line;
 
-/// Protects the stack. Real data directories are much shallower.
+/// Limits recursion, so that the stack cannot overflow. Real data directories are much shallower.
 const MAX_DEPTH: usize = 16;
 
 pub fn run(args: Command) -> i32 {
@@ -87,17 +87,18 @@ impl Walk {
             if name == c"." || name == c".." {
                 continue;
             }
-            let length = path.len();
+            let parent_length = path.len();
             path.push(name.to_bytes())?;
             let stat = match rustix::fs::statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW) {
                 Err(Errno::NOENT) => {
-                    path.truncate(length);
+                    path.truncate(parent_length);
                     continue;
                 }
                 stat => stat?,
             };
             self.entries += 1;
             self.size_bytes += u64::try_from(stat.st_size).unwrap_or(0);
+            // `st_blocks` counts units of 512 bytes.
             self.disk_bytes += u64::try_from(stat.st_blocks)
                 .unwrap_or(0)
                 .saturating_mul(512);
@@ -118,7 +119,7 @@ impl Walk {
                     self.other_file_systems += 1;
                 }
             }
-            path.truncate(length);
+            path.truncate(parent_length);
         }
         Ok(())
     }

@@ -50,7 +50,7 @@ fn write(
     let from = rustix::fs::open(source, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())
         .map_err(|error| ("open source", error))?;
     let reference = rustix::fs::statat(rustix::fs::CWD, like, AtFlags::empty()).ok();
-    // The temporary name starts with a dot, so that the kubelet ignores it.
+    // The temporary name is `.NAME.kubectl-etcd-new`. The kubelet ignores names that start with a dot.
     let mut temporary =
         Path::new(files::parent(path.to_bytes())).map_err(|error| ("path", error))?;
     temporary.push(b".").map_err(|error| ("path", error))?;
@@ -99,7 +99,6 @@ fn write(
         Ok(bytes)
     })();
     if finished.is_err() {
-        // Remove the incomplete temporary file.
         let _ = rustix::fs::unlink(temporary.as_c_str());
     }
     finished
