@@ -100,8 +100,9 @@ impl ClusterSpec {
         } else {
             voters.len()
         };
+        let is_known_node = false;
         let selected = name
-            .map(|name| target::find(observation, name, false))
+            .map(|name| target::find(observation, name, is_known_node))
             .transpose()?;
         let target_index = selected.as_ref().and_then(|selected| {
             voters.iter().position(|member| {
@@ -114,13 +115,11 @@ impl ClusterSpec {
                 })
             })
         });
+        // The image and flags come from the member to replace, or else from any voter.
         let process = selected
             .as_ref()
             .and_then(|selected| selected.process.as_ref())
-            .or_else(|| {
-                let mut processes = voters.iter().filter_map(|member| member.process.as_ref());
-                processes.next()
-            });
+            .or_else(|| voters.iter().find_map(|member| member.process.as_ref()));
         Ok(Self {
             members,
             target_index: target_index.unwrap_or(defaults.target_index.min(members - 1)),

@@ -77,9 +77,7 @@ impl Database {
                 newest = Some((txid, database.u64_at(meta + META_ROOT_OFFSET)?));
             }
         }
-        database.root = newest
-            .ok_or_else(|| cannot_corrupt("it has no meta page"))?
-            .1;
+        (_, database.root) = newest.ok_or_else(|| cannot_corrupt("it has no meta page"))?;
         Ok(database)
     }
 
@@ -90,7 +88,8 @@ impl Database {
             return Err(cannot_corrupt("its list of buckets is not a leaf page"));
         }
         for index in 0..u64::from(count) {
-            // A leaf element has four u32 fields: flags, pos, ksize and vsize.
+            // A leaf element has four u32 fields: flags, the distance to its key, and the sizes of the key
+            // and the value.
             let element = self.page_offset(self.root) + PAGE_HEADER_BYTES + index * ELEMENT_BYTES;
             let key = element + u64::from(self.u32_at(element + 4)?);
             let length = self.u32_at(element + 8)?;
@@ -99,7 +98,7 @@ impl Database {
             }
             let mut bucket_name = vec![0; name.len()];
             self.read(&mut bucket_name, key)?;
-            // An inline bucket has the root page 0.
+            // The value follows the key and begins with the root page, which is 0 for an inline bucket.
             let root = self.u64_at(key + u64::from(length))?;
             if bucket_name == name && root != 0 {
                 return Ok(root);

@@ -14,7 +14,7 @@ use engine::journal::{JournalError, runs_directory};
 const LOCK_FILE: &str = "lock";
 /// The file that marks a cluster that the user chose to keep.
 const KEPT_FILE: &str = "kept";
-/// The file that holds the engine's address.
+/// The file that holds the Docker engine's address.
 const ENGINE_FILE: &str = "engine";
 
 /// Returns `$XDG_STATE_HOME/kubectl-etcd/rehearsals`, which has a directory for each rehearsal.
@@ -87,7 +87,7 @@ impl RehearsalDirectory {
     }
 }
 
-/// Returns the ids of the rehearsals in `root` that use this engine.
+/// Returns the ids of the rehearsals in `root` that use this Docker engine. Skips unreadable entries.
 pub fn ids_on_engine(root: &Path, engine: &str) -> Vec<String> {
     let entries = fs::read_dir(root).into_iter().flatten().flatten();
     entries

@@ -40,7 +40,7 @@ fn key(number: usize) -> Vec<u8> {
     format!("{PREFIX}{number:05}").into_bytes()
 }
 
-/// Writes further keys until it is dropped, and records those that were acknowledged.
+/// Writes further keys until the future is dropped, and records those that were acknowledged.
 pub(crate) async fn keep_writing(
     client: &EtcdClient,
     acknowledged: &mut Vec<Vec<u8>>,
@@ -65,6 +65,7 @@ pub(crate) async fn keep_writing(
 pub async fn verify(client: &EtcdClient, acknowledged: &[Vec<u8>]) -> Result<usize, ShownError> {
     let request = wire::RangeRequest {
         key: PREFIX.into(),
+        // `~` sorts after every digit, so the range holds all the numbered keys.
         range_end: format!("{PREFIX}~").into(),
         keys_only: true,
         ..Default::default()

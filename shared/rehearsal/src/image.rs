@@ -54,7 +54,8 @@ pub async fn choose_image(
         }
         Err(error) => return Err(error.into()),
     }
-    let body = request::one_shot(id, &image, &["etcd", "--version"], &[]);
+    let no_mounts = &[];
+    let body = request::one_shot(id, &image, &["etcd", "--version"], no_mounts);
     let output = run_once(engine, &body, VERSION_TIMEOUT, async |_| Ok(())).await;
     let text = match output {
         Ok(output) => output.text,

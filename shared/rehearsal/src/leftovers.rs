@@ -26,7 +26,7 @@ pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, Engine
     let mut ids: BTreeSet<String> = directory::ids_on_engine(root, engine.host())
         .into_iter()
         .collect();
-    let id = |labels: &Value| labels[names::LABEL].as_str().map(str::to_owned);
+    let id_in = |labels: &Value| labels[names::LABEL].as_str().map(str::to_owned);
     let filter = ListFilter {
         all: true,
         filters: vec![("label".to_owned(), names::LABEL.to_owned())],
@@ -34,7 +34,7 @@ pub async fn leftovers(engine: &Engine, root: &Path) -> Result<Leftovers, Engine
     let mut labelled = engine.list_containers(&filter).await?;
     labelled.extend(engine.networks_with_label(names::LABEL).await?);
     labelled.extend(engine.volumes_with_label(names::LABEL).await?);
-    ids.extend(labelled.iter().filter_map(|entry| id(&entry["Labels"])));
+    ids.extend(labelled.iter().filter_map(|entry| id_in(&entry["Labels"])));
     let mut found = Leftovers::default();
     for id in ids {
         match directory::status(root, &id) {

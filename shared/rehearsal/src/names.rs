@@ -6,7 +6,8 @@ use jiff::Timestamp;
 /// The label on all of a rehearsal's resources. Its value is the rehearsal's id.
 pub const LABEL: &str = "io.kubectl-etcd.rehearsal";
 
-/// Returns an id that is unique on this machine, sorts by time and is valid in names.
+/// Returns an id such as `1125t100000p42`, from the date, the time and the process id. It is unique on this
+/// machine, sorts by time and is valid in names.
 pub fn new_id() -> String {
     let now = Timestamp::now().strftime("%m%dt%H%M%S").to_string();
     format!("{now}p{}", std::process::id())

@@ -27,7 +27,8 @@ pub async fn run_once(
     let result: Result<ContainerOutput, RehearsalError> = async {
         prepare(&id).await?;
         engine.start_container(&id).await?;
-        let exit = engine.wait_container(&id, false, timeout).await?;
+        let until_removed = false;
+        let exit = engine.wait_container(&id, until_removed, timeout).await?;
         let lines = engine.logs_tail(&id, MAX_OUTPUT_LINES, None).await?;
         let lines: Vec<String> = lines.into_iter().map(|line| line.text).collect();
         Ok(ContainerOutput {
@@ -36,7 +37,8 @@ pub async fn run_once(
         })
     }
     .await;
-    let removed = engine.remove_container(&id, true, true).await;
+    let (with_volumes, force) = (true, true);
+    let removed = engine.remove_container(&id, with_volumes, force).await;
     let output = result?;
     removed?;
     Ok(output)

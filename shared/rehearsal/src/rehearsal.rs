@@ -33,7 +33,7 @@ pub struct RehearsalOptions {
     pub helper_binary: Option<PathBuf>,
     /// Add the new member as a voter even if learners are supported.
     pub no_learner: bool,
-    /// Break a majority of the members instead of one.
+    /// Break enough members to lose the quorum, instead of one.
     pub lost_quorum: bool,
     /// How long to wait for the new member to be in sync.
     pub wait: Duration,
@@ -61,12 +61,11 @@ impl Rehearsal {
     pub async fn prepare(
         directory: &RehearsalDirectory,
         id: &str,
-        docker: (&Engine, DockerHostArg),
+        (engine, address): (&Engine, DockerHostArg),
         mut spec: ClusterSpec,
         options: RehearsalOptions,
         printer: Printer,
     ) -> Result<Self, ShownError> {
-        let (engine, address) = docker;
         let (image, version) = choose_image(engine, &options.image, &spec, id, printer).await?;
         if let Some(real_version) = spec.version
             && real_version.minor_pair() != version.minor_pair()
@@ -106,6 +105,7 @@ impl Rehearsal {
         let break_members = async {
             let mut database_bytes = 0;
             for offset in 0..broken_count {
+                // Start at the target and wrap around. Member numbers begin at 1.
                 let target = names::member(id, (spec.target_index + offset) % members + 1);
                 printer.note(&format!("breaking \"{target}\": {}", fault::DESCRIPTION));
                 database_bytes = fault::break_member(engine, &target, directory.path()).await?;
@@ -113,6 +113,7 @@ impl Rehearsal {
             Ok::<_, RehearsalError>(database_bytes)
         };
         let mut acknowledged_keys = Vec::new();
+        // Keep writing while the quorum is being lost, to check later that the recovery keeps those keys.
         let database_bytes = tokio::select! {
         bytes = break_members => bytes?,
         never = fill::keep_writing(&client, &mut acknowledged_keys), if options.lost_quorum => match never {},

@@ -9,12 +9,11 @@ use engine::StepId;
 /// The name and version of the JSON schema.
 pub const REPORT_SCHEMA: &str = "kubectl-etcd/rehearsal/v1";
 
-/// The result of a rehearsal.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     pub schema: &'static str,
     pub id: String,
-    /// The engine's address.
+    /// The Docker engine's address.
     pub engine: String,
     pub image: String,
     pub etcd_version: Version,

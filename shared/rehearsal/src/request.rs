@@ -50,6 +50,7 @@ pub fn initial_cluster_token(id: &str) -> String {
     format!("rehearsal-{id}")
 }
 
+/// Returns a volume mount. `NoCopy` stops Docker from filling the volume with the image's files.
 pub fn mount(volume: &str, target: &str) -> Value {
     json!({ "Type": "volume", "Source": volume, "Target": target,
             "VolumeOptions": { "NoCopy": true } })
@@ -102,6 +103,7 @@ impl MemberContainerSpec<'_> {
                 },
                 "Mounts": [mount(&name, DATA_MOUNT_POINT)],
                 "RestartPolicy": { "Name": "always", "MaximumRetryCount": 0 },
+                // This turns off SELinux labelling for the container.
                 "SecurityOpt": ["label=disable"],
                 "LogConfig": { "Type": "json-file", "Config": {} },
             },

@@ -35,6 +35,7 @@ pub async fn restore(
             snapshot_mount.clone(),
             request::mount(&name, request::DATA_MOUNT_POINT),
         ];
+        // This stands for a failure until one of the programs has run.
         let mut output = ContainerOutput {
             code: -1,
             text: String::new(),

@@ -40,7 +40,6 @@ pub(crate) fn stream_file(
     ))
 }
 
-/// Streams a reader in chunks.
 pub fn stream_chunks(
     mut reader: impl Read + Send + 'static,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send {

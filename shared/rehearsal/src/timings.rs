@@ -12,8 +12,8 @@ pub(crate) fn timings(entries: &[Entry]) -> Vec<StepTime> {
         match &entry.event {
             Event::Step { step, .. } => current_step = Some((*step, entry.at)),
             Event::Done { step, .. } => {
-                if let Some((_, started)) =
-                    current_step.take().filter(|(current, _)| current == step)
+                if let Some((started_step, started)) = current_step.take()
+                    && started_step == *step
                 {
                     durations.push(StepTime {
                         step: *step,

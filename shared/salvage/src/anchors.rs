@@ -42,7 +42,8 @@ pub(crate) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Anchors the entries to the `linked` records, and to the `unlinked` ones that fit those.
+    /// Anchors the entries to the `linked` records, which a verified tree (see `roots`) leads to. An
+    /// `unlinked` record adds an anchor only if that fits between the others.
     pub fn new<'r>(
         entries: &'a [Entry],
         keys: &'a KeyInterner,
@@ -123,22 +124,20 @@ impl<'a> Timeline<'a> {
         let (before, after) = self
             .anchors
             .split_at(self.anchors.partition_point(|a| a.revision <= revision));
-        let position_from = |anchor: &Anchor, extra: i64| {
-            (anchor.entry as i64 + revision - anchor.revision + extra).max(0) as usize
-        };
+        // An entry creates at most one revision. If entry 4 wrote revision 500, revision 502 comes from entry
+        // 6 or later. The next anchor gives an upper limit in the same way.
+        let position_from = |anchor: &Anchor| anchor.entry as i64 + revision - anchor.revision;
+        let start_from = |anchor: &Anchor| position_from(anchor).max(0) as usize;
+        let end_from = |anchor: &Anchor| (position_from(anchor) + 1).max(0) as usize;
         match (before.last(), after.first()) {
             (None, None) => 0..0,
-            (Some(exact), _) if exact.revision == revision => {
-                position_from(exact, 0)..position_from(exact, 1)
-            }
-            (last, next) => {
-                last.map_or(0, |last| position_from(last, 0))
-                    ..next.map_or(usize::MAX, |next| position_from(next, 1))
-            }
+            (Some(exact), _) if exact.revision == revision => start_from(exact)..end_from(exact),
+            (last, next) => last.map_or(0, start_from)..next.map_or(usize::MAX, end_from),
         }
     }
 
-    /// Whether an entry at the right place asks for this record. `lease` is that of the key before it.
+    /// Whether an entry that can have written the record's revision asks for this put or deletion. `lease` is
+    /// the key's previous lease, whose revocation also deletes the key.
     pub fn confirms(&self, record: &Record, lease: LeaseId) -> bool {
         let window = self.candidate_entries(record.revision.main);
         let has_effect = |effect| {
@@ -148,6 +147,7 @@ impl<'a> Timeline<'a> {
             return has_effect(Effect::Put(record.key, record.content));
         }
         let name = self.keys.name(record.key);
+        // A range that ends at `[0]` has no upper limit.
         let ranges = self.entries_with(Effect::DeleteRange, window.clone());
         has_effect(Effect::Delete(record.key))
             || (lease != LeaseId::NONE && has_effect(Effect::Revoke(lease)))
@@ -217,6 +217,7 @@ pub(crate) fn revision_bounds(anchors: &[Anchor], end: Anchor, position: usize) 
         .map_or(0, |index| anchors[index].revision);
     let distance = next.entry.saturating_sub(position) as i64;
     let lowest = previous.max(next.revision - distance - 1);
+    // At distance 0, the entry wrote `next.revision` itself, so the exclusive bound is one higher.
     (lowest, next.revision + i64::from(distance == 0))
 }
 

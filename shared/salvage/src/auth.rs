@@ -61,8 +61,8 @@ fn auth_copies(database: &Database) -> impl Iterator<Item = AuthCopy<'_>> {
     all.filter(|candidate| candidate.buckets.has_auth_data())
 }
 
-/// Chooses among copies that must be equal, of which the most trusted comes first. A value can
-/// imitate any number of lists, so a majority decides only between those that a meta page names.
+/// Chooses among copies that should be equal, of which the most trusted comes first. A client's value can
+/// imitate any number of bucket lists, so only a copy that a meta page points to can win by majority.
 fn agreed_buckets(copies: &[&AuthCopy<'_>]) -> Option<SmallBuckets> {
     let first = copies.first()?;
     let trust = first.list.trust.min(Trust::PreviousMeta);
@@ -96,8 +96,8 @@ pub(crate) fn unchanged_auth_range(entries: &[Entry], applied: usize) -> Range<u
         ..applied + after.iter().take_while(keeps_auth).count()
 }
 
-/// Finds the small buckets for a base that contains any number of entries in `applied`. Returns them
-/// with the number for which their authentication data is right.
+/// Finds the buckets other than `key` for a base. `applied` is the range of how many log entries the base may
+/// contain. Also returns the count in that range for which the authentication data is right.
 pub(crate) fn buckets_at(
     inputs: &Inputs,
     log: &Log,
@@ -239,22 +239,15 @@ pub(crate) struct AuthRequirements {
     enabled_revision: Option<u64>,
     /// The revision with which the last request of a user was sent.
     sent_revision: u64,
-    /// The highest version with which a database ends, and that database.
+    /// The highest [`auth_version`] with which a database ends, and that database.
     newest: Option<((u64, bool), PathBuf)>,
+    /// Whether the user passed `--auth-was-off`.
     was_off: bool,
 }
 
 impl AuthRequirements {
-    /// Derives the requirements. `off_at` is an index at which authentication is known to have been
-    /// off, and `was_off` is `--auth-was-off`.
+    /// Derives the requirements. `off_at` is a raft index at which authentication is known to have been off.
     pub fn from_inputs(inputs: &Inputs, mut state: AuthState, off_at: u64, was_off: bool) -> Self {
-        let index = |state| {
-            if let AuthState::AtIndex(index) = state {
-                index
-            } else {
-                0
-            }
-        };
         let stored = inputs.databases.iter().filter(|db| {
             db.has_comparable_indexes && db.bolt.meta.is_some() && !inputs.logs.is_empty()
         });
@@ -267,22 +260,22 @@ impl AuthRequirements {
         if let Some((index, _)) = later {
             state = AuthState::AtIndex(index);
         }
-        let known_index = index(state);
+        let known_index = match state {
+            AuthState::AtIndex(index) => index,
+            AuthState::Outdated | AuthState::Lost => 0,
+        };
         let mut log_ranges: Vec<_> = inputs
             .logs
             .iter()
             .map(|log| (log.index_before_first, log.last_index()))
             .collect();
         log_ranges.sort_unstable();
-        let readable_until = log_ranges
-            .into_iter()
-            .fold(known_index, |reached, (offset, end)| {
-                if offset <= reached {
-                    reached.max(end)
-                } else {
-                    reached
-                }
-            });
+        let mut readable_until = known_index;
+        for (index_before_first, last_index) in log_ranges {
+            if index_before_first <= readable_until {
+                readable_until = readable_until.max(last_index);
+            }
+        }
         // A later leader has discarded the entries of an earlier term that its own log lacks.
         let end = inputs.logs.first().map_or(0, Log::last_index);
         let mut unapplied = inputs
@@ -343,10 +336,10 @@ impl AuthRequirements {
         let result = self.newer_buckets.as_ref().or(result);
         let (is_enabled, revision) =
             result.map_or((false, 0), |r| (r.is_auth_enabled(), r.auth_revision()));
-        if let Some((version, path)) = &self.newest
+        if let Some((version @ (_, is_enabled_in_newest), path)) = &self.newest
             && result.is_some_and(|result| auth_version(result) < *version)
             && !self.is_lost
-            && (version.1 || !self.was_off)
+            && (*is_enabled_in_newest || !self.was_off)
         {
             return Err(SalvageError::NewerAuthData { path: path.clone() });
         }

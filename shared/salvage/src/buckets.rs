@@ -37,8 +37,8 @@ pub(crate) enum Trust {
     Unlinked,
     /// The list points to the root of a verified tree of the bucket `key`.
     HasVerifiedTree,
-    /// The older meta page points to the list. No value can imitate a meta page, because their
-    /// offsets are fixed.
+    /// The older meta page points to the list. A client's value can imitate other pages, but not a meta page,
+    /// whose offset is fixed.
     PreviousMeta,
     /// The newer meta page points to the list.
     CurrentMeta,
@@ -48,7 +48,7 @@ pub(crate) enum Trust {
 pub(crate) struct BucketList {
     pub page: u64,
     pub trust: Trust,
-    /// The root page of the bucket `key`.
+    /// The root page of the bucket `key`, or the list's own page if that bucket is stored inline.
     pub key_root: Option<u64>,
     buckets: BucketRecords,
     pub consistent_index: u64,
@@ -119,6 +119,7 @@ fn is_valid_record(bucket: &str, key: &[u8], value: &[u8]) -> bool {
         "lease" => Lease::decode(value).is_ok_and(|lease| lease.id.to_be_bytes() == key),
         "members" | "members_removed" => key.iter().all(u8::is_ascii_hexdigit),
         "meta" if key == b"term" => value.len() == size_of::<u64>(),
+        // A key that is a revision shows that the bucket `key` has reused the page.
         _ => Revision::parse(key).is_none(),
     }
 }

@@ -111,7 +111,7 @@ struct Version<'a> {
 impl<'a> Version<'a> {
     /// Sums up the evidence of equal `copies`, which must be sorted by their flaws.
     fn from_copies(copies: &[SourcedRecord<'a>], databases: &[Database], is_logged: bool) -> Self {
-        let record = copies[0].0;
+        let (record, _) = copies[0];
         let database = |copy: &SourcedRecord<'_>| &databases[usize::from(copy.0.database)];
         let linking = copies
             .iter()
@@ -121,7 +121,7 @@ impl<'a> Version<'a> {
             .clone()
             .filter(|db| !db.is_backup())
             .map(|db| db.voter);
-        let is_first =
+        let is_first_vote =
             |(position, voter): &(usize, u64)| !voters.clone().take(*position).any(|v| v == *voter);
         let is_repeated = copies.iter().any(|copy| copy.0.offset != record.offset);
         let shows_no_loss =
@@ -139,7 +139,7 @@ impl<'a> Version<'a> {
                 Flaw::Likely => is_logged,
                 Flaw::Certain => false,
             },
-            votes: voters.clone().enumerate().filter(is_first).count(),
+            votes: voters.clone().enumerate().filter(is_first_vote).count(),
             is_repeated,
             copies: copies.len(),
         }
@@ -218,6 +218,7 @@ pub(crate) fn best_copies<'a>(
                 return Err(SalvageError::different_clusters(first, second));
             }
         }
+        // Remember each key's lease, because its revocation can confirm a later deletion of the key.
         match record.content.lease {
             _ if !best.is_confirmed() => {}
             LeaseId::NONE => drop(leases.remove(&record.key)),
@@ -259,16 +260,13 @@ fn choose_version<'a>(versions: &[Version<'a>]) -> Option<FoundRecord<'a>> {
         let is_credible = v.is_intact && v.record.flaw <= best.record.flaw;
         !std::ptr::eq(*v, best) && is_credible && v.is_logged >= best.is_logged
     });
-    let has_majority = best.votes
-        > rivals
-            .clone()
-            .map(|rival| rival.votes)
-            .sum::<usize>()
-            .max(1);
+    let rival_votes: usize = rivals.clone().map(|rival| rival.votes).sum();
+    let has_majority = best.votes > rival_votes && best.votes >= 2;
+    // In the `true` arms, the rival has another value. In the `false` arms, it is another change.
     let disputes = rivals.map(
         |rival| match rival.revision_and_key() == best.revision_and_key() {
             _ if has_majority && !rival.is_linked() => Dispute::None,
-            // The key is still listed, because members with the same layout can lose the same page.
+            // The user must still review the key, because members can lose the same page.
             true if has_majority && !best.is_repeated => Dispute::UnlinkedValue,
             _ if has_majority => Dispute::None,
             true if rival.is_linked() || rival.record.flaw < best.record.flaw => Dispute::Value,

@@ -99,11 +99,8 @@ impl Database {
             .iter()
             .map(|r| evidence.first_put_index(r))
             .collect();
-        self.forget_pages(
-            &self.pages_inside_values(
-                (0..logged_at.len()).filter(|position| logged_at[*position] > 0),
-            ),
-        );
+        let logged_records = (0..logged_at.len()).filter(|position| logged_at[*position] > 0);
+        self.forget_pages(&self.pages_inside_values(logged_records));
         self.read_lists(evidence.owners);
         let roots = RootVerifier {
             pages: &self.pages,
@@ -189,7 +186,7 @@ impl Database {
             .is_some_and(|list| list.trust == Trust::CurrentMeta);
     }
 
-    /// Whether a version of its member list has one of these members, if any version is readable.
+    /// Whether any version of the file's member list has one of `members`. `None` if no version is readable.
     pub fn has_any_member(&self, members: &[u64]) -> Option<bool> {
         self.bucket_lists
             .iter()
@@ -209,12 +206,9 @@ impl Database {
 
     /// The revision at the end of the file's verified tree.
     pub fn revision(&self) -> i64 {
-        let last = self
-            .verified
-            .tree
-            .runs
-            .last()
-            .map_or(1, |piece| piece.until.main - 1);
+        // `until` is exclusive, and an empty store is at revision 1.
+        let last_run = self.verified.tree.runs.last();
+        let last = last_run.map_or(1, |run| run.until.main - 1);
         last.min(self.verified.highest_revision)
     }
 

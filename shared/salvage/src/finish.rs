@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Verifies a replay against the records that were found, and writes the result.
+//! Verifies a replay against the records that were found, and writes the result. In a replay, etcd applies
+//! the log to the base, which is the keys at one revision.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
@@ -126,7 +127,7 @@ impl Salvage {
                 );
             }
             watch(Progress::Bytes(value.len() as u64));
-            // An empty record only gave the replay its revision.
+            // `stage` can add an empty record to set etcd's revision. The result does not need it.
             match value.is_empty() {
                 true => Ok(()),
                 false => copy.put(key, value),
@@ -178,11 +179,8 @@ impl Salvage {
             return;
         }
         if version >= MinorVersion(3, 5) {
-            let term = self
-                .inputs
-                .logs
-                .first()
-                .map_or(1, |log| log.last_term_and_index().0);
+            let best_log = self.inputs.logs.first();
+            let term = best_log.map_or(1, |log| log.last_term_and_index().0);
             meta.insert(b"term".to_vec(), term.to_be_bytes().to_vec());
             let voters = format!(
                 r#"{{"voters":{:?},"auto_leave":false}}"#,
@@ -213,18 +211,14 @@ impl Salvage {
         self.plan.keys.doubts.extend(doubts);
 
         let mut tally = self.count_base_keys();
-        let in_base: HashSet<_> = self
-            .plan
-            .keys
-            .records
-            .iter()
-            .map(|record| record.key)
-            .collect();
+        let base_records = self.plan.keys.records.iter();
+        let in_base: HashSet<_> = base_records.map(|record| record.key).collect();
+        // The last change of each key decides whether it exists after the replay.
         let changes = written.iter();
-        let exists: HashMap<_, _> = (changes
+        let exists_by_key: HashMap<_, _> = (changes
             .filter_map(|(record_revision, key)| Some(((*key)?, !record_revision.is_tombstone))))
         .collect();
-        for (key, exists) in exists {
+        for (key, exists) in exists_by_key {
             let change = i64::from(exists) - i64::from(in_base.contains(&key));
             tally.add(self.inputs.keys.name(key), change);
         }
@@ -234,6 +228,7 @@ impl Salvage {
             true => revision,
             false => self.plan.revision + expected.replayed_writes as i64,
         };
+        let (_, omissions) = self.omissions(reached);
         Summary {
             case: match differing.is_empty() {
                 true => expected.case,
@@ -242,7 +237,7 @@ impl Salvage {
             is_final: true,
             revision,
             missing_revisions: (self.highest_revision() - reached).max(0).unsigned_abs(),
-            omissions: self.omissions(reached).1,
+            omissions,
             verified_records: (expected_records.count() - differing.len()) as u64,
             differing_records: differing.len() as u64,
             resources: tally.into_resources(),

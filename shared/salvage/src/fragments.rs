@@ -15,12 +15,12 @@ const UNDERSCORE_OFFSET: usize = 8;
 const REVISION_BYTES: usize = 17;
 /// The tags of `mvccpb.KeyValue` in the order in which etcd writes them, and whether each has a length.
 const FIELDS: [(u8, bool); 6] = [
-    (0x0a, true),
-    (0x10, false),
-    (0x18, false),
-    (0x20, false),
-    (0x2a, true),
-    (0x30, false),
+    (0x0a, true),  // key
+    (0x10, false), // create_revision
+    (0x18, false), // mod_revision
+    (0x20, false), // version
+    (0x2a, true),  // value
+    (0x30, false), // lease
 ];
 
 /// A record that was recognized without its leaf's element table.
@@ -41,8 +41,8 @@ impl Fragment {
         candidates.find_map(|(_, offset)| Self::parse_at(bytes, offset))
     }
 
-    /// Finds the first fragment from `start` on whose last page is its own, because a later record or
-    /// the end of the leaf follows. `bytes` must begin at a page boundary.
+    /// Finds the first fragment from `start` on that is followed by a later record or by the end of the leaf.
+    /// That shows that its last page was not overwritten. `bytes` must begin at a page boundary.
     pub fn find_whole(bytes: &[u8], mut start: usize, page_bytes: usize) -> Option<Self> {
         loop {
             let fragment = Self::find(bytes, start..bytes.len())?;
@@ -57,6 +57,7 @@ impl Fragment {
     }
 
     fn parse_at(bytes: &[u8], offset: usize) -> Option<Self> {
+        // etcd appends `t` to the revision of a deletion.
         let is_tombstone = *bytes.get(offset.checked_add(REVISION_BYTES)?)? == b't';
         let start = offset + REVISION_BYTES + usize::from(is_tombstone);
         let revision = parse_plausible_revision(bytes.get(offset..start)?)?;

@@ -4,7 +4,7 @@
 //!
 //! Kubernetes states the revision that it expects a key to have. A client can only know a revision
 //! that the key has had, so the first write with the highest expected revision is the one that
-//! succeeded. That is a guess for other clients, and is marked as certain only where it is implied.
+//! succeeded. Other clients need not work this way, so a result is certain only if the log proves it.
 
 use std::collections::HashMap;
 
@@ -21,7 +21,7 @@ pub(crate) enum Outcome {
     Unknown,
     /// The newest record that was found is the last write.
     MatchesNewestRecord,
-    /// The write at these positions is the last one.
+    /// The last write is a put. `entry` is its position in the log, and `write` that in the entry.
     Put {
         entry: usize,
         write: usize,
@@ -95,6 +95,7 @@ pub(crate) fn guess_key_states(
                 sorted_keys.sort_unstable_by_key(|key| keys.name(*key));
             }
             let first = sorted_keys.partition_point(|key| keys.name(*key) < keys.name(request.key));
+            // A range that ends at `[0]` has no upper limit.
             let in_range = |key: &&KeyId| **end == [0] || keys.name(**key) < &**end;
             for key in sorted_keys[first..].iter().take_while(in_range) {
                 guesser.apply(*key, &key_write);
@@ -111,7 +112,7 @@ pub(crate) fn guess_key_states(
 }
 
 impl Guesser<'_> {
-    /// The guess so far, after the revocation of the key's lease.
+    /// Returns the guess so far, or a deletion if the key's lease has been revoked.
     fn current_guess(&self, key: KeyId) -> Guess {
         let guess = self.guesses.get(&key).copied().unwrap_or_default();
         let newest = self.newest[key.position()];
@@ -169,11 +170,13 @@ impl Guesser<'_> {
                 is_certain: false,
             };
         }
+        // etcd rejects a put whose lease has been revoked.
         if content.is_some_and(|content| self.revoked.contains_key(&content.lease)) {
             return guess;
         }
         let is_later = lowest >= revision || guess.outcome == Outcome::MatchesNewestRecord;
         let exists = put.is_some_and(|found| !found.is_compacted());
+        // `Revision(0)` requires that the key does not exist. Returning `guess` treats the write as failed.
         let (floor, is_certain) = match (key_write.condition, guess.outcome) {
             (Condition::Other, _) => return Guess::default(),
             (Condition::None, _) => (lowest + 1, is_later),

@@ -38,7 +38,8 @@ pub(crate) struct History<'a> {
 }
 
 impl<'a> History<'a> {
-    /// The history as `primary` knew it, or else after the last compaction that any file shows.
+    /// Builds the history as of the last compaction in `primary`. Without `primary`, uses the last compaction
+    /// that any file shows, and chooses the database whose tree has lost the least.
     pub fn build(
         inputs: &'a Inputs,
         primary: Option<&'a Database>,
@@ -50,16 +51,17 @@ impl<'a> History<'a> {
                 .iter()
                 .filter(|db| db.has_comparable_indexes)
                 .flat_map(|db| copies(db, RecordEvidence::Linked));
-            let copies = copies.filter(move |copy| {
-                (copy.1 == RecordEvidence::Linked) == is_linked
-                    && copy.1 != RecordEvidence::Fragment
+            let copies = copies.filter(move |(_, evidence)| {
+                (*evidence == RecordEvidence::Linked) == is_linked
+                    && *evidence != RecordEvidence::Fragment
             });
             copies
                 .map(|copy| copy.0)
                 .filter(|record| record.flaw < Flaw::Certain)
         };
         let entries = log.map_or(&[][..], |log| &log.entries);
-        let timeline = Timeline::new(entries, &inputs.keys, records(true), records(false));
+        let (linked, unlinked) = (records(true), records(false));
+        let timeline = Timeline::new(entries, &inputs.keys, linked, unlinked);
         let compact_revision = primary.map_or_else(
             || last_compaction(inputs, &timeline),
             |db| db.verified.compact_revision,
@@ -121,12 +123,8 @@ impl<'a> History<'a> {
             .filter(has_other_entries)
             .take(MAX_OTHER_LOGS)
         {
-            let timeline = Timeline::new(
-                &other.entries,
-                &inputs.keys,
-                records(true),
-                std::iter::empty(),
-            );
+            let (linked, unlinked) = (records(true), std::iter::empty());
+            let timeline = Timeline::new(&other.entries, &inputs.keys, linked, unlinked);
             for found in &mut history.records {
                 found.is_torn |= timeline.contradicts(found.record);
             }
@@ -148,7 +146,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Notes what lies between two records that a verified tree has side by side.
+    /// Marks the records that a verified tree skips, and those that it shows to end their transaction.
     fn compare_with_trees(&mut self, databases: impl Iterator<Item = &'a Database>) {
         for database in databases {
             let tree = &database.verified.tree;
@@ -157,13 +155,13 @@ impl<'a> History<'a> {
                 tree.first_revision
                     .map_or(0, |oldest| self.position(oldest)),
             );
-            for piece in &tree.runs {
-                let records = database.pages.records[piece.records.clone()].iter();
-                let mut index = self.position(piece.first);
+            for run in &tree.runs {
+                let records = database.pages.records[run.records.clone()].iter();
+                let mut index = self.position(run.first);
                 for next in records
                     .skip(1)
                     .map(|record| record.revision)
-                    .chain([piece.until])
+                    .chain([run.until])
                 {
                     let next_index = self.position_after(index, next);
                     if let Some(found) = self.records.get_mut(index) {
@@ -241,6 +239,7 @@ impl<'a> History<'a> {
                 }
             }
         }
+        // Ignore a pair of neighbors if a linked record lies between them.
         let mut next_linked = self.records.len();
         for (index, found) in self.records.iter().enumerate().rev() {
             if neighbors[index] > next_linked {
@@ -312,26 +311,28 @@ impl<'a> History<'a> {
 
     /// Whether all records of this revision were found.
     pub fn has_whole_revision(&self, revision: i64) -> bool {
-        let mut records = self.records[self.position(Revision::first_of(revision))..].iter();
-        let last = (0..).zip(&mut records).find_map(|(sub, found)| {
+        let records = &self.records[self.position(Revision::first_of(revision))..];
+        for (sub, found) in (0..).zip(records) {
             let found_revision = found.record.revision;
-            let is_next = (found_revision.main, found_revision.sub) == (revision, sub)
-                && !found.is_torn
-                && found.is_confirmed();
-            (!is_next || found.ends_revision).then_some(is_next)
-        });
-        last == Some(true)
+            let is_next = (found_revision.main, found_revision.sub) == (revision, sub);
+            if !is_next || found.is_torn || !found.is_confirmed() {
+                return false;
+            } else if found.ends_revision {
+                return true;
+            }
+        }
+        false
     }
 
     /// The revisions of which records may be lost, sorted and without overlap.
     pub fn lost_revisions(&self) -> Vec<RangeInclusive<i64>> {
         let mut lost = Vec::new();
         let mut until = self.primary.verified.tree.intact_until();
-        for piece in &self.primary.verified.tree.runs {
-            if is_before(until, piece.first) {
-                lost.push((until.main, piece.first.main.min(self.compact_revision)));
+        for run in &self.primary.verified.tree.runs {
+            if is_before(until, run.first) {
+                lost.push((until.main, run.first.main.min(self.compact_revision)));
             }
-            until = until.max(piece.until);
+            until = until.max(run.until);
         }
         lost.push((until.main, self.compact_revision));
         let mut expected = Revision::first_of(self.compact_revision + 1);

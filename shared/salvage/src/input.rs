@@ -55,6 +55,7 @@ impl Inputs {
         for (path, report) in paths.iter().zip(&reports) {
             let identity = report.wal.as_ref().and_then(|wal| wal.identity);
             owners.extend(identity.map(|identity| (path.as_path(), identity)));
+            // Each member has one vote when copies differ. Without a log, the path identifies the member.
             let position = paths.iter().take_while(|other| *other != path).count();
             let voter = identity.map_or(position as u64, |identity| identity.member_id);
             inputs.add(path, report, voter, &mut memory, watch)?;
@@ -123,7 +124,7 @@ impl Inputs {
                 self.add_database(&path, &report, (kind, voter), memory, watch)?;
             }
         }
-        // The name of a raft snapshot states its index, even if its content is lost.
+        // A raft snapshot is named `TERM-INDEX.snap` in hex, so its index survives a loss of its content.
         let snapshots = report.raft_snapshots.iter().filter_map(|snapshot| {
             let (_, index) = snapshot.name.strip_suffix(".snap")?.split_once('-')?;
             let file = files
@@ -244,19 +245,14 @@ impl Inputs {
     }
 }
 
-/// Checks `path`. Unlike [`etcd_files::inspect`], also accepts large pages without meta pages.
+/// Checks `path`. Unlike [`etcd_files::inspect`], also accepts a database that has lost its meta pages and
+/// whose pages are larger than the default.
 fn inspect(path: &Path, watch: ProgressCallback<'_>) -> Result<FilesReport, DbError> {
     let check = CheckOptions::for_this_machine();
     let has_large_pages =
         || BoltFile::open(path).is_ok_and(|bolt| bolt.page_bytes > u64::from(DEFAULT_PAGE_BYTES));
-    match etcd_files::inspect(
-        path,
-        &InspectOptions {
-            check,
-            wal_dir: None,
-        },
-        watch,
-    ) {
+    let wal_dir = None;
+    match etcd_files::inspect(path, &InspectOptions { check, wal_dir }, watch) {
         Err(DbError::NotEtcd { .. }) if has_large_pages() => {
             let database = check_file(path, check, watch)?;
             Ok(FilesReport {

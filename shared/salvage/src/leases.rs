@@ -8,49 +8,50 @@ use crate::keys::LeaseId;
 use crate::request::{Action, Request};
 use crate::settle::{BaseKeyInputs, BaseRecord};
 
-/// The time to live of a lease whose own is lost. Kubernetes keeps events for this long.
+/// The time to live of a lease whose record is lost. Kubernetes keeps events for this long.
 const DEFAULT_TTL_SECONDS: i64 = 3600;
 
 /// The leases of the base, with their time to live. The stored bucket can be from another moment,
 /// and a key whose lease is missing would never expire.
 pub(crate) fn base_leases(
-    basis: &BaseKeyInputs<'_>,
+    inputs: &BaseKeyInputs<'_>,
     records: &[BaseRecord],
 ) -> BTreeMap<LeaseId, i64> {
-    let mut leases: BTreeMap<_, _> = basis.buckets.leases().collect();
+    let mut leases: BTreeMap<_, _> = inputs.buckets.leases().collect();
     let mut not_needed = HashSet::new();
-    let requests = basis.entries.iter().map(|entry| &entry.request);
+    let requests = inputs.entries.iter().map(|entry| &entry.request);
     // An alarm rejects grants. If the log disarms one before it raises one, it began with that alarm.
     let first_alarm = requests
         .clone()
         .find(|request| matches!(request, Request::Alarm { .. }));
-    let mut has_alarm = first_alarm.map_or(!basis.buckets.get("alarm").is_empty(), |request| {
+    let mut has_alarm = first_alarm.map_or(!inputs.buckets.get("alarm").is_empty(), |request| {
         matches!(request, Request::Alarm { is_raised: false })
     });
     let revoked_later = requests
-        .skip(basis.applied)
+        .skip(inputs.applied)
         .filter_map(|request| match request {
             Request::Revoke(lease) => Some(*lease),
             _ => None,
         });
     let revoked_later: HashSet<_> = revoked_later.collect();
-    // Any other lease did not exist, so etcd rejected the put that names it.
-    let may_exist = |lease| revoked_later.contains(&lease) || !basis.buckets.is_readable("lease");
-    for (position, entry) in basis.entries.iter().enumerate() {
+    // A lease that is not stored may have existed if the log revokes it later, or if the bucket is lost.
+    // Otherwise, etcd rejected the put that names it.
+    let may_exist = |lease| revoked_later.contains(&lease) || !inputs.buckets.is_readable("lease");
+    for (position, entry) in inputs.entries.iter().enumerate() {
         match entry.request {
             Request::Alarm { is_raised } => has_alarm = is_raised,
             Request::Grant { .. } if has_alarm => {}
-            Request::Grant { lease, ttl_seconds } if position < basis.applied => {
+            Request::Grant { lease, ttl_seconds } if position < inputs.applied => {
                 leases.entry(lease).or_insert(ttl_seconds);
                 not_needed.remove(&lease);
             }
-            Request::Revoke(lease) if position < basis.applied => {
+            Request::Revoke(lease) if position < inputs.applied => {
                 leases.remove(&lease);
                 not_needed.insert(lease);
             }
             // The replay grants it, so the base does not need it.
             Request::Grant { lease, .. } => drop(not_needed.insert(lease)),
-            _ if position < basis.applied || !basis.is_replayed => {}
+            _ if position < inputs.applied || !inputs.is_replayed => {}
             _ => {
                 for write in entry.request.writes() {
                     if let Action::Put(Some(content)) = write.action

@@ -8,8 +8,8 @@ use crate::database::{Database, DatabaseKind};
 use crate::keys::LeaseId;
 use crate::log::Log;
 
-/// A backup that is ahead of a log must hold one of this many last puts. Clients repeat some puts
-/// after a restore, so a match elsewhere in the log is not enough.
+/// A backup that is ahead of a log must hold one of the log's last 16 puts. Clients repeat some puts after a
+/// restore, so a match elsewhere in the log is not enough.
 const LAST_PUTS: usize = 16;
 
 /// Whether `database` belongs to the history that `logs` record. `logged_at` has the index of the
@@ -23,7 +23,7 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
         return true;
     };
     let index = list.consistent_index;
-    // A put with a lease can fail, or expire, without any other sign.
+    // Ignore puts with a lease, because they can fail or expire without leaving a record.
     let puts = best_log
         .indexed_entries()
         .filter(|(_, entry)| entry.request.puts().any(|put| put.1.lease == LeaseId::NONE));
@@ -31,13 +31,14 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
     let has_applied_puts = puts.first().is_some_and(|first| *first <= index);
     let is_ahead = index > best_log.last_index().max(best_log.commit);
     let last_logged = logged_at.iter().copied().fold(0, u64::max);
+    let has_logged_record = last_logged > 0;
     match database.kind {
         DatabaseKind::Received => true,
         // Operators also copy an old database into a data directory.
         DatabaseKind::Member if best_log.is_restored => {
-            last_logged > 0 || !(is_ahead || has_applied_puts)
+            has_logged_record || !(is_ahead || has_applied_puts)
         }
-        DatabaseKind::Member => last_logged > 0 || !(is_ahead && has_applied_puts),
+        DatabaseKind::Member => has_logged_record || !(is_ahead && has_applied_puts),
         _ if index > best_log.last_index() => {
             let recent = puts.get(puts.len().saturating_sub(LAST_PUTS));
             recent.is_some_and(|recent| last_logged >= *recent)
@@ -47,11 +48,13 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
             let mut records = database.verified.tree.records();
             let newest =
                 records.rfind(|position| !database.pages.records[*position].revision.is_tombstone);
-            newest.is_some_and(|position| (1..=index).contains(&logged_at[position]))
-                || (!database.is_backup() && !database.is_sound && last_logged > 0)
-                || (index >= best_log.index_before_first
-                    && !has_applied_puts
-                    && !best_log.is_restored)
+            let is_newest_put_logged =
+                newest.is_some_and(|position| (1..=index).contains(&logged_at[position]));
+            let is_damaged_database = !database.is_backup() && !database.is_sound;
+            let precedes_first_put = index >= best_log.index_before_first && !has_applied_puts;
+            is_newest_put_logged
+                || (is_damaged_database && has_logged_record)
+                || (precedes_first_put && !best_log.is_restored)
         }
     }
 }

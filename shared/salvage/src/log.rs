@@ -44,7 +44,6 @@ pub(crate) struct Entry {
 /// Consecutive entries of one member. A damaged log yields several.
 #[derive(Default)]
 pub(crate) struct Log {
-    /// The index before the first entry.
     pub index_before_first: u64,
     pub entries: Vec<Entry>,
     pub directory: PathBuf,
@@ -108,7 +107,6 @@ impl Log {
         Ok(parts)
     }
 
-    /// The index of the last entry.
     pub fn last_index(&self) -> u64 {
         self.index_before_first + self.entries.len() as u64
     }
@@ -119,7 +117,7 @@ impl Log {
         (last.map_or(0, |entry| entry.term), self.last_index())
     }
 
-    /// How many of the entries are at or before `index`, unless the log does not reach it.
+    /// Counts the entries at or before `index`. Returns `None` if `index` is outside the log.
     pub fn count_until(&self, index: u64) -> Option<usize> {
         let count = usize::try_from(index.checked_sub(self.index_before_first)?).ok()?;
         (count <= self.entries.len()).then_some(count)
@@ -129,7 +127,6 @@ impl Log {
         self.entries.get(self.count_until(index)?.checked_sub(1)?)
     }
 
-    /// The entries after `index`.
     pub fn entries_after(&self, index: u64) -> &[Entry] {
         &self.entries[(index.clamp(self.index_before_first, self.last_index())
             - self.index_before_first) as usize..]
@@ -220,7 +217,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Adds an entry, and returns the number of its writes, or 1 if it has none.
+    /// Adds an entry, and returns the number of its writes for the memory estimate, which is at least 1.
     fn add_entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
         // Only `--force-new-cluster` overwrites an entry with another one of the same term.
         let checksum = crc32c::crc32c(&entry.data);
@@ -240,7 +237,7 @@ impl Reader<'_> {
         self.truncate(entry.index - 1);
         let last_term = self.parts.last().map(|part| part.last_term_and_index().0);
         if std::mem::take(&mut self.has_skipped) && last_term != Some(entry.term) {
-            // The skipped records may have done the same.
+            // The skipped records may also have overwritten uncommitted entries.
             self.truncate(self.commit);
         }
         if self.parts.last().map(Log::last_index) != Some(entry.index - 1) {
@@ -255,6 +252,7 @@ impl Reader<'_> {
             .remove(&entry.index)
             .filter(|_| !request.is_replayed());
         let is_overwritten = overwritten.is_some();
+        // With `i64::MAX` as the compact revision, this finds every read at a given revision.
         let reads_past =
             request.changes_keys() && encode_failing_reads(&entry.data, i64::MAX).is_some();
         let mut request = overwritten.unwrap_or(request);

@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::error::SalvageError;
 use crate::keys::KeyInterner;
 
-/// The sizes of all structures that exist for each item at the peak, with their spare capacity.
+/// The peak memory use for each record, logged write and key, including the spare capacity of collections.
 pub(crate) const RECORD_BYTES: usize = 170;
 pub(crate) const WRITE_BYTES: usize = 300;
 const KEY_BYTES: u64 = 200;
@@ -26,6 +26,7 @@ impl MemoryBudget {
         let mapped = read_number("/proc/self/status", "VmSize:").unwrap_or(0) << 10;
         let swap = read_number("/proc/meminfo", "SwapFree:").unwrap_or(0);
         let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
+        // This line names the process's cgroup v2. `memory.limit_in_bytes` is the limit in cgroup v1.
         let group = groups.lines().find_map(|line| line.strip_prefix("0::/"));
         let group = Path::new("/sys/fs/cgroup").join(group.unwrap_or_default());
         let limits = [
@@ -59,7 +60,7 @@ impl MemoryBudget {
     }
 }
 
-/// The first number on the line that begins with `label`.
+/// The first number on the line that begins with `label`. An empty label selects the first line.
 fn read_number(path: impl AsRef<Path>, label: &str) -> Option<u64> {
     let text = read_to_string(path).ok()?;
     let rest = text.lines().find_map(|line| line.strip_prefix(label))?;

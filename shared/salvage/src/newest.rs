@@ -26,6 +26,7 @@ pub(crate) struct NewestRecords<'a> {
 }
 
 impl<'a> NewestRecords<'a> {
+    /// Finds the newest records up to `revision`. `is_complete` says that none should be missing.
     pub fn at_revision(
         revision: i64,
         history: &History<'a>,
@@ -38,11 +39,9 @@ impl<'a> NewestRecords<'a> {
             doubts: BTreeMap::new(),
             withheld: BTreeMap::new(),
         };
-        let mut lasting_doubts: Vec<_> = history
-            .primary
-            .verified
-            .ambiguous_keys
-            .iter()
+        // Unlike the doubts that `add` notes, these remain even if the key has a newer record.
+        let ambiguous_keys = history.primary.verified.ambiguous_keys.iter();
+        let mut lasting_doubts: Vec<_> = ambiguous_keys
             .map(|key| (*key, ReviewReason::Disputed))
             .collect();
         for found in history
@@ -52,7 +51,8 @@ impl<'a> NewestRecords<'a> {
         {
             let record = found.record;
             if is_complete && found.is_confirmed() {
-                // A compaction keeps the record that a later one updates or deletes.
+                // After the compact revision, an update or a deletion needs an existing key, and a creation
+                // needs an absent one. An empty record only raises the revision.
                 let is_uncompacted =
                     record.revision.main > history.compact_revision && record.bytes > 0;
                 if is_uncompacted
@@ -96,6 +96,11 @@ impl<'a> NewestRecords<'a> {
         let current = self.live_record(key).map(|current| current.evidence);
         let may_be_current =
             !record.revision.is_tombstone && found.skip_evidence != SkipEvidence::ByTree;
+        let is_weaker_than_current = (current >= Some(RecordEvidence::Logged)
+            && !found.is_confirmed())
+            || (current == Some(RecordEvidence::Complete)
+                && found.evidence < RecordEvidence::Complete
+                && found.is_compacted());
         let doubt = if found.is_torn {
             if found.is_compacted() || found.evidence == RecordEvidence::Fragment {
                 return;
@@ -109,11 +114,7 @@ impl<'a> NewestRecords<'a> {
                 return;
             }
             ReviewReason::Withheld
-        } else if (current >= Some(RecordEvidence::Logged) && !found.is_confirmed())
-            || (current == Some(RecordEvidence::Complete)
-                && found.evidence < RecordEvidence::Complete
-                && found.is_compacted())
-        {
+        } else if is_weaker_than_current {
             ReviewReason::Withheld
         } else {
             self.records[key.position()] = Some(found);
@@ -121,12 +122,9 @@ impl<'a> NewestRecords<'a> {
             if !may_be_current || !found.is_compacted() {
                 self.doubts.remove(&key);
                 self.withheld.remove(&key);
-                self.withheld.extend(
-                    found
-                        .alternative
-                        .filter(|_| may_be_current)
-                        .map(|other| (key, other)),
-                );
+                if may_be_current && let Some(alternative) = found.alternative {
+                    self.withheld.insert(key, alternative);
+                }
                 return;
             }
             ReviewReason::Withheld

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares a result with every input, and names the files that show writes which it lacks.
+//! Compares the result of a salvage with every input, and names the files with writes that it lacks.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
@@ -51,7 +51,8 @@ impl Salvage {
     pub(crate) fn omissions(&self, revision: i64) -> (u64, Vec<Omission>) {
         let (inputs, last_index) = (&self.inputs, self.last_index());
         let mut reasons = BTreeMap::new();
-        // Entries that a log holds are counted below, because most of them change nothing.
+        // Most entries change no key, so a higher index counts as a loss only if no log holds its entry. The
+        // entries that a log holds are examined below.
         let continuing = inputs
             .logs
             .iter()
@@ -74,6 +75,7 @@ impl Salvage {
         }
         let mut left_out: BTreeMap<&Path, BTreeSet<u64>> = BTreeMap::new();
         for log in &inputs.logs {
+            // The result contains no entry of a log from another history.
             let applied = if self.is_in_history(log) {
                 last_index
             } else {

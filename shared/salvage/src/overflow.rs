@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Recognizes overflow pages that were not written with their leaf. They have no header, so only
-//! their content can show that. All `bytes` here begin with a page.
+//! Recognizes overflow pages that were not written with their leaf. They have no header, so only their
+//! content can show that. Every `bytes` argument begins at a page boundary.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ const MIN_PADDING: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Flaw {
     None,
-    /// The value holds zeros or a record. So does a tar file or an etcd snapshot.
+    /// The value holds zeros or another record, as an intact tar file or etcd snapshot also would.
     Possible,
     /// The value holds a page with its own number, or zeros that match page boundaries exactly.
     /// That does not happen by chance, but a client can write such a value on purpose.
@@ -61,6 +61,7 @@ pub(crate) fn detect_flaw(
             return Flaw::None;
         }
         let is_zeroed = is_all_zeros(content);
+        // Check for a run of zeros that begins exactly at this page, and ends with a page or the record.
         let is_aligned = is_zeroed && bytes[..start].last() != Some(&0) && {
             let zeros = bytes[start..record.end].iter().position(|byte| *byte != 0);
             zeros.map_or(content.len() >= MIN_PADDING, |zeros| {

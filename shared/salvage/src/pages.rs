@@ -66,7 +66,7 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    /// Whether `page` begins with a parent's `entry` and ends before the `next` one.
+    /// Whether `page` begins at `entry`, the revision that its parent lists for it, and ends before `next`.
     pub fn fits_parent_range(&self, page: u64, entry: Revision, next: Option<Revision>) -> bool {
         let bounds = self
             .nodes

@@ -48,7 +48,9 @@ impl Transaction {
             branch.retain_mut(|operation| {
                 match (&mut operation.read, &mut operation.transaction) {
                     (Some(read), _) => {
-                        (1..revision).contains(&std::mem::replace(&mut read.revision, i64::MAX))
+                        let requested = std::mem::replace(&mut read.revision, i64::MAX);
+                        // Revision 0 asks for the latest data.
+                        (1..revision).contains(&requested)
                     }
                     (None, Some(nested)) => nested.keep_reads_before(revision),
                     (None, None) => false,
@@ -60,13 +62,13 @@ impl Transaction {
 }
 
 /// If `request` reads before `compact_revision`, returns bytes to append to it. Protobuf merges them
-/// into the transaction, where they add a read of a future revision to the same branches.
+/// into the transaction, where they add a read of a future revision, which fails, to the same branches.
 pub(crate) fn encode_failing_reads(request: &[u8], compact_revision: i64) -> Option<Vec<u8>> {
     let mut request = Request::decode(request).ok()?;
     let transaction = request.transaction.as_mut()?;
     transaction.compare.clear();
     let has_reads = transaction.keep_reads_before(compact_revision);
-    // etcd drops the outermost reads of a transaction for which no client waits.
+    // Nest the reads, because etcd drops the outermost ones if no client waits for the result.
     for branch in [&mut transaction.success, &mut transaction.failure] {
         let nested = Transaction {
             success: std::mem::take(branch),

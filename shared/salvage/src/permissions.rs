@@ -82,13 +82,15 @@ fn affected_user(request: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl Salvage {
-    /// The keys of the affected transactions of which `replayed` does not show a put.
+    /// Returns the keys of the transactions that releases check differently, unless a put in the `replayed`
+    /// database shows that the transaction succeeded.
     pub(crate) fn possibly_denied_keys(&self, replayed: &BoltFile) -> io::Result<BTreeSet<KeyId>> {
         let mut affected = self.affected_transactions()?;
         if affected.is_empty() {
             return Ok(BTreeSet::new());
         }
-        // Several requests can ask for the same put. It shows their success only if each has a record.
+        // Several requests can ask for the same put, so count its requests minus its records. Only 0 shows
+        // that all of them succeeded.
         let puts = affected.iter().flat_map(|request| request.puts());
         let mut unwritten: HashMap<_, i64> = puts.map(|put| (put, 0)).collect();
         for put in self.replayed_requests().flat_map(Request::puts) {

@@ -31,7 +31,7 @@ use crate::settle::{BaseKeyInputs, BaseKeys, select_base_keys};
 /// Records beyond the end of a log cannot be verified, and are dropped. If there are more than
 /// this, the log is dropped instead.
 const MAX_DROPPED_REVISIONS: i64 = 1000;
-/// The bases that are tried in one log, each with other authentication data.
+/// The most bases that are tried in one log. Each has a different version of the authentication data.
 const MAX_BASES: usize = 32;
 
 #[derive(Default)]
@@ -84,7 +84,8 @@ impl Planner<'_> {
                 return Ok(plan);
             }
         }
-        let plan = match self.plan_from_pages(false) {
+        let is_retry = false;
+        let plan = match self.plan_from_pages(is_retry) {
             Ok(plan)
                 if is_exact(&plan)
                     && self
@@ -151,11 +152,11 @@ impl Planner<'_> {
         if let Some(log) = self.inputs.logs.first() {
             let applied = log.count_until(index.min(log.last_index()))?;
             let can_replay = self.replay == Replay::Possible;
-            if !(is_newest
-                || (can_replay
-                    && index <= log.last_index()
-                    && self.reaches_highest_revision(revision, log.entries_after(index))))
-            {
+            let replay_catches_up = || {
+                index <= log.last_index()
+                    && self.reaches_highest_revision(revision, log.entries_after(index))
+            };
+            if !(is_newest || (can_replay && replay_catches_up())) {
                 return None;
             }
             let anchors = &history.timeline.anchors;
@@ -165,10 +166,8 @@ impl Planner<'_> {
                 return None;
             }
             if let Some(anchor) = before.last() {
-                let (logged, stored) = (
-                    count_writes(log.entries.get(anchor.entry + 1..applied)?),
-                    revision - anchor.revision,
-                );
+                let logged_writes = count_writes(log.entries.get(anchor.entry + 1..applied)?);
+                let stored_revisions = revision - anchor.revision;
                 let [first, end] = [anchor.revision, revision]
                     .map(|main| history.position(Revision::first_of(main + 1)));
                 let has_unlogged_put = history.records[first..end].iter().any(|found| {
@@ -176,10 +175,12 @@ impl Planner<'_> {
                         && !found.record.revision.is_tombstone
                         && !history.timeline.may_put(found.record)
                 });
-                if logged < stored || has_unlogged_put {
+                if logged_writes < stored_revisions || has_unlogged_put {
                     // Only a database that is ahead of the log can have records that the log lacks.
-                    (index > log.last_index()).then_some(())?;
-                } else if logged > stored {
+                    if index <= log.last_index() {
+                        return None;
+                    }
+                } else if logged_writes > stored_revisions {
                     // Some of these requests failed, or their records are lost. A replay shows which.
                     let earlier = self.base_at_anchor(history, 0, *anchor);
                     if can_replay
@@ -194,9 +195,10 @@ impl Planner<'_> {
                             ..earlier
                         });
                     }
-                    (index <= log.last_index()
-                        && (database.is_sound || database.bolt.meta.is_none()))
-                    .then_some(())?;
+                    let has_damaged_commit = !database.is_sound && database.bolt.meta.is_some();
+                    if index > log.last_index() || has_damaged_commit {
+                        return None;
+                    }
                 }
             }
             if index <= log.last_index() {
@@ -207,7 +209,7 @@ impl Planner<'_> {
         } else if !is_newest {
             return None;
         }
-        // No log replaces a later commit whose tree is lost.
+        // If the file has a later commit whose tree is lost, only a log can make the result complete.
         let mut lists = database
             .bucket_lists
             .iter()
@@ -232,8 +234,9 @@ impl Planner<'_> {
         Some(base)
     }
 
-    /// Plans a replay from the first write, which needs no database. After a restore it needs the
-    /// restored backup, which is assumed unless the pages match the log (`pages_match_log`).
+    /// Plans a replay from the first write, which needs no database. A log that begins with a restore needs
+    /// the restored backup. The newest one is assumed, unless the pages already give a base
+    /// (`pages_match_log`).
     fn plan_from_whole_log(&self, pages_match_log: bool) -> Result<Option<Plan>, SalvageError> {
         let whole_log = self
             .best_logs()
@@ -254,11 +257,8 @@ impl Planner<'_> {
                 let puts = history.records.iter().filter(|found| {
                     found.evidence >= RecordEvidence::Linked && !found.record.revision.is_tombstone
                 });
-                let logged = history
-                    .timeline
-                    .anchors
-                    .last()
-                    .map_or(i64::MAX, |anchor| anchor.revision);
+                let last_anchor = history.timeline.anchors.last();
+                let logged = last_anchor.map_or(i64::MAX, |anchor| anchor.revision);
                 let puts = puts.take_while(|found| found.record.revision.main <= logged);
                 let unlogged = puts
                     .clone()
@@ -308,7 +308,7 @@ impl Planner<'_> {
             });
             let end = history.complete_until().filter(|_| !is_retry);
             let exact = usable.clone().filter(|anchor| Some(anchor.revision) <= end);
-            // If the authentication data of one base is lost, that from before or after a change can exist.
+            // Try one anchor for each version of the authentication data, because some may be lost.
             let mut tried = 0..0;
             let anchors = exact.chain(usable).filter(|anchor| {
                 !tried.contains(&anchor.entry) && {
@@ -442,7 +442,7 @@ impl Planner<'_> {
             doubts.append(&mut plan.keys.doubts);
             plan.keys.doubts = doubts;
         }
-        // etcd found that a member's data is wrong, which no page shows.
+        // A CORRUPT alarm means that a member's data is wrong, even if its pages are intact.
         let newest = self
             .databases_newest_first()
             .find_map(|db| Some(db.bucket_lists.first()?.small_buckets(&db.bolt)));

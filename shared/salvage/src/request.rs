@@ -104,6 +104,7 @@ impl Request {
         let request = match Self::decode_change(entry, keys) {
             Self::Other if envelope.login.is_some() => Self::Login,
             Self::Other => {
+                // The v2 store keeps the cluster version under the path `/0/version`.
                 let v2_request = V2Request::decode(data)
                     .ok()
                     .filter(|v2_request| v2_request.path == "/0/version");
@@ -281,7 +282,7 @@ fn condition_of(compare: &Compare, operation: &Operation) -> Condition {
     let is_simple = put.or(deleted.map(|delete| &delete.key)) == Some(&compare.key)
         && compare.result == COMPARE_EQUAL
         && compare.range_end.is_empty();
-    // The two lower targets are the version and the create revision.
+    // The targets numbered below `COMPARE_MOD_REVISION` are the version and the create revision.
     let asks_for_absence = compare.target < COMPARE_MOD_REVISION
         && compare.version == 0
         && compare.create_revision == 0;

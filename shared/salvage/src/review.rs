@@ -95,13 +95,8 @@ impl Salvage {
             let resource = resource_of(key)
                 .map(|object| object.resource)
                 .unwrap_or_default();
-            (
-                REVIEWED_FIRST
-                    .iter()
-                    .take_while(|first| **first != resource)
-                    .count(),
-                *key,
-            )
+            let rank = REVIEWED_FIRST.iter().position(|first| *first == resource);
+            (rank.unwrap_or(REVIEWED_FIRST.len()), *key)
         });
         let mut out = BufWriter::new(create_private_file(path)?);
         for (key, doubt) in doubts {

@@ -46,6 +46,7 @@ struct SubtreeEvidence {
     /// The highest revision of a put. Only a put repeats its revision in its value, so only that is
     /// safe from a flipped bit.
     highest_put: i64,
+    /// The highest revision of a put or a deletion.
     highest: i64,
     /// The highest revision that is missing inside a leaf.
     compacted: i64,
@@ -129,6 +130,7 @@ impl RootVerifier<'_> {
                 .max()
                 .filter(|_| tree.has_end);
             if let Some((last, end)) = tree.runs.last_mut().zip(end) {
+                // Extend the last run to the list's compact revision, unless the list may be outdated.
                 let end = if self.is_sound || !self.has_meta {
                     end.min(stored_compaction)
                 } else {
@@ -147,7 +149,7 @@ impl RootVerifier<'_> {
                 .map(|list| (list.trust, list.consistent_index))
                 .max();
             let is_current =
-                tree.is_whole() && named.is_some_and(|named| named.0 == Trust::CurrentMeta);
+                tree.is_whole() && named.is_some_and(|(trust, _)| trust == Trust::CurrentMeta);
             (
                 tree.coverage(compaction),
                 tree.first_revision.is_some(),
@@ -233,10 +235,8 @@ impl RootVerifier<'_> {
         let max_over_roots = |metric: fn(&SubtreeEvidence) -> u64| {
             roots.iter().map(|root| metric(&root.1)).fold(0, u64::max)
         };
-        let (leaves, logged) = (
-            max_over_roots(|w| w.leaves as u64),
-            max_over_roots(|w| w.logged as u64),
-        );
+        let most_leaves = max_over_roots(|evidence| evidence.leaves as u64);
+        let most_logged = max_over_roots(|evidence| evidence.logged as u64);
         let last_index = max_over_roots(|evidence| evidence.last_index);
         let current = self
             .lists
@@ -244,12 +244,14 @@ impl RootVerifier<'_> {
             .filter(|list| list.trust == Trust::CurrentMeta);
         let current = current.and_then(|list| list.key_root);
         // Where the real branches are lost, an imitated one must not win for lack of a rival.
-        let leaves = leaves.max(self.pages.nodes.len().min(2 * MIN_SIBLING_LEAVES) as u64 / 2);
+        let min_rival_leaves = (self.pages.nodes.len() / 2).min(MIN_SIBLING_LEAVES);
+        let most_leaves = most_leaves.max(min_rival_leaves as u64);
         roots.retain(|(page, evidence)| {
             let is_logged = evidence.logged > 0
-                && (2 * evidence.logged as u64 >= logged || evidence.last_index == last_index);
-            let is_current = current == Some(*page) && (logged == 0 || evidence.logged > 0);
-            evidence.leaves > 0 && (is_logged || is_current || 2 * evidence.leaves as u64 >= leaves)
+                && (2 * evidence.logged as u64 >= most_logged || evidence.last_index == last_index);
+            let is_current = current == Some(*page) && (most_logged == 0 || evidence.logged > 0);
+            let is_large = 2 * evidence.leaves as u64 >= most_leaves;
+            evidence.leaves > 0 && (is_logged || is_current || is_large)
         });
         if self.is_sound && roots.iter().any(|root| Some(root.0) == current) {
             roots.retain(|root| Some(root.0) == current);
@@ -295,11 +297,8 @@ impl RootVerifier<'_> {
             Some(Node::Branch(_)) if cache.contains_key(&page) => return cache[&page],
             Some(Node::Branch(children)) => {
                 for (child_index, &(entry, child)) in children.iter().enumerate() {
-                    if self.pages.fits_parent_range(
-                        child,
-                        entry,
-                        children.get(child_index + 1).map(|next| next.0),
-                    ) {
+                    let next = children.get(child_index + 1).map(|(revision, _)| *revision);
+                    if self.pages.fits_parent_range(child, entry, next) {
                         evidence = evidence.add(self.subtree_evidence(child, cache, depth + 1));
                     }
                 }

@@ -67,6 +67,7 @@ impl Salvage {
         if options.replay == Replay::Impossible
             && (planned.is_err() || salvage.summary().loses_data())
         {
+            // Plan again as if etcd were available, only to tell the user whether it would help.
             let plan = std::mem::take(&mut salvage.plan);
             salvage.options.replay = Replay::Possible;
             salvage.gains_from_etcd = salvage.make_plan().is_ok() && salvage.needs_replay();
@@ -95,7 +96,8 @@ impl Salvage {
     /// After a replay that failed its verification, moves the base to the newest record that matches
     /// a log entry. Returns whether that is a different base.
     pub fn retry(&mut self) -> bool {
-        let plan = self.planner().plan_from_pages(true).ok();
+        let is_retry = true;
+        let plan = self.planner().plan_from_pages(is_retry).ok();
         let Some(plan) =
             plan.filter(|plan| plan.revision > self.plan.revision || self.plan.is_complete)
         else {

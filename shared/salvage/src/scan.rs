@@ -25,7 +25,7 @@ const MAX_PAGES: u64 = 1 << 26;
 /// The most bytes that are read as one page, whose header may be wrong.
 const MAX_NODE_BYTES: usize = 128 << 20;
 const PROGRESS_PAGES: u64 = 4096;
-/// Each repair of a pointer searches all pages.
+/// Limits the repairs of child pointers, because each one searches all pages.
 const MAX_REPAIRS: usize = 16;
 
 struct Scan<'a> {
@@ -64,7 +64,8 @@ pub(crate) fn scan_pages(
         overlap_bytes_left: file_bytes,
     };
     let mut window = ReadAheadBuffer::new(&bolt.source);
-    // The pages since the last header, the first of them, and the bytes that the header claims.
+    // `run` holds the pages since the last header, `start` is the first of them, and `claimed_bytes` is the
+    // size that the header states. Pages 0 and 1 are the meta pages.
     let (mut run, mut start, mut claimed_bytes) = (Vec::new(), 2, 0);
     for page in 2..file_bytes.div_ceil(bolt.page_bytes).min(MAX_PAGES) {
         if page % PROGRESS_PAGES == 0 {
@@ -149,7 +150,7 @@ impl Scan<'_> {
 
     fn read_branch(&mut self, page: u64, bytes: &[u8]) -> Option<()> {
         let first = BranchElement::parse(bytes, 0)?;
-        // The first of etcd's buckets.
+        // `alarm` sorts first among etcd's buckets, so this branch can be the root of a bucket list.
         if first.key(bytes)? == b"alarm" {
             self.pages.bucket_lists.push(page);
         }
@@ -179,7 +180,7 @@ impl Scan<'_> {
         if root != 0 {
             return Some(());
         }
-        // A small bucket lies inside the list, and goes by the number of that page here.
+        // With the root page 0, the bucket is stored inline. It is recorded under the list's page number.
         let offset_in_page = element.value_offset() + BucketHeader::BYTES as u64;
         self.read_leaf(page, offset_in_page, value.get(BucketHeader::BYTES..)?)
     }
@@ -245,6 +246,7 @@ impl Scan<'_> {
             return ends_leaf(bytes, element.end_offset() as usize, self.page_bytes);
         };
         let page_of = |end: u64| (end - 1) / self.page_bytes as u64;
+        // The next key is evidence only if it ends in the same overflow page as this record.
         let is_shared = page_of(next.key_offset) > 0
             && page_of(next.key_offset) == page_of(next.value_offset());
         next.key_offset == element.end_offset()
@@ -267,7 +269,7 @@ impl Scan<'_> {
             false => (kv.mod_revision == revision.main && !kv.key.is_empty()) || length == 0,
         };
         let whole = rest.get(..length).and_then(parse).filter(is_plausible);
-        // The start of a torn record still names its key.
+        // The start of a torn record still names its key, so parse it again without its last 16 bytes.
         let kv = whole.or_else(|| {
             let head = rest.len().min(length.saturating_sub(16));
             parse(&rest[..head]).filter(is_plausible)
@@ -312,6 +314,7 @@ fn encoded_bytes(kv: &KeyValue<'_>) -> usize {
     let fields = numbers
         .into_iter()
         .chain([kv.key.len() as u64, kv.value_bytes]);
+    // Protobuf omits a field that is 0 or empty. Any other has a tag byte, and its number or length.
     let heads = fields
         .filter(|number| *number != 0)
         .map(|number| 1 + encoded_len_varint(number));

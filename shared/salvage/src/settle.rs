@@ -75,6 +75,7 @@ pub(crate) struct BaseKeyInputs<'a> {
 
 /// What the log says about a key that differs from its newest record.
 enum Correction {
+    /// Keep the newest record, although it appears to have been compacted.
     Restore,
     Remove,
     Put {
@@ -97,10 +98,10 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
         inputs.is_complete,
     );
     let corrector = Corrector::new(inputs);
-    let positions = (inputs.history.timeline.anchors.as_slice(), corrector.end);
+    let anchors = inputs.history.timeline.anchors.as_slice();
     let guesses = guess_key_states(
         &inputs.entries[..inputs.applied],
-        positions,
+        (anchors, corrector.end),
         &newest,
         inputs.keys,
     );
@@ -125,10 +126,11 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
             ),
             None => (None, None),
         };
+        // A doubt from the search for the newest record takes precedence.
         doubt = doubts.get(&key).copied().or(doubt);
         let record_from_log = |main: i64, entry, write, lease| BaseRecord {
             revision: Revision {
-                // No real record has this place in its revision.
+                // This sub-revision is unique to the key, and higher than that of any real record.
                 sub: SUB_REVISION_LIMIT + key.position() as i64,
                 ..Revision::first_of(main.clamp(1, inputs.revision))
             },
@@ -142,7 +144,7 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
                     put.map(BaseRecord::from_found),
                     Some(ReviewReason::Unlinked),
                 ),
-                // The log also holds the requests that etcd denied.
+                // With authentication, etcd may have denied the deletion, so the key is kept for review.
                 Correction::Remove => (
                     base_record.filter(|_| corrector.has_auth),
                     Some(ReviewReason::DeletedInLog),
@@ -152,11 +154,9 @@ pub(crate) fn select_base_keys(inputs: &BaseKeyInputs<'_>) -> BaseKeys {
                     write,
                     lease,
                 } => {
-                    let lowest = revision_bounds(positions.0, positions.1, entry).0 + 1;
-                    let main = torn
-                        .get(&key)
-                        .copied()
-                        .unwrap_or(lowest.max(guess.min_revision));
+                    let (before_entry, _) = revision_bounds(anchors, corrector.end, entry);
+                    let lowest = guess.min_revision.max(before_entry + 1);
+                    let main = torn.get(&key).copied().unwrap_or(lowest);
                     (
                         Some(record_from_log(main, entry, write, lease)),
                         Some(ReviewReason::FromLog),
@@ -281,7 +281,7 @@ impl<'a> Corrector<'a> {
             Outcome::Unknown => None,
             Outcome::MatchesNewestRecord => put?.is_compacted().then_some(Correction::Restore),
             Outcome::Deleted { .. } => {
-                // A complete tree shows that etcd denied the request.
+                // If a complete tree still has the key, the deletion may have failed or been denied.
                 let applies =
                     !put?.is_compacted() && ((guess.is_certain && !self.has_auth) || is_incomplete);
                 applies.then_some(Correction::Remove)
@@ -312,7 +312,8 @@ impl<'a> Corrector<'a> {
     }
 }
 
-/// The highest revision of the base that the replay expects of each key, and the first such write.
+/// For each key, the highest revision within the base that a replayed write expects it to have, and the
+/// positions of the first such entry and write.
 fn expected_revisions(inputs: &BaseKeyInputs<'_>) -> HashMap<KeyId, (i64, usize, usize)> {
     let mut expected: HashMap<KeyId, (i64, usize, usize)> = HashMap::new();
     let entries = inputs.entries.iter().enumerate().skip(inputs.applied);

@@ -136,8 +136,8 @@ impl Salvage {
     fn write_base(&self, path: &Path, watch: ProgressCallback<'_>) -> io::Result<()> {
         let file = create_private_file(path)?;
         let mut writer = BoltWriter::new(&file)?;
-        // A read of an earlier revision must not fail only because the base is marked as compacted. An
-        // empty record then gives etcd its revision instead.
+        // Marking the base as compacted sets etcd's revision, but makes reads of earlier revisions fail. If
+        // the log has such reads, an empty record after all the others sets the revision instead.
         let reads_past = self
             .entries_to_replay()
             .is_some_and(|(_, entries)| entries.iter().any(|entry| entry.reads_past_revision));
@@ -247,6 +247,8 @@ impl Salvage {
             let is_requested_after_base = entries
                 .iter()
                 .any(|e| matches!(e.request, Request::Compact { revision } if revision == stored_compaction));
+            // `compacted` follows the cluster's compact revision at each entry. `reachable` is the highest
+            // revision that the cluster can have had by then, and etcd rejects a compaction beyond it.
             let (mut compacted, mut reachable) =
                 (if is_requested_after_base { 0 } else { stored_compaction }, self.plan.revision);
             log.indexed_entries().filter_map(move |(index, entry)| {

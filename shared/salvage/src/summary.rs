@@ -29,7 +29,7 @@ pub struct Summary {
     pub revision: i64,
     /// The highest revision that the pages show.
     pub highest_revision: i64,
-    /// A lower bound of the revisions after the result.
+    /// The cluster had at least this many revisions after that of the result.
     pub missing_revisions: u64,
     /// The requests that can change keys. Those that failed originally count too.
     pub replayed_writes: u64,
@@ -81,7 +81,7 @@ impl Summary {
             || !self.omissions.is_empty()
     }
 
-    /// The case and its consequences, in full sentences.
+    /// Describes how complete the result is and what follows from that, in full sentences.
     pub fn claims(&self) -> Vec<String> {
         let (revision, writes) = (self.revision, pluralize(self.replayed_writes, "write"));
         let at_risk = "Keys may be missing or outdated, and deleted objects may return.";

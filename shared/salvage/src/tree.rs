@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! One version of the bucket `key`, as far as each parent agrees with its children.
+//! Walks one version of the B+tree of the bucket `key`. A child that does not fit its parent is a gap.
 
 use std::ops::Range;
 
@@ -10,10 +10,10 @@ use crate::pages::{Node, Pages, is_before, next_sub_revision};
 
 /// No real tree is this deep, but a damaged one can contain a cycle.
 pub(crate) const MAX_DEPTH: usize = 16;
-/// The other versions that are tried for a page on the way to the compact revision.
+/// The most versions of a lost page that [`Tree::repair_from_other_versions`] tries.
 const MAX_VERSIONS: usize = 8;
 
-/// Consecutive records of a linked leaf. Between `first` and `until`, the tree had no others.
+/// Consecutive records of one leaf. From `first` to just before `until`, the tree had no others.
 #[derive(Clone)]
 pub(crate) struct RecordRun {
     /// Positions in [`Pages::records`].
@@ -30,7 +30,7 @@ pub(crate) struct Tree {
     path: Vec<Revision>,
     /// The first revision that the root names, if the page is known to be a root.
     pub first_revision: Option<Revision>,
-    /// Whether the last piece is the end of the last leaf.
+    /// Whether the last run is the end of the last leaf.
     pub has_end: bool,
     /// Whether a page or a record is unreadable.
     pub has_gap: bool,
@@ -46,6 +46,7 @@ impl Tree {
         tree
     }
 
+    /// Adds the records below `page`. `next` is the first revision after that subtree, if there is one.
     fn descend(
         &mut self,
         pages: &Pages,
@@ -92,7 +93,7 @@ impl Tree {
 
     /// The positions of the tree's records in [`Pages::records`], in the order of their revisions.
     pub fn records(&self) -> impl DoubleEndedIterator<Item = usize> + Clone {
-        self.runs.iter().flat_map(|piece| piece.records.clone())
+        self.runs.iter().flat_map(|run| run.records.clone())
     }
 
     /// Whether the top page is known to be a root and all pages are readable.
@@ -104,8 +105,8 @@ impl Tree {
     /// covers up to there.
     pub fn coverage(&self, compact_revision: i64) -> (bool, i64) {
         let end = compact_revision + 1;
-        let pieces = self.runs.iter();
-        let covered = pieces.map(|piece| piece.until.main.min(end) - piece.first.main.min(end));
+        let runs = self.runs.iter();
+        let covered = runs.map(|run| run.until.main.min(end) - run.first.main.min(end));
         let before = self.first_revision.map_or(0, |oldest| oldest.main.min(end));
         (
             self.intact_until().main >= end,
@@ -121,11 +122,11 @@ impl Tree {
 
     /// Returns the revision at which the first gap from `until` on begins.
     fn contiguous_until(&self, mut until: Revision) -> Revision {
-        for piece in &self.runs {
-            if is_before(until, piece.first) {
+        for run in &self.runs {
+            if is_before(until, run.first) {
                 break;
             }
-            until = piece.until;
+            until = run.until;
         }
         until
     }
@@ -158,7 +159,7 @@ impl Tree {
             if let Some(other) =
                 versions.find(|t| t.contiguous_until(first).main > compact_revision)
             {
-                self.runs.retain(|piece| piece.first < first);
+                self.runs.retain(|run| run.first < first);
                 self.runs.extend(other.runs);
                 (self.has_end, self.has_gap) = (false, true);
                 break;

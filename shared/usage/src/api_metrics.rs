@@ -22,21 +22,15 @@ impl Scrape {
     fn parse(page: &str) -> Self {
         let mut scrape = Self::default();
         for (series, value) in page.lines().filter_map(|line| line.rsplit_once(' ')) {
-            // The API server reports -1 if it could not count.
-            let Some(value) = value
-                .parse::<f64>()
-                .ok()
-                .filter(|it| (0.0..1e15).contains(it))
-            else {
+            // The API server reports -1 if it could not count. Implausibly large values are skipped too.
+            let Ok(value @ 0.0..1e15) = value.parse::<f64>() else {
                 continue;
             };
             let (name, labels) = series.split_once('{').unwrap_or((series, ""));
             let label = |name: &str| {
                 let mut pairs = labels.split(',').filter_map(|it| it.split_once('='));
-                let value = pairs
-                    .find(|pair| pair.0 == name)?
-                    .1
-                    .trim_matches(['"', '}']);
+                let (_, quoted) = pairs.find(|(key, _)| *key == name)?;
+                let value = quoted.trim_matches(['"', '}']);
                 (!value.is_empty()).then_some(value)
             };
             let resource = || {
@@ -68,7 +62,7 @@ impl Scrape {
     }
 }
 
-/// Compares two pages that were read `seconds` apart. Returns `None` if they count no objects.
+/// Compares two `/metrics` responses that were read `seconds` apart. `None` if they count no objects.
 pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> Option<Report> {
     let (before, now) = (Scrape::parse(before), Scrape::parse(now));
     let has_rates = now.process_start_time.is_some()
@@ -100,10 +94,8 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
         .resources
         .sort_by_key(|it| Reverse((it.total.total_bytes(), it.total.objects)));
     let writes = now.writes.iter().map(|(name, count)| {
-        (
-            (count - before.writes.get(name).unwrap_or(&0.0)) as u64,
-            name,
-        )
+        let earlier_count = before.writes.get(name).unwrap_or(&0.0);
+        ((count - earlier_count) as u64, name)
     });
     let writes =
         std::collections::BTreeSet::from_iter(writes.filter(|(count, _)| has_rates && *count > 0));
@@ -127,6 +119,7 @@ pub fn from_api_metrics(server: &str, before: &str, now: &str, seconds: f64) -> 
         false => "Rates need two samples of the same API server's counters.",
     };
     report.notes.push(format!("The metrics can be minutes old, and show no namespaces, objects, writers, history, free pages or quota. {size_note} {rates}"));
-    report.conclude(&[], true);
+    let (most_history, with_kubectl) = (&[], true);
+    report.conclude(most_history, with_kubectl);
     (!report.resources.is_empty()).then_some(report)
 }

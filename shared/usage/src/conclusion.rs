@@ -23,7 +23,7 @@ const FORECAST_SECONDS: f64 = 4.0 * 3600.0;
 const STALE_HISTORY_SECONDS: u64 = 1800;
 const MANY_OBJECTS: u64 = 10_000;
 /// Fewer than three writes in a sample do not show a rate. Counts are recomputed from rates, so this
-/// and the next threshold allow for rounding.
+/// and the next threshold are 0.5 below the intended count, to allow for rounding.
 const MIN_WRITES: f64 = 2.5;
 const MIN_NEW_OBJECTS: f64 = 9.5;
 const DEFRAG_COMMAND: &str = "kubectl etcd-replace defrag";
@@ -82,15 +82,15 @@ impl Report {
     }
 
     /// The bytes per second that stay after a compaction.
-    fn growth_per_second(&self, space: &KeyGroupUsage) -> f64 {
-        let rates = space.rates.unwrap_or_default();
+    fn growth_per_second(&self, usage: &KeyGroupUsage) -> f64 {
+        let rates = usage.rates.unwrap_or_default();
         let objects =
             rates.new_objects_per_second.unwrap_or(0.0) * self.sample_seconds.unwrap_or(0.0);
         rates
             .new_bytes_per_second
             .filter(|bytes| {
-                objects >= MIN_NEW_OBJECTS
-                    || objects >= MIN_WRITES && bytes * 3600.0 > self.quota() as f64
+                let fills_quota_in_an_hour = bytes * 3600.0 > self.quota() as f64;
+                objects >= MIN_NEW_OBJECTS || (objects >= MIN_WRITES && fills_quota_in_an_hour)
             })
             .unwrap_or(0.0)
     }
@@ -118,10 +118,10 @@ impl Report {
             };
             let is_large = bytes >= quota / 10
                 || group.objects >= MANY_OBJECTS && bytes >= self.notable_bytes();
-            is_large && bytes >= current / 2
-                || bytes >= quota / 4
-                || self.growth_per_second(group) * FORECAST_SECONDS
-                    > quota.saturating_sub(self.used_bytes()) as f64
+            let dominates = is_large && bytes >= current / 2;
+            let fills_quota_soon = self.growth_per_second(group) * FORECAST_SECONDS
+                > quota.saturating_sub(self.used_bytes()) as f64;
+            dominates || bytes >= quota / 4 || fills_quota_soon
         };
         let culprits = self
             .resources
@@ -137,26 +137,26 @@ impl Report {
             let is_full = self.is_nearly_full() && current >= quota / 4;
             return is_full.then(|| (current, conclusion(Cause::Accumulation, &text, None)));
         };
-        let (space, namespace) = dominant_namespace(resource, &weight);
+        let (usage, namespace) = dominant_namespace(resource, &weight);
         let mut text = format!(
             "etcd holds {} {}",
-            space.objects,
+            usage.objects,
             describe(resource, namespace)
         );
         text.extend(
-            space
+            usage
                 .current_bytes
                 .map(|bytes| format!(" ({})", format_size(bytes))),
         );
-        if self.growth_per_second(space) > 0.0 {
+        if self.growth_per_second(usage) > 0.0 {
             text += &format!(
                 ", and new ones add {} a second",
-                format_size(self.growth_per_second(space) as u64)
+                format_size(self.growth_per_second(usage) as u64)
             );
         }
-        text += &format!(".{}", writer_sentence(space.creator.as_deref()));
+        text += &format!(".{}", writer_sentence(usage.creator.as_deref()));
         text.extend(
-            space
+            usage
                 .owner
                 .as_ref()
                 .map(|owner| format!(" Most belong to {owner}.")),
@@ -169,9 +169,10 @@ impl Report {
         let name = &resource.total.name;
         // The metrics do not show whether a resource has namespaces.
         if resource.is_kubernetes && self.source != Source::ApiServer {
+            // Without a dominant namespace, take those with the same creator and at least 1% of the weight.
             let namespaces = resource.namespaces.iter().filter(|group| match namespace {
                 Some(namespace) => group.name == namespace,
-                None => group.creator == space.creator && weight(group) >= weight(space) / 100,
+                None => group.creator == usage.creator && weight(group) >= weight(usage) / 100,
             });
             result.delete.extend(
                 namespaces
@@ -179,7 +180,7 @@ impl Report {
                     .filter_map(|group| kubectl::delete(name, Some(&group.name), group)),
             );
             if resource.namespaces.is_empty() {
-                result.delete.extend(kubectl::delete(name, None, space));
+                result.delete.extend(kubectl::delete(name, None, usage));
             }
         }
         Some((weight(&resource.total), result))
@@ -189,6 +190,7 @@ impl Report {
     fn rewritten_object(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let limit = (self.quota() / 10).clamp(1, 100 << 20);
         let rewritten_in_sample = self.most_written.iter().find(|candidate| {
+            // A name that ends with `*` stands for many objects.
             !candidate.name.ends_with('*') && self.expected_history_bytes(candidate.rates) >= limit
         });
         let limit = self.notable_bytes().max(self.used_bytes() / 4);
@@ -234,21 +236,21 @@ impl Report {
         if !dominates_database && bytes < (self.quota() / 10).max(resource.total.current_bytes?) {
             return None;
         }
-        let (space, namespace) = dominant_namespace(resource, &weight);
-        let activity = match space
+        let (usage, namespace) = dominant_namespace(resource, &weight);
+        let activity = match usage
             .rates
-            .filter(|_| self.expected_history_bytes(space.rates) > bytes / 10)
+            .filter(|_| self.expected_history_bytes(usage.rates) > bytes / 10)
         {
             Some(rates) => format!("are written {}", describe_write_rate(rates)),
             None => format!(
                 "have about {} of history",
-                format_size(space.history_bytes?)
+                format_size(usage.history_bytes?)
             ),
         };
         let text = format!(
             "The {} {activity}.{}",
             describe(resource, namespace),
-            writer_sentence(space.writer.as_deref())
+            writer_sentence(usage.writer.as_deref())
         );
         Some((
             bytes,
@@ -259,25 +261,20 @@ impl Report {
     fn no_compaction(&self, most_history: &[Object]) -> Option<WeightedConclusion> {
         let history = self.history_bytes?;
         let is_large = history >= self.notable_bytes().max(self.current_bytes?);
-        let (text, command) = match self.history_seconds {
-            Some(seconds) if seconds >= STALE_HISTORY_SECONDS => (
-                format!(
-                    "The history takes {} and reaches back about {} minutes, but an API server normally keeps ten. \
-                     Check its --etcd-compaction-interval. It cannot compact during a NOSPACE alarm.",
-                    format_size(history),
-                    seconds / 60
-                ),
-                "kubectl etcd-health",
+        let text = match self.history_seconds {
+            Some(seconds) if seconds >= STALE_HISTORY_SECONDS => format!(
+                "The history takes {} and reaches back about {} minutes, but an API server normally keeps ten. \
+                 Check its --etcd-compaction-interval. It cannot compact during a NOSPACE alarm.",
+                format_size(history),
+                seconds / 60
             ),
-            None if is_large && self.compact_revision == Some(0) => (
-                format!(
-                    "The history takes {} and has never been compacted. Unless a client compacts it, set etcd's --auto-compaction-retention.",
-                    format_size(history)
-                ),
-                "kubectl etcd-health",
+            None if is_large && self.compact_revision == Some(0) => format!(
+                "The history takes {} and has never been compacted. Unless a client compacts it, set etcd's --auto-compaction-retention.",
+                format_size(history)
             ),
             _ => return None,
         };
+        let command = "kubectl etcd-health";
         // If one object has most of the history, its writer is the first thing to correct.
         let largest = most_history
             .first()

@@ -7,13 +7,14 @@ use diagnosis::model::Contents;
 use crate::{Cause, Report, Source};
 
 impl Report {
-    /// Summarizes the report for that advice. The user's access `flags` are added to the commands.
+    /// Summarizes the report. `flags`, with which the user reached the cluster, are added to the commands.
     pub fn contents(&self, flags: &[String]) -> Contents {
         let conclusions = || {
             [&self.conclusion]
                 .into_iter()
                 .chain(&self.other_conclusions)
-                // The text is also shown after a defragmentation has removed those pages.
+                // Omit free pages if there is another cause, because the text is also shown after a
+                // defragmentation has removed them.
                 .filter(|conclusion| {
                     conclusion.kind != Cause::FreePages || self.other_conclusions.is_empty()
                 })

@@ -56,6 +56,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let mut walk = TreeWalker {
         window: ReadAheadBuffer::new(&file),
         page_bytes,
+        // The two meta pages have been read.
         unread_bytes: file_bytes.saturating_sub(2 * page_bytes),
     };
     let mut buckets = Vec::new();
@@ -72,6 +73,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
         for (name, bucket, offset) in &buckets {
             walk.visit_bucket(bucket, *offset, &mut |key, value, offset| {
                 if name == b"key" {
+                    // A revision that is out of order counts as damage.
                     newest = Revision::parse(key).filter(|revision| *revision > newest)?;
                     let pair = KeyValue::parse(value, value.len() as u64)?;
                     // `etcdutl snapshot restore --bump-revision` writes a record without a key.
@@ -125,7 +127,7 @@ type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> Option<()>;
 struct TreeWalker<'a> {
     window: ReadAheadBuffer<'a>,
     page_bytes: u64,
-    /// Pages do not overlap, so this limits the work. What remains at the end is free.
+    /// The bytes not yet visited. Reading more would mean a cycle, and what remains at the end is free space.
     unread_bytes: u64,
 }
 

@@ -27,13 +27,13 @@ const BUILT_IN_RESOURCES: [&[u8]; 10] = [
 /// Longer than any key of Kubernetes. Only this much of a key is kept.
 const MAX_KEY_BYTES: usize = 1024;
 
-/// The values of `--etcd-prefix` that were found.
+/// The roots that were found, other than [`KNOWN_ROOTS`].
 #[derive(Default)]
 pub(crate) struct KeyRoots(Vec<Vec<u8>>);
 
 /// The parts of a key. All but the name include their final slash.
 pub(crate) struct KeyParts<'a> {
-    /// The length of the API server's prefix, if the key belongs to Kubernetes.
+    /// The length of the root, if the key belongs to Kubernetes.
     pub root_bytes: Option<usize>,
     /// The key up to the end of the resource.
     pub prefix: &'a [u8],
@@ -42,7 +42,8 @@ pub(crate) struct KeyParts<'a> {
 }
 
 impl KeyRoots {
-    /// Remembers the prefix of a key whose value is a Kubernetes object.
+    /// Remembers the root of a key whose value is a Kubernetes object. The root ends after `registry/`, or
+    /// else before the first built-in resource or API group, which is a segment with a dot.
     pub fn learn(&mut self, key: &[u8], value: &[u8]) {
         if self.root_bytes(key).is_some()
             || !is_kubernetes_object(value)
@@ -91,13 +92,11 @@ impl KeyRoots {
                 let second = segment(&key[offset + first.len()..]);
                 let is_service =
                     first == b"services/" && matches!(second, b"specs/" | b"endpoints/");
-                offset
-                    + first.len()
-                    + if is_service || first.contains(&b'.') {
-                        second.len()
-                    } else {
-                        0
-                    }
+                let is_api_group = first.contains(&b'.');
+                match is_service || is_api_group {
+                    true => offset + first.len() + second.len(),
+                    false => offset + first.len(),
+                }
             },
         );
         let (prefix, rest) = key.split_at(end);
@@ -114,6 +113,7 @@ impl KeyRoots {
 impl KeyParts<'_> {
     /// The name that kubectl accepts.
     pub fn resource(&self) -> Option<String> {
+        // `resource_of` takes a whole key, so add the default root and a placeholder for the object's name.
         let key = [b"/registry/", &self.prefix[self.root_bytes?..], b"name"].concat();
         Some(resource_of(&key)?.resource)
     }
@@ -145,12 +145,11 @@ pub(crate) fn lossy_string(bytes: &[u8]) -> String {
 
 /// The bytes up to and including the first slash, or none if there is no slash.
 fn segment(path: &[u8]) -> &[u8] {
-    &path[..path
-        .iter()
-        .position(|byte| *byte == b'/')
-        .map_or(0, |offset| offset + 1)]
+    let slash = path.iter().position(|byte| *byte == b'/');
+    &path[..slash.map_or(0, |offset| offset + 1)]
 }
 
+/// Like [`segment`], but a leading slash does not end it: `/a/b` gives `/a/`.
 fn first_segment(key: &[u8]) -> &[u8] {
     let start = usize::from(key.starts_with(b"/"));
     &key[..start + segment(&key[start..]).len()]

@@ -6,7 +6,7 @@ use diagnosis::rules::kubectl_with;
 
 use crate::report::{Conclusion, KeyGroupUsage, Object, Report};
 
-/// Built-in resources that pile up beside objects that are needed, so their names must match too.
+/// Built-in resources that also hold needed objects, so a deletion must match the common name prefix too.
 const DELETED_BY_NAME: [&str; 4] = [
     "certificatesigningrequests",
     "configmaps",
@@ -51,15 +51,16 @@ pub(crate) fn show_managed_fields(object: &Object) -> Option<String> {
 pub(crate) fn delete(
     resource: &str,
     namespace: Option<&str>,
-    space: &KeyGroupUsage,
+    group: &KeyGroupUsage,
 ) -> Option<String> {
     let flag = namespace_flag(resource, namespace)?;
-    // Deleting a definition, a machine or a volume snapshot destroys much more than the object.
+    // Kubernetes' own API groups are excluded, because deleting a CustomResourceDefinition, a Machine or a
+    // VolumeSnapshot destroys much more than the object.
     let is_custom = resource.contains('.')
         && !resource.ends_with(".k8s.io")
         && !resource.ends_with(".x-k8s.io");
     // Helm's releases are the only record of what is installed.
-    let prefix = space
+    let prefix = group
         .name_prefix
         .as_ref()
         .filter(|it| is_valid_name(it) && !it.starts_with("sh.helm."));
@@ -73,9 +74,10 @@ pub(crate) fn delete(
         _ => return None,
     };
     // Only a sample was decoded, so the command itself must spare the objects of other writers.
-    let creator = space
+    let creator = group
         .creator
         .as_ref()
+        // A field manager's name may also contain `_` and `/`.
         .filter(|it| is_valid_name(&it.replace(['_', '/'], "-")))?;
     let items = format!(r#".items[?(@.metadata.managedFields[0].manager=="{creator}")]"#);
     let names = match name_filter.is_empty() {
@@ -87,6 +89,7 @@ pub(crate) fn delete(
     ))
 }
 
+/// Adds `flags` to each kubectl call. The `etcd-` plugins get all of them, and kubectl those that it knows.
 fn with_flags(commands: &[String], flags: &[String]) -> Vec<String> {
     let part = |part: &str| match part.trim_start_matches("kubectl ") {
         words if words.starts_with("etcd-") => [&[part.to_owned()], flags].concat().join(" "),

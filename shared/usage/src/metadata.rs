@@ -23,6 +23,7 @@ pub(crate) struct Metadata {
     pub is_encrypted: bool,
 }
 
+/// `runtime.Unknown`, which wraps every object that is stored as protobuf.
 #[derive(Message)]
 struct Envelope {
     #[prost(message, optional, tag = "2")]

@@ -6,12 +6,14 @@
 //! visits every key of a range in its index, whatever the limit. Open ranges would therefore take quadratic
 //! time and delay writes, so the end of each range is extrapolated from the previous pages.
 
-/// The limit where nothing is known about the sizes. etcd's largest values make this 48 MiB.
+/// The number of keys to request while their sizes are unknown. At 1.5 MiB each, they take 48 MiB.
 const INITIAL_LIMIT: u64 = 32;
 /// A database of this size cannot produce a harmful response.
 const SMALL_DATABASE_BYTES: u64 = 32 << 20;
 /// Visiting this many keys in the index takes about a millisecond.
 const FEW_KEYS: u64 = 10_000;
+/// The most by which the limit and `pages_back` are multiplied from one request to the next.
+const GROWTH_FACTOR: u8 = 4;
 
 #[derive(Clone, Copy, Debug)]
 pub struct PageLimits {
@@ -49,6 +51,7 @@ impl Pager {
             INITIAL_LIMIT
         };
         let next = Some(Page {
+            // This is the lowest possible key.
             start: vec![0],
             end: None,
             limit,
@@ -68,15 +71,15 @@ impl Pager {
         self.next.as_ref()
     }
 
-    /// Asks for less after a failure. Returns whether that was possible.
+    /// Divides the limit by [`INITIAL_LIMIT`] after a failure. Returns false if it cannot get any lower.
     pub fn reduce_limit(&mut self) -> bool {
         let page = self.next.as_mut().filter(|page| page.limit > 1);
         page.map(|page| page.limit = page.limit.div_ceil(INITIAL_LIMIT))
             .is_some()
     }
 
-    /// Plans the next request from the keys of a response with their sizes, the number of keys in the whole range, and the
-    /// prefix of the last key's resource.
+    /// Plans the next request after a response. `keys` are the returned keys with their sizes, `in_range`
+    /// counts the keys in the whole requested range, and `resource` is the prefix of the last key's resource.
     pub fn advance(&mut self, keys: &[(&[u8], u64)], in_range: u64, resource: &[u8]) {
         let Some(page) = self.next.take() else { return };
         let count = keys.len() as u64;
@@ -91,12 +94,13 @@ impl Pager {
                 .map(|(key, _)| crate::keys::truncate_key(key).to_vec()),
         );
         let start = match (keys.last().filter(|_| in_range > count), page.end) {
+            // The range has more keys. Appending a zero byte gives the first possible key after `last`.
             (Some((last, _)), _) => {
                 self.pages_back = 2;
                 [last, &[0][..]].concat()
             }
             (None, Some(end)) => {
-                self.pages_back = self.pages_back.saturating_mul(4);
+                self.pages_back = self.pages_back.saturating_mul(GROWTH_FACTOR.into());
                 end
             }
             (None, None) => return,
@@ -108,7 +112,8 @@ impl Pager {
         if !self.is_small_database {
             let mean = keys.iter().map(|it| it.1).sum::<u64>() / count.max(1);
             let expected_key_bytes = keys.last().map_or(0, |it| it.1).max(mean).max(1);
-            limit = (self.limits.bytes / expected_key_bytes).clamp(1, limit.min(page.limit * 4));
+            let max_limit = limit.min(page.limit * u64::from(GROWTH_FACTOR));
+            limit = (self.limits.bytes / expected_key_bytes).clamp(1, max_limit);
             // The sizes in one resource say nothing about the next.
             let is_one_resource = keys.first().is_some_and(|it| it.0.starts_with(resource));
             if !is_one_resource || !start.starts_with(resource) {
@@ -122,7 +127,7 @@ impl Pager {
     }
 
     /// Returns a range end about as far after `start` as `start` is after the first key of an earlier
-    /// page.
+    /// page. For example, `pod-a7` and `pod-d2` are three letters apart, which is rounded up to give `pod-h`.
     fn extrapolate_end(&self, start: &[u8]) -> Option<Vec<u8>> {
         let earlier =
             &self.page_first_keys[self.page_first_keys.len().checked_sub(self.pages_back)?];
@@ -131,7 +136,7 @@ impl Pager {
             .zip(start)
             .take_while(|(a, b)| a == b)
             .count();
-        // Text stays text, because the key may become an argument of etcdctl.
+        // Keep a UTF-8 key valid by using only ASCII, because it may become an argument of etcdctl.
         let highest = if str::from_utf8(start).is_ok() {
             0x7f
         } else {

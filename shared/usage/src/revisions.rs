@@ -103,6 +103,7 @@ fn group(batches: impl Iterator<Item = Keys>) -> Keys {
                 .entry(value_digest(name))
                 .or_insert_with(|| keys.push(truncate_key(name), 0..0, KeyUsage::default()));
             let Key { stored, record, .. } = &mut keys.list[index];
+            // The new revision turns the key's current value, if it has one, into history.
             stored.old_revisions +=
                 u64::from(stored.current_bytes > 0) + revision.stored.old_revisions;
             stored.history_bytes += stored.current_bytes + revision.stored.history_bytes;

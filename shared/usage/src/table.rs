@@ -51,12 +51,8 @@ pub(crate) fn table(
         return rows.iter().map(|row| labelled_row(columns, row)).collect();
     }
     let mut widths = Vec::from_iter(columns.iter().enumerate().map(|(index, (title, kind))| {
-        match (
-            kind,
-            rows.iter()
-                .map(|row| printable(&row[index]).chars().count())
-                .max(),
-        ) {
+        let cell_widths = rows.iter().map(|row| printable(&row[index]).chars().count());
+        match (kind, cell_widths.max()) {
             (_, None | Some(0)) => 0,
             (Column::Bar(width), _) => *width,
             (_, Some(widest)) => widest.clamp(title.len(), MAX_COLUMNS),
@@ -69,6 +65,7 @@ pub(crate) fn table(
             .map(|it| it + GAP.len())
             .sum::<usize>()
     };
+    // Narrow the widest name until the table fits. `total_width` also counts a gap after the last column.
     while width.is_some_and(|width| total_width(&widths) > width + GAP.len()) {
         let names = (0..columns.len())
             .filter(|index| columns[*index].1 == Column::Name && widths[*index] > MIN_NAME_COLUMNS);
@@ -118,7 +115,7 @@ fn shorten(name: &str, width: usize) -> String {
     if length <= width {
         return name.to_owned();
     }
-    // The API group at the end of a resource matters least.
+    // A name such as `widgets.example.com` loses its end instead, because the API group matters least.
     let tail = if name.contains('.') && !name.contains(['/', ' ']) {
         0
     } else {

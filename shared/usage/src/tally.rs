@@ -12,7 +12,7 @@ use crate::report::{KeyGroupUsage, Object, Rates, Report, Resource};
 use crate::votes::MajorityVote;
 
 pub(crate) const LISTED_OBJECTS: usize = 10;
-/// Beyond these limits, keys are only counted in the next larger total.
+/// Beyond these limits, a resource counts as "(other keys)", and a namespace or key gets no row of its own.
 const MAX_RESOURCES: usize = 10_000;
 const MAX_NAMESPACES: usize = 50_000;
 const MAX_WRITTEN_KEYS: usize = 50_000;
@@ -104,6 +104,7 @@ impl Tally {
         let mut is_encrypted = false;
         self.update_sums(&parts, &mut |sums| {
             if let Some(weight) = sums.add(stored) {
+                // A generated name such as `backup-x7k2p` votes for `backup-`.
                 let end = parts.name.iter().rposition(|byte| *byte == b'-');
                 sums.name_prefixes.add(
                     end.map(|end| lossy_string(&parts.name[..=end])).as_deref(),
@@ -143,7 +144,7 @@ impl Tally {
         self.update_sums(&parts, &mut |sums| {
             sums.writes.add(change, bytes, writer.as_deref())
         });
-        // An object is created only once, so creations matter only together.
+        // An object is created or deleted only once, so those writes share the row `*` of their namespace.
         let row = match change {
             Change::Updated => truncate_key(key).to_vec(),
             _ => [parts.prefix, parts.namespace, b"*"].concat(),
@@ -225,6 +226,7 @@ impl Tally {
             .resources
             .iter()
             .filter_map(|it| it.kubernetes_name.as_ref());
+        // A resource appears twice only if API servers with different key prefixes store it.
         let has_several_clusters = resources.any(|name| !names.insert(name));
         let notes = [
             (
@@ -268,7 +270,7 @@ impl ResourceSums {
         let mut namespaces = Vec::from_iter(
             self.namespaces
                 .iter()
-                .map(|(name, sums)| sums.space(lossy_string(name), seconds)),
+                .map(|(name, sums)| sums.usage(lossy_string(name), seconds)),
         );
         namespaces.sort_by_key(|it| Reverse(it.total_bytes()));
         let path = if self.prefix.is_empty() {
@@ -277,7 +279,7 @@ impl ResourceSums {
             &self.prefix
         };
         Resource {
-            total: self.total.space(
+            total: self.total.usage(
                 self.kubernetes_name.as_deref().unwrap_or(path).to_owned(),
                 seconds,
             ),
@@ -289,8 +291,8 @@ impl ResourceSums {
 }
 
 impl Sums {
-    /// Returns the bytes that this key represents if it joins the sample. That happens whenever the sum has
-    /// grown by a sixteenth, so large objects are always included.
+    /// Counts a key. If its value should be decoded, returns its weight in the votes. That happens whenever a
+    /// sixteenth of the sum was added since the last decoded value, so large objects are always included.
     fn add(&mut self, stored: KeyUsage) -> Option<u64> {
         self.objects += u64::from(stored.current_bytes > 0);
         self.current_bytes += stored.current_bytes;
@@ -300,7 +302,7 @@ impl Sums {
         is_due.then(|| std::mem::take(&mut self.undecoded_bytes))
     }
 
-    fn space(&self, name: String, seconds: Option<f64>) -> KeyGroupUsage {
+    fn usage(&self, name: String, seconds: Option<f64>) -> KeyGroupUsage {
         KeyGroupUsage {
             name,
             objects: self.objects,

@@ -17,6 +17,7 @@ use crate::table::{BAR_SYMBOLS, bar, table};
 
 const RESOURCE_ROWS: usize = 6;
 const OBJECT_ROWS: usize = 3;
+const SUMMARY_BAR_WIDTH: usize = 78;
 
 /// Renders the report for a terminal of this `width`. Without one, only extreme names are shortened.
 pub fn render(report: &Report, width: Option<usize>, plain: bool) -> String {
@@ -96,11 +97,8 @@ impl Screen<'_> {
         if self.plain {
             lines.push(format!("Space: {}.", Vec::from_iter(labels).join(", ")));
         } else {
-            lines.push(bar(
-                &parts,
-                parts.iter().sum(),
-                self.width.unwrap_or(78).min(78),
-            ));
+            let bar_width = self.width.unwrap_or(usize::MAX).min(SUMMARY_BAR_WIDTH);
+            lines.push(bar(&parts, parts.iter().sum(), bar_width));
             let legend = labels
                 .zip(BAR_SYMBOLS)
                 .map(|(label, (symbol, style))| format!("{} {label}", style.paint(symbol)));
@@ -110,24 +108,24 @@ impl Screen<'_> {
     }
 
     fn resource_table(&self) -> Vec<String> {
-        let mut spaces = Vec::from_iter(self.report.resources.iter().flat_map(resource_rows));
-        spaces.sort_by_key(|(_, space)| Reverse(space.total_bytes()));
-        if spaces.len() > RESOURCE_ROWS + 1 {
-            let rest = spaces.split_off(RESOURCE_ROWS);
+        let mut groups = Vec::from_iter(self.report.resources.iter().flat_map(resource_rows));
+        groups.sort_by_key(|(_, group)| Reverse(group.total_bytes()));
+        if groups.len() > RESOURCE_ROWS + 1 {
+            let rest = groups.split_off(RESOURCE_ROWS);
             let sum = |part: fn(&KeyGroupUsage) -> Option<u64>| {
                 rest.iter()
                     .filter_map(|it| part(&it.1))
                     .reduce(u64::saturating_add)
             };
-            let space = KeyGroupUsage {
+            let group = KeyGroupUsage {
                 objects: sum(|it| Some(it.objects)).unwrap_or(0),
                 current_bytes: sum(|it| it.current_bytes),
                 history_bytes: sum(|it| it.history_bytes),
                 ..KeyGroupUsage::default()
             };
-            spaces.push((format!("({} more)", rest.len()), space));
+            groups.push((format!("({} more)", rest.len()), group));
         }
-        let largest_bytes = spaces
+        let largest_bytes = groups
             .iter()
             .map(|it| it.1.total_bytes())
             .max()
@@ -137,20 +135,21 @@ impl Screen<'_> {
         } else {
             12
         };
-        let rows = Vec::from_iter(spaces.into_iter().map(|(resource, space)| {
-            let parts = [space.current_bytes, space.history_bytes];
+        let rows = Vec::from_iter(groups.into_iter().map(|(resource, group)| {
+            let parts = [group.current_bytes, group.history_bytes];
             let [current, history] = parts.map(|it| it.map(format_size).unwrap_or_default());
-            let creator = space
+            // Name the creator if current values outweigh the history, else the last writer, else the owner.
+            let creator = group
                 .creator
-                .filter(|_| space.current_bytes > space.history_bytes);
+                .filter(|_| group.current_bytes > group.history_bytes);
             let writer = creator
-                .or(space.writer)
-                .or(space.owner.map(|it| format!("owner {it}")));
+                .or(group.writer)
+                .or(group.owner.map(|it| format!("owner {it}")));
             let bar = bar(&parts.map(|it| it.unwrap_or(0)), largest_bytes, bar_width);
             vec![
                 resource,
-                space.name,
-                space.objects.to_string(),
+                group.name,
+                group.objects.to_string(),
                 current,
                 history,
                 bar,
@@ -286,27 +285,28 @@ fn resource_rows(resource: &Resource) -> Vec<(String, KeyGroupUsage)> {
         .iter()
         .take_while(|it| it.total_bytes() > total.total_bytes() / 5)
         .count();
+    // A single remaining namespace is shown by name, because "(1 more)" would also take a row.
     let shown_count = if all.len() == large_count + 1 {
         all.len()
     } else {
         large_count
     };
     let (mut rows, mut rest) = (Vec::new(), total.clone());
-    for space in &all[..shown_count] {
+    for group in &all[..shown_count] {
         let minus = |all: Option<u64>, part: Option<u64>| Some(all? - part?);
         rest = KeyGroupUsage {
-            objects: rest.objects - space.objects,
-            current_bytes: minus(rest.current_bytes, space.current_bytes),
-            history_bytes: minus(rest.history_bytes, space.history_bytes),
+            objects: rest.objects - group.objects,
+            current_bytes: minus(rest.current_bytes, group.current_bytes),
+            history_bytes: minus(rest.history_bytes, group.history_bytes),
             ..KeyGroupUsage::default()
         };
         rows.push(match resource.is_kubernetes {
-            true => (total.name.clone(), space.clone()),
+            true => (total.name.clone(), group.clone()),
             false => (
-                format!("{}{}/", total.name, space.name),
+                format!("{}{}/", total.name, group.name),
                 KeyGroupUsage {
                     name: String::new(),
-                    ..space.clone()
+                    ..group.clone()
                 },
             ),
         });

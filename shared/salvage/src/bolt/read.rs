@@ -55,6 +55,7 @@ impl BoltFile {
 
     /// Reads the list of buckets whose root is `page`.
     pub fn buckets_at(&self, page: u64) -> io::Result<BucketRecords> {
+        // A bucket's value is its root page and a sequence number, which does not matter here.
         self.read_bucket(&[page.to_le_bytes(), [0; 8]].concat())
     }
 
@@ -81,6 +82,7 @@ impl BoltFile {
             .ok_or_else(|| damaged_page_error(0))?
             .root
         {
+            // An inline bucket has no root page. Its leaf follows the header.
             0 => {
                 let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
                 visit_leaf(0, inline, &mut walk.last_key, walk.visit)
@@ -94,6 +96,7 @@ impl BoltFile {
 fn likely_page_bytes(source: &FileSource) -> u64 {
     let count_headers = |page_bytes: &u64| {
         let pages = source.len() / page_bytes;
+        // Pages 0 and 1 are the meta pages. `| 1` makes the step odd, and therefore never 0.
         let sample = (2..pages).step_by((pages / SAMPLED_PAGES) as usize | 1);
         let has_header = |page: &u64| {
             let mut bytes = [0; PAGE_HEADER_BYTES];
@@ -148,17 +151,16 @@ impl Walk<'_> {
 }
 
 fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) -> io::Result<()> {
+    let damaged = || damaged_page_error(page);
     let header = PageHeader::parse(node).filter(|header| {
         header.kind() == PageKind::Leaf && misplaced_element(node, header.count).is_none()
     });
-    for index in 0..header.ok_or_else(|| damaged_page_error(page))?.count {
-        let element = LeafElement::parse(node, index).ok_or_else(|| damaged_page_error(page))?;
-        let record = element
-            .record(node)
-            .ok_or_else(|| damaged_page_error(page))?;
+    for index in 0..header.ok_or_else(damaged)?.count {
+        let element = LeafElement::parse(node, index).ok_or_else(damaged)?;
+        let record = element.record(node).ok_or_else(damaged)?;
         let (key, value) = record.split_at(element.key_bytes as usize);
         if key <= last_key.as_slice() {
-            return Err(damaged_page_error(page));
+            return Err(damaged());
         }
         key.clone_into(last_key);
         visit(key, value)?;

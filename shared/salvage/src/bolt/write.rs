@@ -48,6 +48,7 @@ struct Node {
 impl<'a> BoltWriter<'a> {
     pub fn new(file: &'a File) -> io::Result<Self> {
         let mut out = BufWriter::with_capacity(1 << 20, file);
+        // Reserve the two meta pages, which `finish` writes.
         out.write_all(&[0; 2 * PAGE_BYTES])?;
         Ok(Self {
             out,
@@ -62,10 +63,13 @@ impl<'a> BoltWriter<'a> {
         name: &[u8],
         fill: impl FnOnce(&mut BucketWriter<'_, 'a>) -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut bucket = BucketWriter::new(self, false);
+        let holds_buckets = false;
+        let mut bucket = BucketWriter::new(self, holds_buckets);
         fill(&mut bucket)?;
+        // A bucket's value is its root page and a sequence number of 0. An inline bucket has the root page 0,
+        // and its leaf follows.
         let value = if bucket.children.is_empty() && bucket.leaf.bytes() <= MAX_INLINE_BYTES {
-            let page = bucket.leaf.encode(0, PageKind::Leaf, false)?;
+            let page = bucket.leaf.encode(0, PageKind::Leaf, holds_buckets)?;
             [&[0; BucketHeader::BYTES][..], &page].concat()
         } else {
             [bucket.finish_tree()?.to_le_bytes(), [0; 8]].concat()
@@ -81,7 +85,8 @@ impl<'a> BoltWriter<'a> {
     /// Writes the list of buckets and the meta pages. Like etcd, it stores no free list.
     pub fn finish(mut self) -> io::Result<()> {
         let buckets = std::mem::take(&mut self.buckets);
-        let mut list = BucketWriter::new(&mut self, true);
+        let holds_buckets = true;
+        let mut list = BucketWriter::new(&mut self, holds_buckets);
         list.put_all(&buckets)?;
         let root = list.finish_tree()?;
         self.out.seek(SeekFrom::Start(0))?;
@@ -111,7 +116,7 @@ impl<'a> BoltWriter<'a> {
         bytes.resize(bytes.len().next_multiple_of(PAGE_BYTES), 0);
         self.out.write_all(&bytes)?;
         self.next_page += (bytes.len() / PAGE_BYTES) as u64;
-        let key_bytes = node.elements.first().map_or(0, |element| element.1);
+        let (_, key_bytes, _) = node.elements.first().copied().unwrap_or_default();
         let first_key = node.data[..key_bytes].to_vec();
         node.elements.clear();
         node.data.clear();
@@ -197,6 +202,7 @@ impl Node {
         for (index, &(data_offset, key_bytes, value_bytes_or_child)) in
             self.elements.iter().enumerate()
         {
+            // An element stores the distance from itself to its key, which lies after all the elements.
             let distance =
                 to_u32((self.elements.len() - index) * LeafElement::BYTES + data_offset)?;
             if kind == PageKind::Leaf {
