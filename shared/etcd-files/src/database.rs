@@ -49,7 +49,6 @@ pub fn check_source(
 ) -> DbReport {
     let mut faults = FaultLog::default();
     let metas = read_metas(source);
-    let meta_pages = meta_pages(&metas);
     if source.is_empty() {
         faults.push(Fault::new(FaultKind::EmptyFile, None, 0));
     } else {
@@ -61,7 +60,7 @@ pub fn check_source(
         verdict: Verdict::Unknown,
         file_bytes: source.len(),
         trailer: None,
-        meta_pages,
+        meta_pages: meta_pages(&metas),
         state: None,
         faults: Vec::new(),
         fault_counts: std::collections::BTreeMap::new(),
@@ -88,12 +87,14 @@ pub fn check_source(
             report.older_state = valid_metas.get(1).map(|older| {
                 begin_phase(CheckPhase::OlderState);
                 let hash = HashOptions::default();
-                let walk = walk_state(source, older, hash, options.threads, progress);
+                let older_walk = walk_state(source, older, hash, options.threads, progress);
+                let content = older_walk.content();
                 OlderState {
                     txid: older.txid,
-                    is_sound: !walk.faults.is_damaged() && check_revisions(&walk).is_none(),
-                    current_revision: walk.content().map_or(0, |content| content.current_revision),
-                    consistent_index: walk.identity().consistent_index,
+                    is_sound: !older_walk.faults.is_damaged()
+                        && check_revisions(&older_walk).is_none(),
+                    current_revision: content.map_or(0, |content| content.current_revision),
+                    consistent_index: older_walk.identity().consistent_index,
                 }
             });
         } else if let Some(fault) = check_revisions(&walk) {
@@ -107,11 +108,10 @@ pub fn check_source(
         .iter()
         .map(|(name, count)| ((*name).to_owned(), *count))
         .collect();
-    let mut listed = faults.into_faults();
+    report.faults = faults.into_faults();
     if let Some(walk) = newest_walk {
-        walk.complete_messages(&mut listed);
+        walk.complete_messages(&mut report.faults);
     }
-    report.faults = listed;
     report.update_verdict();
     report
 }

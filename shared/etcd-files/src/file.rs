@@ -52,13 +52,13 @@ fn check_file_and_trailer(
         let thread = (is_snapshot && known_trailer.is_none())
             .then(|| Builder::new().spawn_scoped(scope, hash));
         let report = check_source(&database, options, progress);
-        let trailer = thread.and_then(|thread| match thread.map(ScopedJoinHandle::join) {
-            Ok(Ok(trailer)) => trailer.ok(),
-            Ok(Err(panic)) => std::panic::resume_unwind(panic),
-            // No thread could be spawned.
-            Err(_) => hash().ok(),
-        });
-        (report, known_trailer.or(trailer))
+        let trailer = match thread.map(|spawned| spawned.map(ScopedJoinHandle::join)) {
+            None => known_trailer,
+            Some(Ok(Ok(computed))) => computed.ok(),
+            Some(Ok(Err(panic))) => std::panic::resume_unwind(panic),
+            Some(Err(_spawn_error)) => hash().ok(),
+        };
+        (report, trailer)
     });
     report.file_bytes = file.len();
     if let Some(trailer) = &trailer

@@ -18,8 +18,8 @@ pub use crate::wal::{
 };
 pub use crate::window::ReadAheadBuffer;
 
-/// Returns a hash for comparing values within this process. Its key is random, because a client can
-/// choose values that have the same checksum.
+/// Returns a hash for comparing values within this process. The hash function is seeded randomly, because an
+/// etcd client could choose different values that collide under a fixed checksum.
 #[inline(never)]
 pub fn value_digest(value: &[u8]) -> u64 {
     static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);

@@ -17,11 +17,10 @@ const SNIFFED_PAGES: u64 = 64;
 /// Reads and validates both meta pages.
 pub fn read_metas(source: &dyn Source) -> [Result<Meta, MetaFault>; 2] {
     let read = |offset| {
-        let left = source
-            .len()
-            .checked_sub(offset)
-            .filter(|&left| left >= META_BYTES as u64)?;
-        let mut bytes = vec![0; META_BYTES.min(usize::try_from(left).unwrap_or(META_BYTES))];
+        if source.len().saturating_sub(offset) < META_BYTES as u64 {
+            return None;
+        }
+        let mut bytes = vec![0; META_BYTES];
         source.read_exact_at(offset, &mut bytes).ok()?;
         Some(bytes)
     };

@@ -16,7 +16,7 @@ pub enum Progress {
 pub enum CheckPhase {
     /// Walking every page in use.
     Pages,
-    /// Repeating the walk on one thread.
+    /// Repeating the walk on one thread, so that a page with two parents is always reported the same way.
     PagesAgain,
     /// Counting the keys that did not fit in memory in an earlier pass.
     Keys,
@@ -32,7 +32,7 @@ pub enum CheckPhase {
     Unlinked,
     /// Checking the write-ahead log.
     Log,
-    /// Reading every page, linked or not, for a salvage.
+    /// Reading every page, whether or not the tree references it, to rebuild a damaged database.
     AllPages,
     /// Writing a new database.
     Writing,

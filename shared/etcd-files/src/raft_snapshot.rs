@@ -14,6 +14,8 @@ use super::window::ReadAheadBuffer;
 
 /// Bytes hashed at a time.
 const CHUNK_BYTES: u64 = 1024 * 1024;
+/// A message with more fields than this is invalid. Real ones have two.
+const MAX_FIELDS: usize = 64;
 /// Real metadata has a few hundred bytes.
 const MAX_METADATA_BYTES: u64 = 1024 * 1024;
 
@@ -70,7 +72,7 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
         conf_state: None,
         fault: None,
     };
-    let messages = [
+    let crc_messages = [
         "snap: crc mismatch",
         "crc mismatch",
         "failed to read a snap file",
@@ -93,7 +95,11 @@ pub(crate) fn read_snapshot(name: &str, source: &dyn Source) -> RaftSnapshot {
         }
         Ok(ReadOutcome::Crc { stored, computed }) => {
             let kind = FileFaultKind::SnapshotCrc { stored, computed };
-            snapshot.fault = Some(FileFault::new(kind).in_file(name).with_messages(&messages));
+            snapshot.fault = Some(
+                FileFault::new(kind)
+                    .in_file(name)
+                    .with_messages(&crc_messages),
+            );
         }
         Ok(ReadOutcome::Broken(why)) => {
             let kind = FileFaultKind::SnapshotBroken {
@@ -157,6 +163,7 @@ fn read_metadata(source: &dyn Source) -> io::Result<ReadOutcome> {
         return Ok(ReadOutcome::Broken("its content is not a protobuf message"));
     };
     for (number, field) in inner {
+        // The metadata is field 2 of `raftpb.Snapshot`.
         if let (2, Field::Bytes { offset, bytes }) = (number, field)
             && bytes <= MAX_METADATA_BYTES
         {
@@ -191,7 +198,7 @@ pub(crate) fn read_v2_store(source: &dyn Source, limit: u64) -> Option<Vec<u8>> 
     Some(store)
 }
 
-/// Locates the fields of the message in `from..to`. Returns `None` if it is invalid or has over 64.
+/// Locates the fields of the message in `from..to`. Returns `None` if it is invalid.
 fn fields(
     window: &mut ReadAheadBuffer<'_>,
     from: u64,
@@ -203,28 +210,27 @@ fn fields(
         let Some((tag, next)) = varint(window, offset, to)? else {
             return Ok(None);
         };
-        let Some((number, next)) = varint(window, next, to)? else {
+        let Some((value, next)) = varint(window, next, to)? else {
             return Ok(None);
         };
-        // The low three bits are the wire type: 0 for a varint, and 2 for bytes with a length.
-        match tag & 7 {
+        // Wire type 0 is a number. Type 2 is a byte string, and `value` is then its length.
+        let (number, wire_type) = (tag >> 3, tag & 7);
+        match wire_type {
             0 => {
-                fields.push((tag >> 3, Field::Number(number)));
+                fields.push((number, Field::Number(value)));
                 offset = next;
             }
-            2 if number <= to - next => {
-                fields.push((
-                    tag >> 3,
-                    Field::Bytes {
-                        offset: next,
-                        bytes: number,
-                    },
-                ));
-                offset = next + number;
+            2 if value <= to - next => {
+                let field = Field::Bytes {
+                    offset: next,
+                    bytes: value,
+                };
+                fields.push((number, field));
+                offset = next + value;
             }
             _ => return Ok(None),
         }
-        if fields.len() > 64 {
+        if fields.len() > MAX_FIELDS {
             return Ok(None);
         }
     }

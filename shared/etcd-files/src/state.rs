@@ -10,7 +10,7 @@ use super::check::{
 };
 use super::fault::{BboltVersions, EtcdMessage, Fault, FaultKind, FaultLog, panic_messages};
 use super::identity::{Identity, SmallBucket, SmallBucketSink, read_identity};
-use super::layout::{Meta, PageHeader};
+use super::layout::{Meta, PAGE_HEADER_BYTES, PageHeader};
 use super::mvcc::{HashOptions, HashOutcome, KeyContent, scan_keys};
 use super::progress::{CheckPhase, Progress};
 use super::report::{BucketUse, DbState, Sizes};
@@ -79,8 +79,8 @@ fn walk_once<'a>(
             file_bytes: source.len(),
             expected_bytes: context.page_offset(context.high_water),
         };
-        let is_tiny = source.len() < 2 * context.page_bytes;
-        let messages = if is_tiny {
+        let lacks_a_meta_page = source.len() < 2 * context.page_bytes;
+        let messages = if lacks_a_meta_page {
             EtcdMessage::for_all_versions("file size too small")
         } else {
             Vec::new()
@@ -89,9 +89,11 @@ fn walk_once<'a>(
     }
     let mut tallies = vec![UnitTally::default(); buckets.len()];
     let mut metadata_buckets: BTreeMap<&str, SmallBucket> = BTreeMap::new();
+    // For each nested bucket, this holds its parent's position, its parent's name and its own name.
     let mut nested: Vec<(u32, String, Vec<u8>)> = Vec::new();
     let mut walker = Walker::new(&context, Mode::Verify);
     for (bucket, tally) in buckets.iter().zip(&mut tallies) {
+        // The bucket `key` is walked last, because its scan needs the compact revision from `meta`.
         if bucket.name == "key" {
             continue;
         }
@@ -112,11 +114,11 @@ fn walk_once<'a>(
         .find(|(bucket, _)| bucket.name == "lease");
     let leases = leases.map_or(0, |(_, tally)| tally.records);
     let (identity, compaction) = read_identity(|name| metadata_buckets.get(name), leases);
-    let key = buckets.iter().position(|bucket| bucket.name == "key");
+    let key_index = buckets.iter().position(|bucket| bucket.name == "key");
     let mut content = None;
     let mut hash_kv = HashOutcome::NotComputed;
     if let Some((bucket, tally)) =
-        key.and_then(|index| buckets.get(index).zip(tallies.get_mut(index)))
+        key_index.and_then(|index| buckets.get(index).zip(tallies.get_mut(index)))
     {
         let scan = scan_keys(&context, bucket, compaction, hash, threads);
         *tally = scan.tally;
@@ -136,6 +138,7 @@ fn walk_once<'a>(
         let kind = FaultKind::NestedBucket {
             name: super::check::format_key(&bucket, &name),
         };
+        // Only the bucket is known, so the location has no page path or key range.
         let place = super::check::fault_location(&bucket, &[], None, None);
         let messages = EtcdMessage::for_all_versions("index out of range");
         faults.push(
@@ -144,7 +147,7 @@ fn walk_once<'a>(
                 .with_messages(messages),
         );
     }
-    // If the root bucket is damaged, its faults already explain a missing bucket.
+    // If the root bucket, whose name is empty, is damaged, its faults already explain a missing bucket.
     let has_all_bucket_names = lost.iter().all(|lost| !lost.bucket.is_empty());
     for name in ["key", "meta"] {
         if has_all_bucket_names && !buckets.iter().any(|bucket| bucket.name == name) {
@@ -211,8 +214,8 @@ fn sizes(context: &WalkContext<'_>) -> Sizes {
 }
 
 impl Walk<'_> {
-    /// Adds the predictions that need the full set of used pages. Old bbolt versions mark the id in
-    /// a misplaced page's header, and then fail at the page that really has that id.
+    /// Adds the predicted etcd messages that depend on knowing all used pages. bbolt before 1.3.7 counts the
+    /// id in a misplaced page's header as used, and then fails at the page that really has that id.
     pub(crate) fn complete_messages(&self, faults: &mut [Fault]) {
         let mut window = ReadAheadBuffer::new(self.context.source);
         for fault in faults {
@@ -227,17 +230,16 @@ impl Walk<'_> {
                 continue;
             }
             let header = window
-                .read(fault.offset, 16)
+                .read(fault.offset, PAGE_HEADER_BYTES)
                 .ok()
                 .and_then(PageHeader::parse);
             let Some(header) = header else { continue };
-            let texts =
-                panic_messages::for_page_header(found, header, self.context.high_water, true, &[])
-                    .into_iter();
-            let older: Vec<EtcdMessage> = texts
-                .filter(|text| text.age == BboltVersions::Before137)
-                .collect();
-            fault.etcd_says.splice(0..0, older);
+            let (high_water, is_id_in_use) = (self.context.high_water, true);
+            // The page stack is left empty, because only newer versions print it.
+            let mut messages =
+                panic_messages::for_page_header(found, header, high_water, is_id_in_use, &[]);
+            messages.retain(|message| message.age == BboltVersions::Before137);
+            fault.etcd_says.splice(0..0, messages);
         }
     }
 

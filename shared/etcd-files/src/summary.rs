@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What a recovery needs to know about a member's files. A summary holds no values, so it can be
+//! What a recovery needs to know about a member's files. A summary holds no client data, so it can be
 //! made on the node and sent to the workstation in place of the files.
 
 use std::path::Path;
@@ -142,13 +142,14 @@ impl Ending {
     }
 }
 
-/// The history of the log in `directory`, or `None` if that log has any fault.
+/// The history of the log in `directory`, or `None` if its check finds more than harmless notes.
 ///
 /// # Errors
 /// The log cannot be read, or is rewritten during the check.
 pub fn sound_history(directory: &Path) -> Result<Option<WalHistory>, DbError> {
     let read = || {
-        let report = check_wal(directory, None, &|_| {})?;
+        let start_index = None;
+        let report = check_wal(directory, start_index, &|_progress| {})?;
         let scan = WalScan::read(directory, &report)?;
         Ok((report.verdict == Verdict::Sound).then_some(scan.history))
     };

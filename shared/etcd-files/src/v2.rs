@@ -178,13 +178,8 @@ impl Node {
             .into_iter()
             .flat_map(Self::visible_children)
             .filter_map(|(id, member)| {
-                Some((
-                    id.clone(),
-                    member
-                        .child("raftAttributes")?
-                        .value
-                        .contains(r#""isLearner":true"#),
-                ))
+                let attributes = &member.child("raftAttributes")?.value;
+                Some((id.clone(), attributes.contains(r#""isLearner":true"#)))
             })
             .collect()
     }
@@ -233,14 +228,15 @@ impl Entry {
             return ConfChange::decode(&*self.data).ok().map(Change::Membership);
         }
         let mut request = Request::decode(&*self.data).ok()?;
+        // A v2 method is a word such as `PUT`. Other bytes are a v2 request nested in a v3 request.
         if !request.method.first()?.is_ascii_uppercase() {
             request = Request::decode(&*request.method).ok()?;
         }
-        // etcd 3.5 itself writes these two, and 3.6 converts them.
+        // etcd 3.5 itself puts the cluster version and the members' attributes, and 3.6 converts both.
         let path = request.path;
-        let is_internal = path == b"/0/version"
-            || path.starts_with(b"/0/members/") && path.ends_with(b"/attributes");
-        (request.method != b"PUT" || !is_internal).then_some(Change::ClientRequest)
+        let is_attributes = path.starts_with(b"/0/members/") && path.ends_with(b"/attributes");
+        let is_internal = request.method == b"PUT" && (path == b"/0/version" || is_attributes);
+        (!is_internal).then_some(Change::ClientRequest)
     }
 }
 
@@ -249,7 +245,8 @@ impl ConfChange {
     const REMOVE: i32 = 1;
     const ADD_LEARNER: i32 = 3;
 
-    /// Applies the change as far as the database has, so that the two lists can be compared.
+    /// Applies the change to the v2 `members`. If the v3 database has not applied it yet, the member's state
+    /// is copied from `v3` instead, so that the two member lists stay comparable.
     fn replay(&self, index: u64, v3: &Identity, members: &mut BTreeMap<String, bool>) {
         let id = format!("{:x}", self.member);
         let is_learner_in_v3 = v3
@@ -257,13 +254,14 @@ impl ConfChange {
             .iter()
             .find(|member| member.id == id)
             .map(|member| member.is_learner);
+        // `None` means that the member is not in the list.
         let is_learner = match self.kind {
             _ if Some(index) > v3.consistent_index => is_learner_in_v3,
             Self::REMOVE => None,
             // The WAL also contains the additions that etcd rejected.
             _ if is_learner_in_v3.is_none() => return,
             Self::ADD_OR_PROMOTE => Some(false),
-            Self::ADD_LEARNER => members.get(&id).copied().or(Some(true)),
+            Self::ADD_LEARNER => Some(members.get(&id).copied().unwrap_or(true)),
             _ => return,
         };
         match is_learner {

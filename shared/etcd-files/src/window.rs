@@ -61,9 +61,9 @@ impl<'s> ReadAheadBuffer<'s> {
                 (true, 0) => FIRST_AHEAD_BYTES,
                 (true, read_ahead_bytes) => (read_ahead_bytes * 2).min(MAX_AHEAD_BYTES),
             };
-            let read_ahead_bytes = self.read_ahead_bytes.min(left).max(requested_bytes);
-            if let Err(error) = self.fill(offset, read_ahead_bytes) {
-                if read_ahead_bytes == requested_bytes {
+            let fill_bytes = self.read_ahead_bytes.min(left).max(requested_bytes);
+            if let Err(error) = self.fill(offset, fill_bytes) {
+                if fill_bytes == requested_bytes {
                     return Err(error);
                 }
                 // A bad sector in the read-ahead must not fail the requested bytes.

@@ -18,7 +18,8 @@ pub enum Severity {
     Damage,
 }
 
-/// A kind of database fault. `index` always identifies an element within its page.
+/// A kind of database fault. `index` always identifies an element within its page. The high-water mark is the
+/// first page id that bbolt has not allocated. An unlinked page is one that the tree does not reference.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum FaultKind {
@@ -165,7 +166,7 @@ pub enum FaultKind {
     /// The tree ends before the compact revision, and an unlinked page shows that the compaction
     /// kept a later record.
     EndsBeforeCompaction {
-        /// The newest record in the tree, or 1 if there is none.
+        /// The revision of the newest record in the tree, or 1 (that of an empty store) if there is none.
         last_revision: i64,
         compact_revision: i64,
     },

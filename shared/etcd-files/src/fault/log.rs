@@ -53,7 +53,7 @@ pub struct Fault {
     /// etcd's predicted messages for each bbolt version. Empty if etcd does not notice the fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub etcd_says: Vec<EtcdMessage>,
-    /// The sort key that gives the order of etcd's walk.
+    /// Sorting by this puts faults in the order in which etcd would reach them when it opens the file.
     #[serde(skip)]
     pub(crate) order: Vec<u32>,
 }

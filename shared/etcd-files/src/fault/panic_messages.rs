@@ -194,7 +194,7 @@ fn freepages_message(text: &str, stack: Option<&[u64]>) -> String {
     format!("freepages: failed to get all reachable pages ({text}{stack})")
 }
 
-/// Converts a page number to Go's signed int, as which bbolt prints it.
+/// Converts a page number to a signed integer, because bbolt prints it as one.
 fn as_go_int(id: u64) -> i64 {
     id.cast_signed()
 }
@@ -221,20 +221,23 @@ pub(crate) fn key_order(
     if key.len() > MAX_KEY_SHOWN {
         hex.push('…');
     }
-    let key_prefix =
+    let message_start =
         |index: u16| format!("key[{index}]=(hex){hex} on {kind} page({page}) needs to be");
     let text = match *fault {
         FaultKind::KeyOrder { index } => {
-            format!("{} > (found <) than previous element", key_prefix(index))
+            format!("{} > (found <) than previous element", message_start(index))
         }
         FaultKind::DuplicateKey { index } => {
-            format!("{} > (found =) than previous element", key_prefix(index))
+            format!("{} > (found =) than previous element", message_start(index))
         }
         FaultKind::KeyOutOfRange {
             index,
             is_below: true,
         } => {
-            format!("the first {} >= the key in the ancestor", key_prefix(index))
+            format!(
+                "the first {} >= the key in the ancestor",
+                message_start(index)
+            )
         }
         FaultKind::KeyOutOfRange {
             index,
@@ -242,7 +245,7 @@ pub(crate) fn key_order(
         } => {
             format!(
                 "{} < than key of the next element in ancestor",
-                key_prefix(index)
+                message_start(index)
             )
         }
         _ => return None,

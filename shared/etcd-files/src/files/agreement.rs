@@ -30,6 +30,7 @@ pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
                 "of the backend is missing",
                 "failed to find database snapshot file",
             ];
+            // etcd notices the missing database only if it has a raft snapshot to start from.
             faults.push(if newest.is_some() {
                 fault.with_messages(&messages)
             } else {
@@ -62,7 +63,9 @@ pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
     }
     if let Some(wal) = files.wal {
         faults.extend(check_database_against_wal(consistent_index, wal));
-        if let Some(snapshot) = newest.filter(|_| !wal.has_damage_in_needed_segments()) {
+        if let Some(snapshot) = newest
+            && !wal.has_damage_in_needed_segments()
+        {
             faults.extend(check_snapshot_is_in_wal(snapshot, files.snapshots, wal));
         }
     }
@@ -105,6 +108,7 @@ fn check_snapshot_is_in_wal(
         return None;
     }
     let has_first_entry = wal.first_entry.is_some_and(|first| first.index <= 1);
+    // etcd skips the unrecorded snapshot if it can start from entry 1 or from an older snapshot.
     let is_passed_over = has_first_entry || snapshots.iter().any(is_in_wal);
     let kind = FileFaultKind::SnapshotNotInWal {
         index: newest.index.unwrap_or(0),

@@ -23,8 +23,8 @@ impl FileVersions {
             // The check itself reports a directory that cannot be listed.
             for name in sorted_file_names(dir).unwrap_or_default() {
                 // Ignore files that the check does not read, such as preallocated `.tmp` segments.
-                let is_read = name == "db" || name.ends_with(".snap.db");
-                if is_read || name.ends_with(".snap") || name.ends_with(".wal") {
+                let is_database = name == "db" || name.ends_with(".snap.db");
+                if is_database || name.ends_with(".snap") || name.ends_with(".wal") {
                     versions.add(dir, name);
                 }
             }

@@ -89,15 +89,13 @@ fn empty_report(path: &Path, files: FilesKind) -> FilesReport {
 
 fn check_single_file(path: &Path, report: &mut FilesReport) -> Result<(), DbError> {
     let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
-    let name = path
-        .file_name()
-        .map(|name| name.to_string_lossy().into_owned());
-    let name = name.unwrap_or_default();
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
     if report.files == FilesKind::RaftSnapshot {
         report.raft_snapshots.push(read_snapshot(&name, &file));
     } else {
         let mut checker = WalChecker::default();
-        let segment = checker.check_segment(&name, &file, true);
+        let is_last = true;
+        let segment = checker.check_segment(&name, &file, is_last);
         // Skip `WalChecker::finish`, whose checks need all segments.
         report.wal = Some(checker.into_report(vec![segment]));
     }
@@ -153,6 +151,7 @@ fn check_all_files(
     let mut snapshot_index =
         newest_usable_snapshot(&report.raft_snapshots).and_then(|snapshot| snapshot.index);
     if let Some(dir) = &files.wal_dir {
+        // The starting index is unknown if only a WAL was given, and 0 if the member has no snapshot.
         let start = (files.kind != FilesKind::Wal).then_some(snapshot_index.unwrap_or(0));
         progress(Progress::PhaseStarted {
             part: CheckPhase::Log,
@@ -162,13 +161,12 @@ fn check_all_files(
             |start| check_wal(dir, start, progress).map_err(|error| DbError::io(dir, error));
         let mut wal = check(start)?;
         let recorded = wal.committed_snapshots().max();
-        // A damaged WAL may hide its latest snapshot record, so the file is then the better guide.
-        if !reads_snapshot_files
-            && recorded != start
-            && (recorded > start || wal.verdict != Verdict::Damaged)
-        {
+        // etcd 3.7 starts from the snapshot that the WAL records. A damaged WAL may hide its latest record,
+        // so it is then trusted only if it names a newer snapshot than the `.snap` files do.
+        let is_record_trusted = recorded > start || wal.verdict != Verdict::Damaged;
+        if !reads_snapshot_files && recorded != start && is_record_trusted {
             snapshot_index = recorded;
-            wal = check(recorded.or(Some(0)))?;
+            wal = check(Some(recorded.unwrap_or(0)))?;
         }
         if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
             let file = FileSource::open(path).map_err(|error| DbError::io(path, error))?;
@@ -182,6 +180,7 @@ fn check_all_files(
             .push(FileFault::new(FileFaultKind::WalMissing));
     }
     if files.kind == FilesKind::DataDir {
+        // etcd replaces a database that is behind the snapshot with that snapshot's `.snap.db`.
         if let (Some(dir), Some(index)) = (&files.snap_dir, snapshot_index)
             && snapshot_databases.contains(&index)
             && applied_index(report).is_none_or(|applied| applied < index)
@@ -268,25 +267,18 @@ fn read_raft_snapshot_file(dir: &Path, name: &str) -> RaftSnapshot {
 
 fn verdict(report: &FilesReport) -> Verdict {
     let database = report.database.as_ref().map(|database| database.verdict);
-    let wal = report.wal.as_ref().map(|wal| wal.verdict);
-    let newest = report.raft_snapshots.last();
-    // Only the newest raft snapshot can make the verdict worse than a warning.
-    let snapshots = newest.and_then(|snapshot| snapshot.fault.as_ref());
-    let snapshots = snapshots.map(|fault| Verdict::from_worst_severity(Some(fault.severity)));
-    let any_snapshot = report
-        .raft_snapshots
-        .iter()
-        .any(|snapshot| snapshot.fault.is_some());
-    let any_snapshot = any_snapshot.then_some(Verdict::Warning);
-    let cross_file: Option<Severity> = report.faults.iter().map(|fault| fault.severity).max();
-    let cross_file = cross_file.map(|worst| Verdict::from_worst_severity(Some(worst)));
-    let mut verdicts: Vec<Verdict> = [database, wal, snapshots, any_snapshot, cross_file]
-        .into_iter()
-        .flatten()
-        .collect();
     // If the files changed during the check, any fault may be an effect of timing.
     if database == Some(Verdict::Unknown) || !report.changed.is_empty() {
-        verdicts = vec![Verdict::Unknown];
+        return Verdict::Unknown;
     }
-    verdicts.into_iter().max().unwrap_or(Verdict::Sound)
+    let wal = report.wal.as_ref().map(|wal| wal.verdict);
+    // Only the newest raft snapshot can make the verdict worse than a warning.
+    let snapshots = &report.raft_snapshots;
+    let has_faulty_snapshot = snapshots.iter().any(|file| file.fault.is_some());
+    let snapshot_warning = has_faulty_snapshot.then_some(Verdict::Warning);
+    let newest_snapshot_fault = snapshots.last().and_then(|file| file.fault.as_ref());
+    let faults = report.faults.iter().chain(newest_snapshot_fault);
+    let from_faults = Verdict::from_worst_severity(faults.map(|fault| fault.severity).max());
+    let others = [database, wal, snapshot_warning].into_iter().flatten();
+    others.fold(from_faults, Verdict::max)
 }

@@ -37,10 +37,7 @@ pub fn find_files(path: &Path, wal_dir: Option<&Path>) -> Result<Files, DbError>
         single_file: None,
     };
     if !stat.is_dir() {
-        let name = path
-            .file_name()
-            .map(|name| name.to_string_lossy().into_owned());
-        let name = name.unwrap_or_default();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
         if parse_segment_name(&name).is_some() {
             files.kind = FilesKind::Wal;
             files.single_file = Some(path.to_owned());

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds lost writes with the WAL. etcd does not apply an entry at or before the consistent index
-//! again, so a write of such an entry that the tree lacks is lost.
+//! Finds lost writes by comparing the database's B+tree with the WAL. The consistent index is the last entry
+//! that the database counts as applied. etcd replays only later entries, so an earlier write that the tree
+//! lacks is lost. An unlinked page is one that the tree does not reference.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -64,8 +65,9 @@ fn find_lost_write<S: Source>(
     if tail.applied().is_empty() {
         return None;
     }
-    // Reading the tree also marks its pages, which the search of the others relies on.
+    // This also marks the tree's pages as visited, which the search of unlinked pages below relies on.
     let effective = first_effective_entry(&context, bucket, &tail);
+    // An alarm or authentication may have rejected that entry. Only an unlinked record then proves a loss.
     let is_unrestricted = identity.alarms.is_empty() && !identity.auth_is_enabled;
     let (entry, page) = match effective.filter(|_| is_unrestricted) {
         Some(entry) => (entry, None),
@@ -130,23 +132,20 @@ fn last_write(
         }
     });
     let mut walker = Walker::new(context, Mode::Reread);
-    if bucket.root == 0 {
+    let is_inline = bucket.root == 0;
+    if is_inline {
         bucket.walk(&mut walker, &mut sink);
     } else {
         let (name, order) = (&bucket.name, bucket.order);
-        let (units, _) = walker.split_into_units(
-            name,
-            order,
-            &bucket.root_unit(),
-            bucket.split_depth(context),
-        );
+        let depth = bucket.split_depth(context);
+        let (units, _) = walker.split_into_units(name, order, &bucket.root_unit(), depth);
         walker.walk(name, order, units.last()?, &mut sink);
     }
     change.map(LastWrite::Record)
 }
 
-/// The first entry that would change the keys as the tree has them. If it had been applied to that
-/// state, the tree would hold its record.
+/// Returns the first applied entry whose condition holds for the keys in the tree. That entry must have
+/// written a record, which the tree lacks.
 fn first_effective_entry(
     context: &WalkContext<'_>,
     bucket: &BucketTree,
@@ -158,6 +157,7 @@ fn first_effective_entry(
     let keys = simple_writes
         .clone()
         .map(|(_, write)| (write.key.as_slice(), 0));
+    // The latest revision of each key, or 0 if the key does not exist.
     let mut revisions: BTreeMap<&[u8], i64> = keys.collect();
     let mut sink = CallbackSink(|revision: Revision, kv: KeyValue<'_>| {
         if let Some(latest) = revisions.get_mut(kv.key) {

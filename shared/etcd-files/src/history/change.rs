@@ -6,7 +6,7 @@ use crate::layout::{KeyValue, Revision};
 use crate::wal::Write;
 
 /// The bytes of a value that are compared. The rest of a long value lies in overflow pages, which
-/// may have been reused since its page was unlinked.
+/// may have been reused since the tree stopped referencing the value's page.
 const COMPARED_BYTES: usize = 2048;
 
 /// What a record does to a key, in a form that can be compared with a request in the log.
@@ -48,8 +48,9 @@ impl Change {
         if revision.is_tombstone {
             return Some(Self::Delete { key });
         }
-        let Fingerprint(read, checksum) = Fingerprint::from_value(kv.value);
+        let Fingerprint(read_bytes, checksum) = Fingerprint::from_value(kv.value);
+        let needed_bytes = kv.value_bytes.min(COMPARED_BYTES as u64);
         let value = Fingerprint(kv.value_bytes, checksum);
-        (read >= kv.value_bytes.min(COMPARED_BYTES as u64)).then_some(Self::Put { key, value })
+        (read_bytes >= needed_bytes).then_some(Self::Put { key, value })
     }
 }

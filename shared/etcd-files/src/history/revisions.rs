@@ -23,13 +23,14 @@ fn find_revision_fault(context: &WalkContext<'_>, content: &KeyContent) -> Optio
             compact_revision,
         });
     }
+    // An empty store is at revision 1.
     let last_revision = content.last_revision.unwrap_or(1);
     if last_revision >= compact_revision {
         return None;
     }
-    // An early end is not enough for a verdict. In older releases, a compaction removes a deletion
-    // at its own revision, and that can be the last write. But it keeps a record of each key that
-    // exists at that revision, so the tree cannot end before such a key was written.
+    // A sound tree can end before the compact revision, because older releases compact away a final deletion.
+    // But a compaction keeps a record of every key that exists at its revision. So a loss is proved if a page
+    // outside the tree shows such a key that was written after the tree's last record.
     let mut is_proved = false;
     visit_unlinked_records(context, compact_revision, |_, revision, kv| {
         let was_created_since =

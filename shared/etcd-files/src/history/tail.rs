@@ -21,8 +21,8 @@ pub(super) struct AppliedLogTail {
     last_write: LastWrite,
     consistent_index: u64,
     last_index: u64,
-    /// The applied entries after the last one that can have made the last write. Entries carry no
-    /// revision and clients repeat requests, so an earlier match says nothing.
+    /// The applied entries that follow the latest entry that matches `last_write`. Entries carry no revision
+    /// and clients repeat requests, so only these are certain to be newer than that write.
     applied: Vec<(u64, Request)>,
     /// What the entries after the consistent index ask for.
     replayed: BTreeSet<Change>,
@@ -50,7 +50,7 @@ impl AppliedLogTail {
 
     /// Takes the entries in the order in which they were written.
     pub(super) fn add(&mut self, index: u64, request: Request) {
-        // The last write can be among missing entries.
+        // Start again after a gap in the log, because a missing entry may have made the last write.
         if index.saturating_sub(self.last_index) > 1 {
             self.applied.clear();
         }
@@ -61,7 +61,8 @@ impl AppliedLogTail {
         let is_applied = index <= self.consistent_index;
         let mut writes = request.writes.iter();
         let may_be_last = writes.any(|write| self.last_write.may_result_from(write));
-        // The database no longer shows the restriction that may have rejected earlier requests.
+        // Once an alarm or authentication is turned off, the database no longer shows that it may have
+        // rejected the earlier requests.
         if request.lifts_restriction || (is_applied && may_be_last) {
             self.applied.clear();
         } else if is_applied {
@@ -112,14 +113,12 @@ impl LastWrite {
             (
                 Self::Record(Change::Put { key, value }),
                 Write::Put {
-                    key: put,
-                    value: to,
+                    key: put_key,
+                    value: put_value,
                 },
             ) => {
-                key == put
-                    && to
-                        .as_ref()
-                        .is_none_or(|to| Fingerprint::from_value(to) == *value)
+                let put_value = put_value.as_ref();
+                key == put_key && put_value.is_none_or(|put| Fingerprint::from_value(put) == *value)
             }
             (Self::Record(Change::Delete { key }), _) => {
                 write.deletes(key) || matches!(write, Write::RevokeLease)

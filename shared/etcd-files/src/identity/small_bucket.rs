@@ -40,12 +40,12 @@ impl Sink for SmallBucketSink {
             self.records.insert(key.to_vec(), head.to_vec());
         }
         // An index or a term is a `u64`, and an encoded revision has 17 bytes.
-        let expected = match key {
+        let expected_bytes = match key {
             b"consistent_index" | b"term" => 8,
             b"finishedCompactRev" | b"scheduledCompactRev" => 17,
-            _ => value_bytes,
+            _ => return None,
         };
-        (self.is_meta && expected != value_bytes).then(|| FaultKind::BadMetaValue {
+        (self.is_meta && expected_bytes != value_bytes).then(|| FaultKind::BadMetaValue {
             name: String::from_utf8_lossy(key).into_owned(),
             bytes: value_bytes,
         })

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Parses the elements of bbolt's branch and leaf pages, and the header of a bucket.
+//! Parses the elements of bbolt's branch and leaf pages, and the header of a bucket. An element's `pos` field
+//! is the distance from the element to its key.
 
 use serde::Serialize;
 
@@ -28,7 +29,7 @@ pub struct LeafElement {
     pub value_bytes: u32,
 }
 
-/// The value of a bucket: `u64 root, u64 sequence`; with root 0 the page itself follows inline.
+/// The start of a bucket's value: `u64 root, u64 sequence`. If `root` is 0, the bucket's only page follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct BucketHeader {
     /// The root page, 0 for an inline bucket.
@@ -93,11 +94,9 @@ impl LeafElement {
 
     /// Returns the key followed by the value, or `None` if they are outside the page.
     pub fn record(self, page: &[u8]) -> Option<&[u8]> {
-        let (from, to) = (
-            usize::try_from(self.key_offset),
-            usize::try_from(self.end_offset()),
-        );
-        page.get(from.ok()?..to.ok()?)
+        let from = usize::try_from(self.key_offset).ok()?;
+        let to = usize::try_from(self.end_offset()).ok()?;
+        page.get(from..to)
     }
 }
 

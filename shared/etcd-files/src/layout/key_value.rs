@@ -2,6 +2,9 @@
 
 //! Decodes the protobuf records of the bucket `key` without copying them.
 
+const KEY_FIELD: u64 = 1;
+const VALUE_FIELD: u64 = 5;
+
 /// A `mvccpb.KeyValue` that is borrowed from a page. A large value may be incomplete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyValue<'a> {
@@ -25,7 +28,7 @@ impl<'a> KeyValue<'a> {
     pub fn parse(head: &'a [u8], total_bytes: u64) -> Option<Self> {
         let mut kv = Self::default();
         let mut offset = 0usize;
-        let whole = head.len() as u64 == total_bytes;
+        let is_partial = head.len() as u64 != total_bytes;
         while offset < head.len() {
             let tag = varint(head, &mut offset)?;
             // A tag holds the field number and the wire type: 0 for a varint, 2 for bytes with a
@@ -48,7 +51,7 @@ impl<'a> KeyValue<'a> {
                     if end > total_bytes {
                         return None;
                     }
-                    if field == 5 {
+                    if field == VALUE_FIELD {
                         let rest = head.get(offset..).unwrap_or_default();
                         let whole = usize::try_from(bytes).ok().and_then(|to| rest.get(..to));
                         kv.value = whole.unwrap_or(rest);
@@ -59,23 +62,15 @@ impl<'a> KeyValue<'a> {
                         .and_then(|end| head.get(offset..end))
                     else {
                         // `head` omits the rest of a very large value.
-                        return (!whole).then_some(kv);
+                        return is_partial.then_some(kv);
                     };
-                    if field == 1 {
+                    if field == KEY_FIELD {
                         kv.key = field_bytes;
                     }
                     offset += field_bytes.len();
                 }
-                (_, 1) => {
-                    offset = offset
-                        .checked_add(8)
-                        .filter(|&offset| offset <= head.len())?
-                }
-                (_, 5) => {
-                    offset = offset
-                        .checked_add(4)
-                        .filter(|&offset| offset <= head.len())?
-                }
+                (_, 1) => offset = offset.checked_add(8).filter(|&end| end <= head.len())?,
+                (_, 5) => offset = offset.checked_add(4).filter(|&end| end <= head.len())?,
                 _ => return None,
             }
         }
@@ -102,6 +97,7 @@ mod tests {
 
     #[test]
     fn a_record_is_decoded_unless_truncated() {
+        // The tags 10, 16, 24, 32 and 42 start the key, the two revisions, the version and the value.
         let bytes = [10, 1, b'k', 16, 2, 24, 3, 32, 1, 42, 2, b'v', b'w'];
         let kv = KeyValue::parse(&bytes, 13).unwrap();
         assert_eq!(
@@ -121,6 +117,7 @@ mod tests {
 
     #[test]
     fn garbage_is_rejected() {
+        // These are an endless varint, field number 0 and an unsupported wire type.
         assert_eq!(KeyValue::parse(&[0xff; 32], 32), None);
         assert_eq!(KeyValue::parse(&[0x00, 0x01], 2), None);
         assert_eq!(KeyValue::parse(&[0x0b], 1), None);

@@ -57,14 +57,12 @@ pub enum MetaFault {
 impl Meta {
     /// The bytes that follow the header of a meta page.
     pub fn encode(&self) -> Vec<u8> {
-        let u32_fields = [MAGIC, VERSION, self.page_size, 0].map(u32::to_le_bytes);
+        let flags = 0;
+        let u32_fields = [MAGIC, VERSION, self.page_size, flags].map(u32::to_le_bytes);
         let BucketHeader { root, sequence } = self.root;
         let u64_fields = [root, sequence, self.freelist, self.high_water, self.txid];
-        let mut bytes = [
-            u32_fields.concat(),
-            u64_fields.map(u64::to_le_bytes).concat(),
-        ]
-        .concat();
+        let mut bytes = u32_fields.concat();
+        bytes.extend(u64_fields.map(u64::to_le_bytes).concat());
         let mut fnv = fnv::FnvHasher::default();
         fnv.write(&bytes);
         bytes.extend(fnv.finish().to_le_bytes());
@@ -109,8 +107,8 @@ impl Meta {
     }
 }
 
-/// Returns the page size from meta page 0, or else searches for page 1 at each possible offset.
-/// `read` returns up to 80 bytes at an offset.
+/// Returns the page size from meta page 0, or else looks for page 1 at each power of two from 512 to 65536.
+/// `read` returns the bytes at an offset, enough for a meta page's header and fields.
 pub fn detect_page_size(mut read: impl FnMut(u64) -> Option<Vec<u8>>) -> Option<u32> {
     if let Some(Ok(meta)) = read(0).map(|bytes| Meta::parse(&bytes)) {
         return Some(meta.page_size);

@@ -27,12 +27,14 @@ pub fn packed_end(page: &[u8], count: u16) -> Result<u64, u16> {
 /// Returns the first element that breaks the layout, or `count` if data follows the last element.
 pub fn misplaced_element(page: &[u8], count: u16) -> Option<u16> {
     match packed_end(page, count) {
-        Ok(end) => (!is_all_zeros(page.get(usize::try_from(end).ok()?..)?)).then_some(count),
+        Ok(end) => {
+            let unused = page.get(usize::try_from(end).ok()?..)?;
+            (!is_all_zeros(unused)).then_some(count)
+        }
         Err(index) => Some(index),
     }
 }
 
-/// Whether all bytes are zero.
 pub fn is_all_zeros(bytes: &[u8]) -> bool {
     // The compiler vectorizes the inner loop because it has no early exit.
     let mut chunks = bytes.chunks(256);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Collects the records that a search finds in damaged or unlinked pages, in bounded memory.
+//! Collects, in bounded memory, the records found in pages that are damaged or no longer part of the tree.
 
 use std::collections::HashMap;
 
@@ -18,6 +18,7 @@ pub(super) type RevisionId = (i64, i64);
 #[derive(Default)]
 pub(super) struct FoundRecords {
     records: HashMap<RevisionId, Record>,
+    /// Numbers each distinct key, so that its records need not store a copy of it.
     keys: HashMap<Vec<u8>, usize>,
     key_bytes: usize,
 }

@@ -17,7 +17,7 @@ const HEAD_BYTES: u64 = 4096;
 /// The pages between two progress reports.
 const PROGRESS_PAGES: u64 = 4096;
 
-/// The pages that can hold records. Reports progress while it is consumed.
+/// Returns the pages after the two meta pages. The iterator reports progress as it advances.
 pub(super) fn searchable_pages<'g>(context: &'g WalkContext<'_>) -> impl Iterator<Item = u64> + 'g {
     let end = context
         .high_water
@@ -96,25 +96,23 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         let pages = (u64::from(header.overflow) + 1)
             .min(self.context.file_pages - page)
             .min(MAX_OVERFLOW_PAGES);
-        let overflow_bytes = needed_bytes
+        let mut overflow_bytes = needed_bytes
             .min(pages * page_bytes)
             .saturating_sub(page_bytes);
-        let overflow_bytes = if overflow_bytes <= self.overflow_bytes_left {
-            overflow_bytes
-        } else {
-            0
-        };
+        if overflow_bytes > self.overflow_bytes_left {
+            overflow_bytes = 0;
+        }
         self.overflow_bytes_left -= overflow_bytes;
         Some((self.read(page, overflow_bytes)?, header.count))
     }
 
-    fn read(&mut self, page: u64, more_bytes: u64) -> Option<&[u8]> {
-        let bytes = to_usize(self.context.page_bytes + more_bytes);
+    fn read(&mut self, page: u64, overflow_bytes: u64) -> Option<&[u8]> {
+        let bytes = to_usize(self.context.page_bytes + overflow_bytes);
         self.window.read(self.context.page_offset(page), bytes).ok()
     }
 }
 
-/// The elements whose keys have the length of a revision.
+/// The elements whose keys have the length of an encoded revision: 17 bytes, or 18 for a deletion.
 fn revision_elements(page: &[u8], count: u16) -> impl Iterator<Item = LeafElement> + Clone {
     (0..count)
         .map_while(|index| LeafElement::parse(page, index))

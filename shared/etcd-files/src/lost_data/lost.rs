@@ -20,6 +20,7 @@ const MAX_OTHER_KEYS: usize = 50;
 /// Identifies the data that a walk could not reach.
 pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
     let mut data = LostData::default();
+    // etcd stores all client data in the bucket named "key".
     let mut ranges: Vec<&LostRange> = walk
         .lost_ranges
         .iter()
@@ -35,13 +36,10 @@ pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
     data.lost_ranges = ranges.len() as u64;
     data.other_buckets = other_buckets
         .into_iter()
-        .map(|name| {
-            if name.is_empty() {
-                "(the list of buckets)"
-            } else {
-                name
-            }
-            .to_owned()
+        .map(|name| match name {
+            // The root bucket has no name.
+            "" => "(the list of buckets)".to_owned(),
+            _ => name.to_owned(),
         })
         .collect();
     if ranges.is_empty() {
@@ -49,10 +47,8 @@ pub(crate) fn find_lost_data(walk: &Walk<'_>, threads: usize) -> LostData {
     }
     let mut found = search_lost_ranges(&walk.context, &ranges);
     let mut readable = ReadableRecords::default();
-    if let Some(bucket) = walk
-        .key_bucket
-        .as_ref()
-        .filter(|_| !found.records().is_empty())
+    if let Some(bucket) = &walk.key_bucket
+        && !found.records().is_empty()
     {
         readable = find_readable(&walk.context, bucket, &found, threads);
         // Records that are still readable from a damaged page are not lost.
@@ -78,16 +74,17 @@ fn classify_lost_keys(found: &FoundRecords, readable: &ReadableRecords, data: &m
         let Some(&(revision_id, is_deletion)) = newest.get(&number) else {
             continue;
         };
-        let is_intact = readable.newest.get(&number) > Some(&revision_id);
-        if is_intact || is_deletion {
+        let has_newer_readable_record = readable.newest.get(&number) > Some(&revision_id);
+        if has_newer_readable_record || is_deletion {
             data.history_only_keys += 1;
         } else if let Some(resource) = resource_of(key) {
-            let entry = resources.entry(resource.resource.clone()).or_default();
-            entry.0 += 1;
-            if entry.1.len() < MAX_EXAMPLES {
-                entry.1.push(resource);
+            let (objects, examples) = resources.entry(resource.resource.clone()).or_default();
+            *objects += 1;
+            if examples.len() < MAX_EXAMPLES {
+                examples.push(resource);
             }
         } else if data.other_keys.len() < MAX_OTHER_KEYS {
+            // No bucket name is passed, so that a client's key is never formatted as a revision.
             data.other_keys.push(format_key("", key));
         }
     }

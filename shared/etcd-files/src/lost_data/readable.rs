@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks which of the records from damaged or unlinked pages are still reachable through the tree.
+//! Checks which of the records from damaged or unused pages are still reachable through the tree.
 
 use std::collections::{HashMap, HashSet};
 
@@ -15,7 +15,7 @@ use crate::{CheckPhase, Progress};
 pub(super) struct ReadableRecords {
     /// The found records that are also reachable.
     pub(super) records: HashSet<RevisionId>,
-    /// The newest reachable revision of each key, by the key's number.
+    /// The newest reachable revision of each key, by [`FoundRecords::key_number`].
     pub(super) newest: HashMap<usize, RevisionId>,
 }
 
@@ -69,25 +69,27 @@ pub(super) fn find_readable(
     });
     context.revisited.clear();
     let mut walker = Walker::new(context, Mode::Reread);
-    let name = (bucket.name.as_str(), bucket.order);
-    let sinks = if bucket.root == 0 {
+    let (name, order) = (bucket.name.as_str(), bucket.order);
+    let is_inline = bucket.root == 0;
+    let sinks = if is_inline {
         let mut sink = make_sink();
         bucket.walk(&mut walker, &mut sink);
         vec![sink]
     } else {
+        // A unit is a subtree that one thread walks. Depth 0 makes the whole tree a single unit.
         let depth = if threads > 1 {
             bucket.split_depth(context)
         } else {
             0
         };
-        let (units, _) = walker.split_into_units(name.0, name.1, &bucket.root_unit(), depth);
+        let (units, _) = walker.split_into_units(name, order, &bucket.root_unit(), depth);
         walk_units(
             context,
             Mode::Reread,
-            name,
+            (name, order),
             &units,
             threads,
-            |_| true,
+            |_unit| true,
             make_sink,
         )
         .sinks

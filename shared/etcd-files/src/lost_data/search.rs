@@ -9,8 +9,8 @@ use super::leaves::{LeafReader, searchable_pages};
 use crate::check::{LostRange, WalkContext};
 use crate::layout::Revision;
 
-/// Searches the broken and the unlinked pages for records of the lost `ranges`, which are sorted by
-/// their first key.
+/// Searches the broken pages, and those that the tree does not reference, for records of the lost `ranges`.
+/// The ranges must be sorted by their first key.
 pub(super) fn search_lost_ranges(context: &WalkContext<'_>, ranges: &[&LostRange]) -> FoundRecords {
     let mut reader = LeafReader::new(context);
     let mut found = FoundRecords::default();

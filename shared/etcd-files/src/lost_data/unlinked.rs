@@ -22,7 +22,8 @@ pub(crate) fn visit_unlinked_records(
     let is_wanted =
         |key: &[u8]| Revision::parse(key).is_some_and(|revision| revision.main >= first_revision);
     for page in searchable_pages(context).filter(|page| !context.visited.get(*page)) {
-        // An overflow page holds a client's value, which may look like anything.
+        // Check the header and each record's revision, because this may be an overflow page, which holds
+        // arbitrary bytes of a client's value.
         let header = reader.header(page);
         if header.is_some_and(|header| header.id == page && header.kind() == PageKind::Leaf) {
             reader.visit_records(page, is_wanted, |revision, kv| {

@@ -21,6 +21,9 @@ use crate::fault::{FaultKind, FaultLog};
 use crate::layout::{KeyValue, Revision};
 use crate::{CheckPhase, Progress};
 
+/// A CRC-32C and the number of bytes that it covers.
+type CrcAndBytes = (u32, u64);
+
 /// Limits the [`UnitSpan::checkpoints`] of all threads, at 8 bytes each. Units without checkpoints
 /// are read twice.
 const MAX_CHECKPOINTS: usize = 1_000_000;
@@ -110,6 +113,7 @@ pub(crate) fn scan_keys(
     spans
         .flat_map(|span| &span.sequence)
         .for_each(|next| sequence.append(next));
+    // An empty store is at revision 1.
     let revision = scan.last.map_or(1, |last| last.main).max(compact).max(1);
     let is_sound = !scan.faults.is_damaged();
     let hash_revision = hash_options.at.unwrap_or(revision);
@@ -124,7 +128,7 @@ pub(crate) fn scan_keys(
     } else {
         HashOutcome::Computed(scan.hash(hash_compacted, hash_revision))
     };
-    // A revision bump writes an empty key, which no range request returns.
+    // `snapshot restore --bump-revision` writes an empty key, which no range request returns.
     let bump_keys = u64::from(scan.is_bumped);
     let by_bytes = scan.prefixes.by_bytes();
     let mut by_revisions = by_bytes.clone();
@@ -200,6 +204,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         threads: usize,
     ) -> Self {
         let mut splitter = Walker::new(context, Mode::Verify);
+        // Root 0 marks an inline bucket, which has no pages of its own and is walked separately below.
         let (units, upper_pages) = if bucket.root == 0 {
             (Vec::new(), UnitTally::default())
         } else {
@@ -221,7 +226,7 @@ impl<'s, 'a> Scan<'s, 'a> {
             (&bucket.name, bucket.order),
             &units,
             threads,
-            |_| true,
+            |_unit| true,
             make_sink,
         );
         if bucket.root == 0 {
@@ -287,7 +292,7 @@ impl<'s, 'a> Scan<'s, 'a> {
                 (&bucket.name, bucket.order),
                 &scan.units,
                 threads,
-                |_| true,
+                |_unit| true,
                 || LatestSink::new(&latest, &superseded, limits.up_to),
             );
             let count = latest.count();
@@ -301,7 +306,7 @@ impl<'s, 'a> Scan<'s, 'a> {
     /// Computes the hash. Rereads only the units whose CRC cannot be derived from the first pass.
     fn hash(&mut self, compact_revision: i64, revision: i64) -> HashKv {
         let has_live_keys = self.count.live > 0;
-        let known: Vec<Option<(u32, u64)>> = (0..self.tallies.len())
+        let known: Vec<Option<CrcAndBytes>> = (0..self.tallies.len())
             .map(|unit| self.known_crc(unit, compact_revision, revision, has_live_keys))
             .collect();
         let make_sink =
@@ -316,9 +321,9 @@ impl<'s, 'a> Scan<'s, 'a> {
         } else {
             let name = (self.bucket.name.as_str(), self.bucket.order);
             let needs_reread = |unit: usize| known.get(unit).is_some_and(Option::is_none);
-            let pages = self.tallies.iter().enumerate();
-            let pages = pages.filter(|(unit, _)| needs_reread(*unit));
-            let pages: u64 = pages.map(|(_, tally)| tally.pages()).sum();
+            let tallies = self.tallies.iter().enumerate();
+            let to_reread = tallies.filter(|(unit, _)| needs_reread(*unit));
+            let pages: u64 = to_reread.map(|(_, tally)| tally.pages()).sum();
             (self.context.progress)(Progress::PhaseStarted {
                 part: CheckPhase::Hash,
                 bytes: pages * self.context.page_bytes,
@@ -334,16 +339,16 @@ impl<'s, 'a> Scan<'s, 'a> {
             )
             .sinks
         };
-        let mut parts: Vec<(u32, u64)> = known.iter().map(|part| part.unwrap_or((0, 0))).collect();
+        let mut parts: Vec<CrcAndBytes> = known.iter().map(|part| part.unwrap_or((0, 0))).collect();
         for (unit, crc, bytes) in sinks.iter_mut().flat_map(|sink| sink.hashes.drain(..)) {
             if let Some(part) = parts.get_mut(unit) {
                 *part = (crc, bytes);
             }
         }
-        let name = crc32c::crc32c(&self.bucket.raw_name);
+        let name_crc = crc32c::crc32c(&self.bucket.raw_name);
         let hash = parts
             .iter()
-            .fold(name, |hash, &(crc, bytes)| append_crc(hash, crc, bytes));
+            .fold(name_crc, |hash, &(crc, bytes)| append_crc(hash, crc, bytes));
         HashKv {
             hash,
             revision,
@@ -358,7 +363,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         compact_revision: i64,
         revision: i64,
         has_live_keys: bool,
-    ) -> Option<(u32, u64)> {
+    ) -> Option<CrcAndBytes> {
         let tally = self.tallies.get(unit)?;
         let end = (tally.crc, tally.key_bytes + tally.value_bytes);
         let Some(span) = self.spans.get(unit)?.as_ref() else {
@@ -373,6 +378,7 @@ impl<'s, 'a> Scan<'s, 'a> {
         if span.has_deletions || span.is_incomplete {
             return None;
         }
+        // etcd omits no compacted record from the hash if no key exists.
         if !has_live_keys {
             return Some(end);
         }
@@ -386,27 +392,29 @@ impl<'s, 'a> Scan<'s, 'a> {
 
 /// Returns a unit's CRC and byte count without the records in the bitmap `left_out`. `checkpoints` has
 /// the running values after each leading record, and `end` has the final values.
-fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: (u32, u64)) -> (u32, u64) {
-    let mut kept = (0, 0);
-    let mut append_range = |from: (u32, u64), to: (u32, u64)| {
-        let bytes = to.1.saturating_sub(from.1);
-        // Derive the CRC of the bytes between two checkpoints, and append it.
-        let crc = append_crc(from.0, to.0, bytes);
-        kept = (append_crc(kept.0, crc, bytes), kept.1 + bytes);
+fn crc_without(checkpoints: &[(u32, u32)], left_out: &[u64], end: CrcAndBytes) -> CrcAndBytes {
+    let (mut kept_crc, mut kept_bytes) = (0, 0);
+    let mut append_range = |(from_crc, from_bytes): CrcAndBytes,
+                            (to_crc, to_bytes): CrcAndBytes| {
+        let bytes = to_bytes.saturating_sub(from_bytes);
+        // `append_crc` combines with XOR, so it also removes the bytes before the range from `to_crc`.
+        let range_crc = append_crc(from_crc, to_crc, bytes);
+        kept_crc = append_crc(kept_crc, range_crc, bytes);
+        kept_bytes += bytes;
     };
     let mut from = (0, 0);
     let mut before = (0, 0);
     for (record, &(crc, bytes)) in checkpoints.iter().enumerate() {
         let after = (crc, u64::from(bytes));
         let word = left_out.get(record / 64).copied().unwrap_or(0);
-        if word & 1 << (record % 64) != 0 {
+        if word & (1 << (record % 64)) != 0 {
             append_range(from, before);
             from = after;
         }
         before = after;
     }
     append_range(from, end);
-    kept
+    (kept_crc, kept_bytes)
 }
 
 /// The revisions of a unit.

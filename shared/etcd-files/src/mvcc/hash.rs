@@ -85,7 +85,7 @@ impl SupersededRecords {
 /// Hashes the same records as etcd (`WriteKeyValue` in `mvcc/hash.go`, equivalent since 3.3).
 ///
 /// It includes records up to `revision`. At or below the compact revision, it includes only those
-/// that a compaction at `revision` would keep, unless that would keep none. It always excludes a
+/// that a compaction at `revision` would keep, or all if no key exists then. It always excludes a
 /// deletion at the compact revision itself.
 pub(crate) struct HashSink<'a> {
     pub(crate) superseded: &'a SupersededRecords,
@@ -94,8 +94,8 @@ pub(crate) struct HashSink<'a> {
     pub(crate) has_live_keys: bool,
     /// The index, CRC and byte count of each unit.
     pub(crate) hashes: Vec<(usize, u32, u64)>,
-    bits: Vec<u64>,
-    record: u32,
+    superseded_bits: Vec<u64>,
+    record_index: u32,
     includes_record: bool,
 }
 
@@ -112,8 +112,8 @@ impl<'a> HashSink<'a> {
             revision,
             has_live_keys,
             hashes: Vec::new(),
-            bits: Vec::new(),
-            record: 0,
+            superseded_bits: Vec::new(),
+            record_index: 0,
             includes_record: false,
         }
     }
@@ -128,12 +128,9 @@ impl<'a> HashSink<'a> {
         if revision.main > self.compact_revision || !self.has_live_keys {
             return true;
         }
-        let word = self
-            .bits
-            .get(self.record as usize / 64)
-            .copied()
-            .unwrap_or(0);
-        !revision.is_tombstone && word & 1 << (self.record % 64) == 0
+        let word = self.superseded_bits.get(self.record_index as usize / 64);
+        let is_superseded = word.is_some_and(|&word| word & (1 << (self.record_index % 64)) != 0);
+        !revision.is_tombstone && !is_superseded
     }
 
     fn write(&mut self, bytes: &[u8]) {
@@ -146,15 +143,15 @@ impl<'a> HashSink<'a> {
 
 impl Sink for HashSink<'_> {
     fn begin_unit(&mut self, index: usize) {
-        self.bits = self.superseded.bits(index);
-        self.record = 0;
+        self.superseded_bits = self.superseded.bits(index);
+        self.record_index = 0;
         self.hashes.push((index, 0, 0));
     }
 
     fn record(&mut self, key: &[u8], head: &[u8], _value_bytes: u64) -> Option<FaultKind> {
         self.includes_record =
             Revision::parse(key).is_some_and(|revision| self.is_hashed(revision));
-        self.record = self.record.saturating_add(1);
+        self.record_index = self.record_index.saturating_add(1);
         if self.includes_record {
             self.write(key);
             self.write(head);

@@ -55,9 +55,10 @@ impl PrefixTally {
     }
 
     fn add_prefix(&mut self, prefix: &[u8], bytes: u64, revisions: u64) {
-        if let Some(entry) = self.uses.get_mut(prefix) {
-            entry.0 += bytes;
-            entry.1 += revisions;
+        // Look the prefix up first, because `entry` below allocates a copy of it.
+        if let Some((total_bytes, total_revisions)) = self.uses.get_mut(prefix) {
+            *total_bytes += bytes;
+            *total_revisions += revisions;
             return;
         }
         let name = if self.uses.len() < MAX_PREFIXES {
@@ -65,9 +66,9 @@ impl PrefixTally {
         } else {
             OTHER_PREFIXES
         };
-        let entry = self.uses.entry(name.into()).or_default();
-        entry.0 += bytes;
-        entry.1 += revisions;
+        let (total_bytes, total_revisions) = self.uses.entry(name.into()).or_default();
+        *total_bytes += bytes;
+        *total_revisions += revisions;
     }
 
     /// All prefixes, the largest first.
@@ -103,8 +104,8 @@ fn prefix_of(key: &[u8]) -> &[u8] {
     let Some(third) = slashes.next() else {
         return key.get(..=second).unwrap_or_default();
     };
-    let middle = key.get(second + 1..third).unwrap_or_default();
-    let end = if middle.contains(&b'.') {
+    let second_segment = key.get(second + 1..third).unwrap_or_default();
+    let end = if second_segment.contains(&b'.') {
         slashes.next().unwrap_or(third)
     } else {
         third
@@ -142,26 +143,18 @@ pub fn resource_of(key: &[u8]) -> Option<Resource> {
         return None;
     }
     let rest = text.strip_prefix("/registry/")?;
-    let mut parts: Vec<&str> = rest.split('/').collect();
-    let resource = match parts.as_slice() {
-        [group, resource, _, ..] if group.contains('.') => {
-            let name = format!("{resource}.{group}");
-            parts.drain(..2);
-            name
+    let parts: Vec<&str> = rest.split('/').collect();
+    let (resource, object) = match parts.as_slice() {
+        [group, resource, object @ ..] if group.contains('.') && !object.is_empty() => {
+            (format!("{resource}.{group}"), object)
         }
-        ["services", kind @ ("specs" | "endpoints"), _, ..] => {
-            let name = kubectl_name(&format!("services/{kind}")).to_owned();
-            parts.drain(..2);
-            name
+        ["services", kind @ ("specs" | "endpoints"), object @ ..] if !object.is_empty() => {
+            (kubectl_name(&format!("services/{kind}")).to_owned(), object)
         }
-        [resource, _, ..] => {
-            let name = kubectl_name(resource).to_owned();
-            parts.drain(..1);
-            name
-        }
-        _ => return None,
+        [resource, object @ ..] => (kubectl_name(resource).to_owned(), object),
+        [] => return None,
     };
-    match parts.as_slice() {
+    match object {
         [name] => Some(Resource {
             resource,
             namespace: None,

@@ -37,9 +37,10 @@ impl Sequence {
 
     pub(super) fn append(&mut self, next: &Self) {
         let between = gap(self.last, next.first).filter(|_| !next.begins_with_bump);
-        for gap in between.iter().chain(&next.missing) {
-            let first = self.missing.as_ref().unwrap_or(gap).start();
-            self.missing = Some(*first..=*gap.end());
+        // Keep the start of the earliest gap, and extend the range to the end of each later one.
+        for range in between.iter().chain(&next.missing) {
+            let first = self.missing.as_ref().unwrap_or(range).start();
+            self.missing = Some(*first..=*range.end());
         }
         self.last = next.last;
     }
@@ -50,6 +51,7 @@ fn gap(before: Revision, after: Revision) -> Option<RangeInclusive<i64>> {
     if after.main == before.main {
         return (after.sub - before.sub > 1).then_some(after.main..=after.main);
     }
+    // If `after` is not the first record of its transaction, its own revision lacks a record too.
     let last = after.main - i64::from(after.sub == 0);
     (before.main < last).then(|| before.main + 1..=last)
 }

@@ -24,7 +24,7 @@ pub struct DbReport {
     /// The state at the newest valid meta page, or `None` if neither is valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<DbState>,
-    /// The faults in the order of etcd's walk. The list is capped, unlike `fault_counts`.
+    /// The faults in the order in which etcd would reach them. The list is capped, unlike `fault_counts`.
     pub faults: Vec<Fault>,
     pub fault_counts: BTreeMap<String, u64>,
     /// The data that the damage makes unreachable.
@@ -145,7 +145,7 @@ pub struct LostData {
     pub lost_ranges: u64,
     /// Other buckets with lost parts.
     pub other_buckets: Vec<String>,
-    /// The number of revisions in the lost ranges that were found in damaged or unlinked pages.
+    /// The number of revisions in the lost ranges that were found in damaged or unused pages.
     pub found_revisions: u64,
     /// The number of distinct keys among those revisions, up to a limit.
     pub found_keys: u64,

@@ -18,10 +18,12 @@ use crate::window::ReadAheadBuffer;
 const MAX_SNAPSHOTS: usize = 4096;
 /// The number of entry gaps that are kept for [`WalChecker::finish`].
 const MAX_GAPS: usize = 64;
+/// How much of the metadata record is compared between segments.
+const COMPARED_METADATA_BYTES: usize = 4096;
 /// The size that etcd preallocates for a segment.
 const SEGMENT_BYTES: u64 = 64 * 1000 * 1000;
 /// The record size limit of etcd 3.4. Later releases accept any record that fits the file.
-const USUAL_RECORD_BYTES: u64 = 10 * 1024 * 1024;
+const ETCD_3_4_MAX_RECORD_BYTES: u64 = 10 * 1024 * 1024;
 /// How far after the end of the log to look for non-zero bytes.
 const TRAILING_SEARCH_BYTES: u64 = 4096;
 /// How far after the end to look for complete records. etcd writes only a few requests at once.
@@ -42,7 +44,7 @@ pub(crate) struct WalChecker {
     gaps: Vec<(u64, u64, String, u64)>,
     /// The last segment, if it has grown to the size at which etcd starts the next one.
     full_last_segment: Option<String>,
-    /// Set when the chain cannot be followed any further.
+    /// Set after a fault beyond which the running checksum cannot be verified.
     pub(crate) is_broken: bool,
 }
 
@@ -84,7 +86,7 @@ impl WalChecker {
                     break;
                 }
                 // The last write was incomplete, or the file was truncated.
-                Frame::TooLong { bytes, .. } if is_last && bytes <= USUAL_RECORD_BYTES => {
+                Frame::TooLong { bytes, .. } if is_last && bytes <= ETCD_3_4_MAX_RECORD_BYTES => {
                     self.report_torn_record(name, &mut window, offset);
                     break;
                 }
@@ -186,6 +188,7 @@ impl WalChecker {
             return false;
         };
         if kind == RecordKind::Crc {
+            // The running checksum is 0 in the first segment that is read, so there is nothing to compare.
             if self.crc != 0 && record.crc != self.crc {
                 let kind = FileFaultKind::ChainCrc {
                     stored: record.crc,
@@ -242,9 +245,10 @@ impl WalChecker {
         is_decoded
     }
 
+    /// Always returns true (decoded), because metadata is compared as bytes and need not be decodable.
     fn check_metadata(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
         self.identity = self.identity.or_else(|| parse_metadata(data));
-        let head = data.get(..4096).unwrap_or(data);
+        let head = data.get(..COMPARED_METADATA_BYTES).unwrap_or(data);
         if *self.metadata.get_or_insert_with(|| head.to_vec()) != head {
             let messages = ["wal: conflicting metadata found"];
             self.stop_with_fault(FileFaultKind::MetadataConflict, name, offset, &messages);
@@ -252,6 +256,7 @@ impl WalChecker {
         true
     }
 
+    /// Returns whether the entry could be decoded.
     fn check_entry(&mut self, data: &[u8], name: &str, offset: u64) -> bool {
         let Ok(Entry { term, index }) = Entry::decode(data) else {
             return false;
@@ -338,6 +343,7 @@ impl WalChecker {
         }
     }
 
+    /// `messages` are those that etcd is predicted to print for the fault, if any.
     fn stop_with_fault(&mut self, kind: FileFaultKind, name: &str, offset: u64, messages: &[&str]) {
         self.faults.push(
             FileFault::new(kind)

@@ -52,7 +52,7 @@ fn check_segments<S: Source>(
     if segments.is_empty() {
         checker
             .faults
-            .push(FileFault::new(FileFaultKind::WalMissing).with_messages(&[]));
+            .push(FileFault::new(FileFaultKind::WalMissing));
     } else if let Some(start) = start
         && segments.iter().all(|segment| segment.first_index > start)
     {
@@ -65,8 +65,12 @@ fn check_segments<S: Source>(
             .faults
             .push(FileFault::new(kind).with_messages(&["wal: file not found"]));
     }
-    let holds_start = |segment: &Segment| start.is_some_and(|start| segment.first_index <= start);
-    let start_segment = segments.iter().rposition(holds_start).unwrap_or(0);
+    let begins_at_or_before_start =
+        |segment: &Segment| start.is_some_and(|start| segment.first_index <= start);
+    let start_segment = segments
+        .iter()
+        .rposition(begins_at_or_before_start)
+        .unwrap_or(0);
     let mut expected = segments.first().map(|segment| segment.sequence);
     let last = segments.len().saturating_sub(1);
     for (position, segment) in segments.iter().enumerate() {

@@ -11,9 +11,9 @@ use crate::window::ReadAheadBuffer;
 
 /// Bytes of the length field before each record.
 pub(crate) const LENGTH_BYTES: u64 = 8;
-/// Records longer than this are not read; etcd 3.4 allows 10 MiB, and a request is 1.5 MiB.
+/// Records longer than this are not read; etcd 3.4 allows 10 MiB, and limits a request to 1.5 MiB by default.
 const MAX_RECORD_BYTES: u64 = 64 * 1024 * 1024;
-/// A torn write ends at a sector boundary.
+/// A torn write, which is one that a crash interrupted, ends at a sector boundary.
 const SECTOR_BYTES: u64 = 512;
 
 /// The result of decoding a segment at an offset.
@@ -55,12 +55,11 @@ pub fn frame_at(window: &mut ReadAheadBuffer<'_>, offset: u64) -> Frame {
     if length_field == 0 {
         return Frame::End;
     }
+    // The low seven bytes are the length. The top byte is `0x80 | padding`, or 0 without padding.
     let bytes = length_field & 0x00ff_ffff_ffff_ffff;
-    let padding = if length_field >> 63 == 1 {
-        length_field >> 56 & 0x7
-    } else {
-        0
-    };
+    let top_byte = length_field >> 56;
+    let has_padding = top_byte & 0x80 != 0;
+    let padding = if has_padding { top_byte & 0x7 } else { 0 };
     let left = left - LENGTH_BYTES;
     if bytes + padding > left || bytes > MAX_RECORD_BYTES {
         return Frame::TooLong { bytes, left };
@@ -111,11 +110,11 @@ pub(crate) fn is_torn(window: &mut ReadAheadBuffer<'_>, offset: u64, next: u64) 
 }
 
 fn has_zero_sector(start: u64, data: &[u8]) -> bool {
-    let first = usize::try_from(SECTOR_BYTES - start % SECTOR_BYTES)
+    let bytes_to_boundary = usize::try_from(SECTOR_BYTES - start % SECTOR_BYTES)
         .unwrap_or(0)
         .min(data.len());
-    let (head, rest) = data.split_at(first);
+    let (head, rest) = data.split_at(bytes_to_boundary);
     std::iter::once(head)
-        .chain(rest.chunks(512))
+        .chain(rest.chunks(SECTOR_BYTES as usize))
         .any(|sector| !sector.is_empty() && sector.iter().all(|&byte| byte == 0))
 }

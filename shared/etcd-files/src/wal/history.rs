@@ -100,7 +100,7 @@ enum FirstDataArrival {
     #[default]
     Unknown,
     NotYet,
-    /// Entries are written before the state of the same batch, which holds the leader's term.
+    /// Data has arrived, but the leader's term is in the state record that etcd writes after the entries.
     BeforeNextState,
     InTerm(u64),
 }
@@ -126,7 +126,8 @@ impl WalHistory {
         if self.arrival == FirstDataArrival::NotYet && entry.term > BOOTSTRAP_TERM {
             self.arrival = FirstDataArrival::BeforeNextState;
             if !self.entries.is_empty() {
-                // No member had any data before the first election that was won.
+                // Only bootstrap entries precede this one, so it is from the cluster's first leader. No
+                // member had data until that election, so the votes up to its term are harmless.
                 self.blank_votes.retain(|term| *term > entry.term);
             }
         }
@@ -194,7 +195,7 @@ impl WalHistory {
         numbered.map(|(entry, number)| (self.offset.saturating_add(number), *entry))
     }
 
-    /// The index of the last entry that is missing before the held ones.
+    /// The raft index just before the first held entry.
     pub fn offset(&self) -> u64 {
         self.offset
     }

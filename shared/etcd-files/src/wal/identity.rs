@@ -38,17 +38,17 @@ pub enum WalIdentityError {
 
 /// Reads the member and cluster ids from the newest segment in `dir`.
 pub fn wal_identity(dir: &Path) -> Result<WalIdentity, WalIdentityError> {
-    let io = |path: &Path| {
+    let io_error_for = |path: &Path| {
         let path = path.to_owned();
         move |source| WalIdentityError::Io { path, source }
     };
-    let segments = list_segments(dir).map_err(io(dir))?;
+    let segments = list_segments(dir).map_err(io_error_for(dir))?;
     let newest = segments.last();
     let newest = newest.ok_or_else(|| WalIdentityError::NoSegment {
         dir: dir.to_owned(),
     })?;
     let path = dir.join(&newest.name);
-    let file = FileSource::open(&path).map_err(io(&path))?;
+    let file = FileSource::open(&path).map_err(io_error_for(&path))?;
     read_identity(&file).ok_or(WalIdentityError::NotASegment)
 }
 
@@ -60,7 +60,7 @@ pub fn parse_wal_identity(segment: &[u8]) -> Result<WalIdentity, WalIdentityErro
 fn read_identity(source: &dyn Source) -> Option<WalIdentity> {
     let mut window = ReadAheadBuffer::new(source);
     let mut offset = 0;
-    // A checksum comes first, then the metadata.
+    // The metadata is normally the second record, after a checksum, so four records are enough to search.
     for _ in 0..4 {
         let Frame::Record(record, next) = frame_at(&mut window, offset) else {
             return None;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The requests that the entries of a log hold.
+//! The protobuf requests in a WAL's entries, with only the fields and enum values that this project reads.
 
 use prost::{Message, Oneof};
 

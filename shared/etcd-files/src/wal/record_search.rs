@@ -12,7 +12,7 @@ use crate::window::ReadAheadBuffer;
 const ALIGNMENT: u64 = 8;
 /// The largest record that etcd writes.
 const MAX_BYTES: u64 = 10 * 1024 * 1024;
-/// Limits the bytes read for false record headers, which do not occur by chance.
+/// Limits the bytes read for candidates that turn out not to be records. Only crafted data has many of them.
 const MAX_TRIED_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Returns the offset of the first complete record in `from..to`. It accepts only etcd's exact
@@ -21,6 +21,7 @@ pub(super) fn find_record(window: &mut ReadAheadBuffer<'_>, from: u64, to: u64) 
     let to = to.min(window.source().len());
     let mut offset = from.next_multiple_of(ALIGNMENT);
     let mut budget_bytes = MAX_TRIED_BYTES;
+    // Each step reads a length field and the first 8 bytes after it.
     while offset.checked_add(2 * LENGTH_BYTES)? <= to {
         // An unreadable sector ends the search. Reading the record itself reports it.
         let head: [u8; 16] = window.read(offset, 16).ok()?.try_into().ok()?;
@@ -42,12 +43,14 @@ pub(super) fn find_record(window: &mut ReadAheadBuffer<'_>, from: u64, to: u64) 
 fn plausible_record_length(head: [u8; 16], left: u64) -> Option<u64> {
     let (length, body) = head.split_at(8);
     let field = length.try_into().map_or(0, u64::from_le_bytes);
+    // The low seven bytes are the length, and the top byte encodes the padding.
     let bytes = field & 0x00ff_ffff_ffff_ffff;
     let padding = bytes.next_multiple_of(ALIGNMENT) - bytes;
-    let flags = if padding == 0 { 0 } else { 0x80 | padding };
+    let top_byte = if padding == 0 { 0 } else { 0x80 | padding };
+    // 0x08 is the protobuf tag of `type`, which is 1 to 5, and 0x10 that of `crc`. Each field needs 2 bytes.
+    let has_type_and_crc = matches!(body, [0x08, 1..=5, 0x10, ..]);
     let fits = (4..=MAX_BYTES).contains(&bytes) && LENGTH_BYTES + bytes + padding <= left;
-    let is_plausible = fits && field >> 56 == flags && matches!(body, [0x08, 1..=5, 0x10, ..]);
-    is_plausible.then_some(bytes)
+    (fits && field >> 56 == top_byte && has_type_and_crc).then_some(bytes)
 }
 
 fn is_decodable(record: &Record) -> bool {

@@ -57,6 +57,7 @@ impl WalReplay {
             let is_recorded = report.snapshots.contains(&EntryPosition { index, term });
             is_recorded.then(|| (index, Some(file.name.clone())))
         });
+        // A replay can start at index 0, which needs no snapshot, or at any snapshot that the log records.
         let starts: Vec<_> = std::iter::once((0, None))
             .chain(recorded)
             .filter_map(|(index, raft_snapshot)| {
@@ -72,22 +73,24 @@ impl WalReplay {
                 })
             })
             .collect();
-        // `snapshot restore` also starts a log at entry 1, but on top of existing data. Only it
-        // records a snapshot before the first election.
+        // A restored member's log also starts at entry 1, but on top of existing data. It is recognised by a
+        // snapshot from before the first election, which only `snapshot restore` records.
         let mut snapshots = report.snapshots.iter();
         let is_restored = snapshots.any(|snapshot| snapshot.term == BOOTSTRAP_TERM);
-        let state = State {
+        let committed = State {
             // Entries are written before the state, so a crash can leave the state a term behind.
             term: state.term.max(end.term),
             vote: state.vote,
             commit: end.index,
         };
+        let (commit_record, _crc) =
+            encode_frame(RecordKind::State, committed.encode_to_vec(), scan.crc);
         Some(Self {
             end,
             has_full_history: !is_restored && starts.iter().any(|start| start.index == 0),
             starts,
             last_hashed_password: scan.last_hashed_password,
-            commit_record: encode_frame(RecordKind::State, state.encode_to_vec(), scan.crc).0,
+            commit_record,
         })
     }
 

@@ -84,7 +84,7 @@ pub(crate) fn read_requests(
         }
         let entry = FullEntry::decode(record.data()).ok()?;
         if entry.index > after {
-            // A request of the v2 API has another format and writes no record.
+            // A request of the v2 API has another format and does not change the database.
             let request = RaftRequest::decode(entry.data.as_slice()).ok();
             let request = request.filter(|_| entry.kind == ENTRY_NORMAL);
             visit(entry.index, request.map(Request::from).unwrap_or_default());
@@ -133,6 +133,7 @@ impl Operation {
         }
     }
 
+    /// Recognises a plain put, or a transaction that compares one key's revision and then writes that key.
     fn as_simple_write(&self) -> Option<SimpleWrite> {
         let Some(transaction) = &self.transaction else {
             return Some(SimpleWrite {

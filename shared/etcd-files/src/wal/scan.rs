@@ -36,13 +36,15 @@ impl WalScan {
     /// # Errors
     /// A segment cannot be read, or has changed since the check.
     pub fn read(directory: &Path, report: &WalReport) -> io::Result<Self> {
+        // Skip the segments before the one that the member starts from only if they have a fault.
         let has_old_damage = report.faults.iter().any(|fault| fault.is_before_start);
         let mut names = report.segments.iter().map(|segment| &segment.name);
-        let current = names.position(|name| Some(name) == report.starts_in.as_ref());
-        let first_segment = current.filter(|_| has_old_damage).unwrap_or(0);
+        let start_segment = names.position(|name| Some(name) == report.starts_in.as_ref());
+        let first_segment = start_segment.filter(|_| has_old_damage).unwrap_or(0);
         let first = report.segments.get(first_segment);
         let mut scan = Self {
             history: match first.and_then(|segment| parse_segment_name(&segment.name)) {
+                // Sequence number 0 is the first segment that the member ever wrote.
                 Some((0, _)) => WalHistory::from_first_segment(),
                 _ => WalHistory::default(),
             },
@@ -161,20 +163,19 @@ impl ConfChange {
 
 /// What a request does, and the member whose start it announces.
 fn classify(request: Option<Request>, data: &[u8]) -> (EntryKind, Option<u64>) {
-    // Field 10 has a different type in the two formats, so no request decodes as the wrong one.
+    // Field 10 has a different type in v3 and v2 requests, so neither decodes as the other.
     let (is_internal, started_member) = if let Some(request) = request {
         let started_member = request.member_attributes.map(|member| member.member_id);
-        let is_internal = request.alarm.or(request.cluster_version).is_some();
+        let is_internal = request.alarm.is_some() || request.cluster_version.is_some();
         (is_internal || started_member.is_some(), started_member)
     } else if let Ok(request) = V2Request::decode(data) {
         let member = request.path.strip_prefix("/0/members/");
-        let id = member.and_then(|member| member.strip_suffix("/attributes"));
+        let hex_id = member.and_then(|member| member.strip_suffix("/attributes"));
+        let started_member = hex_id.and_then(|id| u64::from_str_radix(id, 16).ok());
+        // etcd sends `SYNC` to expire v2 keys, and `QGET` is a quorum read.
         let is_internal =
             matches!(request.method.as_str(), "SYNC" | "QGET") || request.path.starts_with("/0/");
-        (
-            is_internal,
-            id.and_then(|id| u64::from_str_radix(id, 16).ok()),
-        )
+        (is_internal, started_member)
     } else {
         (false, None)
     };

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::MessagePattern;
 
-/// A change in a member's state. Unlike a signature, an event need not be a problem.
+/// A change in a member's state. Unlike a signature, which is a known problem, an event can be harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum EventKind {
@@ -38,7 +38,7 @@ pub(crate) enum EventKind {
     Disarmed,
     /// The database was defragmented.
     Defragmented,
-    /// Something succeeded that fails while the members' data differs.
+    /// A hash check or compaction succeeded, which it would not if the members' data differed.
     Consistent,
     /// k3s or RKE2 accepted its etcd member.
     Datastore,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Loads the embedded YAML files of signatures (known problems) and events, and builds their prefilter.
+//! The prefilter is a fast search for literal strings that selects the patterns worth trying on a line.
 
 use std::sync::OnceLock;
 
@@ -49,7 +50,7 @@ impl Explain for CatalogueError {
 }
 
 /// Lines with these words are always parsed. The first identifies a member just before it becomes ready.
-/// The others reveal a crash in the middle of a line.
+/// The others reveal a crash in the middle of a line. ` C | ` is capnslog's critical level.
 const PARSE_TRIGGERS: &[&str] = &["published local member", "fatal", "panic", " C | "];
 
 /// Returns the catalogue. It is loaded on first use, so that other commands start faster.
@@ -135,12 +136,12 @@ impl Catalogue {
             keys.push(word);
         }
         let prefilter = Prefilter::new(&keys);
-        let no_quorum = signatures
+        let no_quorum_index = signatures
             .iter()
             .position(|signature| signature.id == NO_QUORUM)
             .ok_or_else(|| invalid_file("l-states", format!("\"{NO_QUORUM}\" is missing")))?;
         Ok(Self {
-            no_quorum_index: no_quorum,
+            no_quorum_index,
             groups,
             signatures,
             events,

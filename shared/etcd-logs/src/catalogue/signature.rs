@@ -129,7 +129,8 @@ pub struct MessagePattern {
     /// Lines that contain one of these do not count.
     #[serde(default)]
     pub except: Vec<String>,
-    /// Unless this list is empty, the line must be a trace that spent half of its time in these steps.
+    /// Unless this list is empty, the line must be etcd's trace of a slow request, and the steps with these
+    /// names must account for half of its time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
 }
@@ -166,7 +167,7 @@ pub struct Signature {
     pub at_least: u32,
     /// While the problem lasts, etcd logs it at least this often.
     pub repeats_seconds: Option<u32>,
-    /// Signatures that are the cause of this one if they occur in the same run.
+    /// Signatures that are the cause of this one if they occur in the same run of the process.
     #[serde(default)]
     pub explained_by: Vec<String>,
     /// The events that resolve the problem.
@@ -191,7 +192,7 @@ impl Signature {
         )
     }
 
-    /// Whether the signature reports an alarm. Alarms are stored in the database, so a restart does not end them.
+    /// Whether the signature reports an alarm. Alarms are stored in the database, so they survive a restart.
     pub(crate) fn is_alarm(&self) -> bool {
         self.over_when.contains(&ResolvingEvent::Disarm) && self.origin != Origin::Data
     }

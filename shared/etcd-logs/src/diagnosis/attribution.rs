@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Decides whose fault a problem in a saved log is. A live check asks the members instead.
+//! A signature describes a known problem, a hit summarizes its lines, and an echo is usually a symptom.
 
 use super::state;
 use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
@@ -53,19 +54,22 @@ impl Catalogue {
             let Some((signature, hit)) = self.get(&finding.id).zip(hit) else {
                 continue;
             };
+            // Once a peer is blamed, connection errors that name no peer are attributed to it too.
+            let follows_peer_fault = blames_peer && hit.peers.is_empty();
+            // Go reports a certificate that is not valid yet with "current time X is before Y".
             if finding.id == TLS_EXPIRED && finding.last.text.contains(" is before ") {
                 blame_clock(finding);
             } else if is_catching_up && finding.id == "timeout" {
                 finding.severity = Severity::Warning;
             } else if is_working
                 && is_connection_error(signature)
-                && (blames_peer && hit.peers.is_empty() || is_remote_fault(signature, hit))
+                && (follows_peer_fault || is_remote_fault(signature, hit))
             {
                 blames_peer |= signature.origin == Origin::Connection && !hit.peers.is_empty();
                 blame_remote(finding, hit);
             }
-            is_damaged |=
-                finding.severity > Severity::Warning && (position == 0 || !signature.echo);
+            let is_cause_or_independent = position == 0 || !signature.echo;
+            is_damaged |= finding.severity > Severity::Warning && is_cause_or_independent;
         }
         if !is_damaged {
             diagnosis.verdict = diagnosis.verdict.min(Verdict::Warning);
@@ -96,8 +100,8 @@ fn is_connection_error(signature: &Signature) -> bool {
         )
 }
 
-/// Whether the other end of a connection is at fault. Established connections outlast a certificate, so
-/// a working member can still be the cause.
+/// Whether the other end of a connection is at fault. A working member can still be the cause, because its
+/// established connections stay open after its certificate expires.
 fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
     let remote_count = hit.peers.len().max(hit.clients.len());
     // A local client is usually the API server, whose certificate expires together with etcd's.
@@ -106,10 +110,10 @@ fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
             .clients
             .iter()
             .any(|host| host == "127.0.0.1" || host == "[::1]");
-    let may_be_own_fault = match (
-        hit.last.text.contains("remote error: "),
-        hit.id == TLS_EXPIRED,
-    ) {
+    let is_reported_by_remote = hit.last.text.contains("remote error: ");
+    let is_expired = hit.id == TLS_EXPIRED;
+    // An error with several remote ends suggests that this member is the common cause.
+    let may_be_own_fault = match (is_reported_by_remote, is_expired) {
         // The other end reports that this member's certificate has expired.
         (true, true) => true,
         (true, false) | (false, true) => is_local || remote_count > 1,
@@ -118,7 +122,7 @@ fn is_remote_fault(signature: &Signature, hit: &Hit) -> bool {
     (remote_count > 0 || dialed_peer(hit).is_some()) && !may_be_own_fault
 }
 
-/// Returns the address of a peer in an error that lacks the peer's ID.
+/// Returns the address of a peer in an error such as `dial tcp 10.0.0.2:2380: ...`. 2380 is the peer port.
 fn dialed_peer(hit: &Hit) -> Option<&str> {
     let address = hit.last.text.split_once("dial tcp ")?.1.split_once(": ")?.0;
     address.ends_with(":2380").then_some(address)
@@ -158,14 +162,16 @@ fn blame_plaintext_client(finding: &mut Finding, hit: &Hit, hosts: &str) {
     );
 }
 
-/// Returns the time between the recent occurrences, if it is regular and too long for a retry.
+/// Returns the rounded time between the recent occurrences, if it is regular and too long for a retry.
 fn period_seconds(hit: &Hit) -> Option<i128> {
     let gaps = hit
         .recent
         .windows(2)
         .map(|pair| (pair[1].duration_since(pair[0]).as_millis() + 500) / 1000);
     let (shortest, longest) = (gaps.clone().min()?, gaps.max()?);
-    (hit.recent.len() > 2 && shortest >= 5 && longest - shortest <= 1).then_some(shortest)
+    let is_regular = hit.recent.len() > 2 && longest - shortest <= 1;
+    let is_retry = shortest < 5;
+    (is_regular && !is_retry).then_some(shortest)
 }
 
 fn blame_clock(finding: &mut Finding) {

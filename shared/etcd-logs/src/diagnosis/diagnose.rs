@@ -2,6 +2,7 @@
 
 //! Sorts the problems that a scan found into a root cause, its symptoms, and independent, minor and
 //! resolved findings. A signature describes a known problem, and a hit summarizes its lines in the log.
+//! A signature that is marked `echo` is usually a symptom, and a lower rank is closer to the cause.
 
 use jiff::SignedDuration;
 
@@ -17,6 +18,8 @@ use crate::scan::{ExitReporter, Failure, Hit, Scan};
 
 /// Slowness that ended this long before the end of the log is a minor finding.
 const STALE_AFTER: SignedDuration = SignedDuration::from_hours(24);
+/// A repeating message has stopped once it has been absent for this many of its intervals.
+const MISSED_REPEATS: i64 = 4;
 /// Repeated leader losses within this time are a problem even if each election succeeded.
 const FLAPPING_WINDOW: SignedDuration = SignedDuration::from_mins(15);
 
@@ -33,9 +36,8 @@ impl Catalogue {
     pub fn diagnose(&self, scan: &Scan) -> LogDiagnosis {
         let (mut current, mut noted, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
         for (signature, hit) in self.with_signatures(&scan.hits) {
-            if hit.over && !is_leader_flapping(signature, hit, scan)
-                || has_stopped_repeating(signature, hit, scan)
-            {
+            let is_resolved = hit.over && !is_leader_flapping(signature, hit, scan);
+            if is_resolved || has_stopped_repeating(signature, hit, scan) {
                 earlier.push((signature, hit));
             } else if is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan) {
                 noted.push((signature, hit));
@@ -45,7 +47,7 @@ impl Catalogue {
         }
 
         if scan.stats.starts == 0 && scan.stats.recognized_lines < EXCERPT_LINES {
-            // An excerpt is too short to show how often something happens.
+            // An excerpt is too short to show how often something happens, so rare hits can count too.
             let has_no_other_evidence = current.is_empty() && !state::shows_a_working_member(scan);
             current.extend(noted.extract_if(.., |(signature, hit)| {
                 signature.severity > Severity::Info
@@ -74,18 +76,12 @@ impl Catalogue {
             None => scan.run.failure.as_ref().map(unrecognized_exit_finding),
         };
         let cause_signature = cause_id.as_deref().and_then(|id| self.get(id));
-        let is_in_exit_lines = |id: &String| {
-            scan.run
-                .failure
-                .as_ref()
-                .is_some_and(|failure| failure.ids.contains(id))
-        };
         let is_symptom = |(signature, hit): &SignatureHit<'_>| match cause_signature {
             None => signature.echo,
             Some(cause) => {
                 is_symptom_of(signature, cause)
                     || hit.together_with.contains(&cause.id)
-                    || is_in_exit_lines(&cause.id) && is_in_exit_lines(&signature.id)
+                    || (is_in_exit_lines(cause, scan) && is_in_exit_lines(signature, scan))
             }
         };
         let (echoes, others): (Vec<_>, Vec<_>) = current
@@ -143,23 +139,29 @@ fn root_cause_id(current: &[SignatureHit<'_>], scan: &Scan) -> Option<String> {
             &all,
         )
     };
-    let is_in_exit_lines = |s: &Signature| failure.ids.contains(&s.id);
+    // This is used only if the exit lines name no cause, so any signatures in them are symptoms.
     let gives_no_reason = failure.writer == ExitReporter::Supervisor || !failure.ids.is_empty();
     // k3s and RKE2 often say only that etcd failed, and the reason is in an earlier line.
     let blames_etcd =
         failure.writer == ExitReporter::Host && failure.evidence.text.contains("etcd");
-    cause_among(&|s, _| is_in_exit_lines(s) && !s.echo)
+    cause_among(&|s, _| is_in_exit_lines(s, scan) && !s.echo)
         // etcd often fails in an unrelated place after a write error.
         .or_else(|| cause_among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro")))
         .or_else(|| {
             cause_among(&|s, hit| {
-                (gives_no_reason || blames_etcd && s.rank < *CONSEQUENCE_RANKS.start())
+                let ranks_as_cause = s.rank < *CONSEQUENCE_RANKS.start();
+                (gives_no_reason || (blames_etcd && ranks_as_cause))
                     && !s.echo
                     && s.rank < FIRST_HARMLESS_RANK
                     && is_shortly_before(hit, failure, scan)
             })
         })
-        .or_else(|| cause_among(&|s, _| is_in_exit_lines(s)))
+        .or_else(|| cause_among(&|s, _| is_in_exit_lines(s, scan)))
+}
+
+fn is_in_exit_lines(signature: &Signature, scan: &Scan) -> bool {
+    let failure = scan.run.failure.as_ref();
+    failure.is_some_and(|failure| failure.ids.contains(&signature.id))
 }
 
 fn is_shortly_before(hit: &Hit, failure: &Failure, scan: &Scan) -> bool {
@@ -181,13 +183,8 @@ fn has_stopped_repeating(signature: &Signature, hit: &Hit, scan: &Scan) -> bool 
     let Some(interval_seconds) = signature.repeats_seconds else {
         return false;
     };
-    let is_in_exit_lines = scan
-        .run
-        .failure
-        .as_ref()
-        .is_some_and(|failure| failure.ids.contains(&signature.id));
-    let silence_limit = SignedDuration::from_secs(i64::from(interval_seconds) * 4);
-    !is_in_exit_lines
+    let silence_limit = SignedDuration::from_secs(i64::from(interval_seconds) * MISSED_REPEATS);
+    !is_in_exit_lines(signature, scan)
         && scan
             .stats
             .last_time
@@ -232,7 +229,7 @@ fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
             .is_some_and(|(end, last)| end.duration_since(last) > STALE_AFTER)
 }
 
-/// Whether the last slow operation took a second or more. Go writes less than that in smaller units.
+/// Whether the last slow operation took a second or more. Go then writes `1.2s`, as opposed to `900ms`.
 fn took_at_least_a_second(hit: &Hit) -> bool {
     let number = hit
         .captured

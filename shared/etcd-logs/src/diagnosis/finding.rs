@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Builds findings by filling a signature's templates with the values captured from the log.
+//! A signature describes a known problem, and a hit summarizes its lines.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +68,8 @@ fn unresolved_count(scan: &Scan, id: &str) -> u64 {
         .sum()
 }
 
-/// Whether the expensive reads are too few to explain the requests that waited.
+/// Whether slow requests that only waited for raft outnumber expensive reads by more than ten to one. The
+/// reads are then too few to explain the waiting.
 pub(super) fn has_mostly_waited(scan: &Scan) -> bool {
     unresolved_count(scan, "request-waited") > 10 * unresolved_count(scan, "expensive-read")
 }

@@ -33,6 +33,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
             "kubectl describe pod NAME",
         ),
     };
+    // Second-hand lines are what other programs, such as the API server, logged about etcd.
     let lacks_etcd_lines = stats.second_hand_lines == stats.recognized_lines;
     if stats.cut_lines > 0 {
         let lines = pluralize(stats.cut_lines, "line");
@@ -68,6 +69,7 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         );
     }
     if state == MemberState::Stopped {
+        // The uptime is mentioned only if it was under ten minutes.
         let when = run
             .served_seconds
             .filter(|seconds| (0..600).contains(seconds))
@@ -100,11 +102,9 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         );
     }
     let has_any_hit = |ids: &[&str]| scan.hits.iter().any(|hit| ids.contains(&hit.id.as_str()));
-    if run.alarm_unconfirmed
-        || has_any_hit(&["nospace", "corrupt-cluster", "hash-divergence"])
-            && !has_any_hit(&["alarm-raised"])
-            && stats.platform != Some(Platform::Rancher)
-    {
+    let has_alarm_symptom = has_any_hit(&["nospace", "corrupt-cluster", "hash-divergence"]);
+    let has_unlogged_alarm = has_alarm_symptom && !has_any_hit(&["alarm-raised"]);
+    if run.alarm_unconfirmed || (has_unlogged_alarm && stats.platform != Some(Platform::Rancher)) {
         add_note(
             "etcd 3.6 and later do not log when an alarm is disarmed. Check the current alarms:",
             check_cluster,

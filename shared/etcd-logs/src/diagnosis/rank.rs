@@ -19,16 +19,16 @@ pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
     // Groups A to D cover the database, raft snapshots, the WAL and raft. Group E covers identity.
     let is_file_damage =
         |s: &Signature| matches!(s.group, 'A'..='D') && s.rank < FIRST_SLOWNESS_RANK;
-    other.echo
-        || other.explained_by.contains(&cause.id)
-        || is_file_damage(other) && is_file_damage(cause)
-        || other.group == 'E' && cause.group == 'E'
-        || TLS_RANKS.contains(&other.rank) && TLS_RANKS.contains(&cause.rank)
-        || CONSEQUENCE_RANKS.contains(&other.rank) && cause.rank <= other.rank
+    let is_same_topic = (is_file_damage(other) && is_file_damage(cause))
+        || (other.group == 'E' && cause.group == 'E')
+        || (TLS_RANKS.contains(&other.rank) && TLS_RANKS.contains(&cause.rank));
+    let is_declared_symptom = other.echo || other.explained_by.contains(&cause.id);
+    let is_consequence = CONSEQUENCE_RANKS.contains(&other.rank) && cause.rank <= other.rank;
+    is_declared_symptom || is_same_topic || is_consequence
 }
 
 /// Returns the id of the root cause. It starts at the candidate with the lowest rank, and follows
-/// `explained_by` through the signatures in `found`.
+/// `explained_by` through the signatures in `found`, preferring those that it lists first.
 pub(super) fn root_cause(candidates: &[&Signature], found: &[&Signature]) -> Option<String> {
     let mut current = *candidates
         .iter()

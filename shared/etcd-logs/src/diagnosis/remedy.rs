@@ -22,6 +22,8 @@ pub(super) fn remedy(signature: &Signature, platform: Option<Platform>) -> (Stri
             command,
         ),
         Some(Platform::Workload) => {
+            // The plugin cannot repair these members, so drop the sentences that advise it. If they advised
+            // `etcd-replace node` or `etcd-replace recover`, describe the manual procedure instead.
             let mentions_plugin = |text: &&str| text.contains(REPAIR_COMMAND);
             let (plugin_sentences, other_sentences): (Vec<_>, Vec<_>) =
                 text.split_inclusive(". ").partition(mentions_plugin);

@@ -31,12 +31,11 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
     for note in &diagnosis.notes {
         let _ = writeln!(out, "\n{}\n    {}", wrap(&note.text, ""), note.command);
     }
-    if let Some(cause) = diagnosis
-        .cause
-        .as_ref()
-        .filter(|cause| !cause.id.starts_with("unlisted-"))
-        // The explanation advises commands that do not work on this platform.
-        .filter(|_| diagnosis.window.stats.platform != Some(Platform::Workload))
+    // An `unlisted-` finding is not in the catalogue, so it has no explanation. The explanations advise
+    // commands that do not work for a StatefulSet or an operator (`Workload`).
+    if let Some(cause) = &diagnosis.cause
+        && !cause.id.starts_with("unlisted-")
+        && diagnosis.window.stats.platform != Some(Platform::Workload)
     {
         let _ = writeln!(
             out,
@@ -102,14 +101,13 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
         (None, _) => "the log shows no start or exit",
     };
     let _ = writeln!(out, "{state}");
-    let quoted = diagnosis.cause.as_ref().map(|cause| &cause.first.text);
-    if let Some(exit) = diagnosis
-        .exit
-        .as_ref()
-        .and_then(|exit| exit.evidence.as_ref())
-        && quoted != Some(&exit.text)
+    // Print the exit line, unless the report quotes the same line for the cause.
+    let cause_line = diagnosis.cause.as_ref().map(|cause| &cause.first.text);
+    if let Some(exit) = &diagnosis.exit
+        && let Some(evidence) = &exit.evidence
+        && cause_line != Some(&evidence.text)
     {
-        let _ = writeln!(out, "  {}: {}", location(exit), exit.text);
+        let _ = writeln!(out, "  {}: {}", location(evidence), evidence.text);
     }
     if diagnosis.window.restarting {
         out.push_str("  the log ends during a restart, so this report covers the previous run\n");

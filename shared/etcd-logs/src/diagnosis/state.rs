@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Judges the member's state at the end of the log, whatever its cause.
+//! Judges the member's state at the end of the log, whatever its cause. A run lasts from one start of the
+//! process to its exit. Its number is 0 if the log does not show that start.
 
 use super::types::{ExitKind, ExitNote, MemberState, Verdict};
 use crate::catalogue::RESTART_LOOP;
@@ -37,13 +38,13 @@ pub(super) fn verdict(scan: &Scan) -> Verdict {
     }
 }
 
-/// Whether the log shows that the member works. After a start, only becoming ready counts, because a
-/// compaction can be replayed. An API server that only reports connections that it canceled itself has
-/// others that work.
+/// Whether the log shows that the member works. After a start, only becoming ready counts, because other
+/// signs of work, such as a compaction, also appear while etcd replays its WAL.
 pub(super) fn shows_a_working_member(scan: &Scan) -> bool {
     let run = &scan.run;
+    // If an API server reports only connections that it canceled itself, its other connections to etcd work.
     let works = run.works || scan.hits.iter().any(|hit| hit.id == "dial-canceled");
-    run.ready_line.is_some() || works && run.number == 0
+    run.ready_line.is_some() || (works && run.number == 0)
 }
 
 pub(super) fn is_mostly_unrecognized(scan: &Scan) -> bool {
@@ -64,13 +65,12 @@ pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
         });
     };
     let exit_matches = |id: &str| failure.ids.iter().any(|known| known == id);
-    let (kind, code, text) = if (exit_matches("oom") || exit_matches("unit-killed"))
-        && !failure.panicked
-        && !failure.fatal
-    {
+    let was_killed = exit_matches("oom") || exit_matches("unit-killed");
+    let (kind, code, text) = if was_killed && !failure.panicked && !failure.fatal {
         (ExitKind::Killed, Some(137), "etcd was killed")
     } else if exit_matches("member-removed") {
         let text = "etcd exited because the member was removed";
+        // The exit code is 1 if etcd logged the removal as fatal, and 0 otherwise.
         (ExitKind::Removed, Some(u8::from(failure.fatal)), text)
     } else if failure.panicked {
         (ExitKind::Panic, Some(2), "etcd panicked")

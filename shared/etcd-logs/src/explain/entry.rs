@@ -46,14 +46,10 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     }
     let _ = writeln!(out, "\nReferences");
     for reference in &signature.references {
-        match issue_url(reference) {
-            Some(url) => {
-                let _ = writeln!(out, "  {reference}  {url}");
-            }
-            None => {
-                let _ = writeln!(out, "  {reference}");
-            }
-        }
+        let _ = match issue_url(reference) {
+            Some(url) => writeln!(out, "  {reference}  {url}"),
+            None => writeln!(out, "  {reference}"),
+        };
     }
     Some(out)
 }
@@ -111,6 +107,7 @@ pub(super) fn notes(signature: &Signature) -> Vec<String> {
 /// The address of an issue such as `etcd#10722` or `rancher/rancher#35248`.
 pub(super) fn issue_url(reference: &str) -> Option<String> {
     let (repository, number) = reference.split_once('#')?;
+    // Other references, such as a link to a section, have no number after the `#`.
     number.parse::<u32>().ok()?;
     let repository = match repository {
         "etcd" | "bbolt" => format!("etcd-io/{repository}"),

@@ -18,18 +18,18 @@ pub(super) fn is_crash(line: &str) -> bool {
 /// Whether the line belongs to a goroutine trace: its heading, a call, or the location of a call.
 pub(super) fn is_trace(line: &str) -> bool {
     let is_function = |name: &str| !name.contains(' ') && (name.contains('.') || name == "panic");
-    line.starts_with("goroutine ") && line.ends_with("]:")
-        || line.starts_with("created by ")
-        || is_source_location(line)
-        || line.ends_with(')')
-            && line
-                .split_once('(')
-                .is_some_and(|(name, _)| is_function(name))
+    let is_heading = line.starts_with("goroutine ") && line.ends_with("]:");
+    let is_call = line.ends_with(')')
+        && line
+            .split_once('(')
+            .is_some_and(|(name, _)| is_function(name));
+    is_heading || is_call || line.starts_with("created by ") || is_source_location(line)
 }
 
 /// Whether the line is a location such as `go.etcd.io/bbolt/db.go:1003 +0xed`.
 pub(crate) fn is_source_location(line: &str) -> bool {
     let line = line.trim_start();
+    // The `+0x` offset is optional, so a line without it is treated as if it had one.
     let (location, rest) = line.split_once(' ').unwrap_or((line, "+0x"));
     rest.starts_with("+0x")
         && location.rsplit_once(':').is_some_and(|(file, number)| {

@@ -32,6 +32,7 @@ impl Header {
         let bytes = line.as_bytes();
         match bytes {
             [b'{', ..] => parse_zap_json(bytes),
+            // A date such as `2021-07-30`.
             [b'0'..=b'9', _, _, _, b'-', ..] => parse_capnslog_or_console(bytes),
             _ if is_crash(line) => Some(Self {
                 format: Format::GoPanic,
@@ -105,7 +106,7 @@ fn parse_capnslog_or_console(line: &[u8]) -> Option<Header> {
             (Format::Capnslog, level, rest)
         }
         [b'\t', rest @ ..] => match split_zap_level(rest)? {
-            // Log stores also export a time and a level in front of the real record.
+            // If JSON or a second date follows, a log store put this time and level before the real record.
             (level, [b'\t', rest @ ..])
                 if !matches!(rest, [b'{', ..] | [b'2', _, _, _, b'-', ..]) =>
             {
@@ -128,11 +129,13 @@ fn parse_capnslog_or_console(line: &[u8]) -> Option<Header> {
 fn parse_go_log(line: &[u8]) -> Option<Header> {
     let (level_before_time, rest) = split_go_level(line);
     let rest = rest.strip_prefix(b"raft").unwrap_or(rest);
+    // Go's date has a slash after the four digits of the year.
     if rest.get(4) != Some(&b'/') {
         return None;
     }
     let (time, rest) = split_leading_time(rest)?;
     let (level_after_time, rest) = split_go_level(rest.strip_prefix(b" ")?);
+    // If JSON follows, the time is only a prefix to the real record.
     if rest.starts_with(b"{\"") {
         return None;
     }
