@@ -13,7 +13,7 @@ pub fn exit_log_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<Str
 /// (etcdserver/server.go and rafthttp's peer, 3.3 to 3.6).
 const REMOVED: &str = "permanently removed from the cluster";
 
-/// Returns the last line that reports a panic, a fatal error or an exit that every start repeats.
+/// Returns the last line that reports a panic, a fatal error or the removal of the member.
 pub fn fatal_line<'a>(lines: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let is_fatal = |line: &&str| {
         line.starts_with("panic:")

@@ -43,26 +43,29 @@ pub struct NodeRequest<'a> {
     pub run_id: &'a str,
 }
 
+pub(crate) fn url_host(url: &str) -> Option<String> {
+    Some(Endpoint::parse(url, /* default_tls */ true).ok()?.host)
+}
+
 impl NodeRequest<'_> {
     /// The target's node among those of `--ssh` or `--via local`. `None` if two machines claim to be it.
     pub fn discovered_node(&self) -> Option<DiscoveredNode> {
         let peers = self.target.peer_urls.iter();
-        let mut names: Vec<String> = peers
-            .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
-            .collect();
+        let mut names: Vec<String> = peers.filter_map(|url| url_host(url)).collect();
         let mut nodes = self.settings.nodes.all();
         // Midway through a replacement the target has neither a member entry nor a process.
         if names.is_empty() {
             names.push(self.target_name.to_owned());
         }
         nodes.retain(|node| {
-            names.iter().any(|name| node.has_name(name))
-                || node.machine.is_err() && node.has_name(self.target_name)
+            let is_unreached_target = node.machine.is_err() && node.has_name(self.target_name);
+            is_unreached_target || names.iter().any(|name| node.has_name(name))
         });
+        // Prefer a node that was reached. Those sort last.
         nodes.sort_by_key(|node| node.machine.is_ok());
-        nodes
-            .pop()
-            .filter(|_| nodes.iter().all(|other| other.machine.is_err()))
+        let best = nodes.pop()?;
+        let is_ambiguous = nodes.iter().any(|other| other.machine.is_ok());
+        (!is_ambiguous).then_some(best)
     }
 
     pub fn listed_member(&self) -> Option<(&ListedMember, &MemberObservation)> {
@@ -76,7 +79,7 @@ impl NodeRequest<'_> {
         entry.is_some_and(|(_, observed)| member_health(self.observation, observed).is_healthy())
     }
 
-    /// The command that removes the member's entry, unless that would be refused.
+    /// The command that removes the member. `None` if it is healthy, or if the removal would be refused.
     pub fn remove_command(&self) -> Option<String> {
         let view = diagnosis::view::ClusterView::new(self.observation);
         view.remove_command(view.member(self.listed_member()?.0.id)?)

@@ -28,7 +28,7 @@ pub async fn open(
             return Ok(OpenOutcome::Ready(kind.open(request).await?));
         }
     }
-    // A login that the user can correct is no reason to talk about removing the member.
+    // Report a login error that the user can correct. The refusals below may advise removing the member.
     if let Some(Err(error)) = request.discovered_node().map(|node| node.machine)
         && error.kind() == Kind::Usage
     {
@@ -70,7 +70,7 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
         "Do not remove, replace or wipe anything until a majority of the members responds."
     };
     let rbac_command = notes.contains("403 Forbidden").then(|| {
-        // The user can pass the roles on to an administrator.
+        // This prints the required roles, which the user can pass on to an administrator.
         "kubectl etcd-health --rbac".to_owned()
     });
     let removal = request.remove_command();
@@ -88,8 +88,8 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
 
 /// Processes that look like etcd but match no member, such as backup jobs and exporters.
 fn unmatched_processes(request: &NodeRequest<'_>) -> Vec<String> {
-    let unlisted = request.observation.members.iter();
-    unlisted
+    let members = request.observation.members.iter();
+    members
         .filter(|member| member.listed.is_none())
         .filter_map(|member| member.process.as_ref())
         .map(|process| {

@@ -27,7 +27,7 @@ pub trait MemberManager {
     /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     fn description(&self) -> String;
 
-    /// Switches to the ID of a run that is being taken over.
+    /// Adopts the ID of an unfinished operation (a *run*) that this process resumes.
     fn set_run_id(&mut self, run: &str);
 
     /// Inspects the process, its settings, its data and the locks.
@@ -120,7 +120,7 @@ pub trait MemberManager {
     /// Finds out how to set the quota, and changes nothing.
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError>;
 
-    /// Makes or undoes the change, and restarts the member. A kubelet does that some time later.
+    /// Makes or undoes the change, and restarts the member. A static pod may restart after this returns.
     async fn change_quota(
         &self,
         change: &QuotaChange,

@@ -63,7 +63,8 @@ impl QuotaChange {
 }
 
 impl FileEdit {
-    /// Returns what the file must contain, unless that would overwrite another change in `current`.
+    /// Returns what the file must contain, or `None` if it must not exist. Fails if `current` shows that
+    /// someone else has changed the file.
     pub(crate) fn target_content(
         &self,
         direction: Direction,
@@ -103,8 +104,9 @@ pub(crate) fn replace_quota_value(text: &str, old: &str, bytes: u64) -> Option<S
         let value = rest.trim_start_matches(['=', ':', ' ', '\t', '"', '\'']);
         let (head, tail) = (line.strip_suffix(value)?, value.strip_prefix(old)?);
         let is_comment = line.trim_start().starts_with(['#', ';']);
-        (!is_comment && !tail.starts_with(char::is_alphanumeric))
-            .then(|| format!("{head}{bytes}{tail}"))
+        // An old value of 20 must not match the start of 200.
+        let is_whole_value = !tail.starts_with(char::is_alphanumeric);
+        (!is_comment && is_whole_value).then(|| format!("{head}{bytes}{tail}"))
     };
     let lines = text.split_inclusive('\n');
     let edited: String = lines
@@ -113,15 +115,15 @@ pub(crate) fn replace_quota_value(text: &str, old: &str, bytes: u64) -> Option<S
     (edited != text).then_some(edited)
 }
 
-/// Sets the quota in etcd's `--config-file`. `None` if anything else would change its meaning.
+/// Sets the quota in etcd's `--config-file`. `None` unless the edited text parses to the same settings
+/// with only the quota changed.
 pub(crate) fn set_quota_in_config(text: &str, bytes: u64) -> Option<String> {
     let mut wanted: serde_json::Value = base::yaml::parse(text).ok()?;
-    let edited = match wanted
-        .as_object_mut()?
-        .insert(FLAG.to_owned(), json!(bytes))
-    {
+    let settings = wanted.as_object_mut()?;
+    let is_json = text.trim_start().starts_with('{');
+    let edited = match settings.insert(FLAG.to_owned(), json!(bytes)) {
         Some(old) => replace_quota_value(text, &old.to_string(), bytes)?,
-        None if text.trim_start().starts_with('{') => format!("{wanted:#}\n"),
+        None if is_json => format!("{wanted:#}\n"),
         None => format!("{}\n{FLAG}: {bytes}\n", text.trim_end_matches('\n')),
     };
     (base::yaml::parse(&edited).ok() == Some(wanted)).then_some(edited)

@@ -41,27 +41,27 @@ pub fn with_join_settings(text: &str, join: &JoinSettings) -> Result<String, Not
     }
     let mut lines: Vec<String> = Vec::new();
     let mut updated_flags = Vec::new();
-    let mut skips_entry = false;
+    let mut is_in_dropped_entry = false;
     for line in text.lines() {
-        // An indented or empty line belongs to the entry above.
+        // An indented line, a list item or an empty line belongs to the entry above.
         let is_continuation = line.starts_with([' ', '\t', '-']) || line.trim().is_empty();
         if is_continuation {
-            if !skips_entry || line.trim().is_empty() {
+            if !is_in_dropped_entry || line.trim().is_empty() {
                 lines.push(line.to_owned());
             }
             continue;
         }
-        skips_entry = false;
+        is_in_dropped_entry = false;
         let Some(key) = key_of(line) else {
             lines.push(line.to_owned());
             continue;
         };
         if join.removed.iter().any(|flag| flag == key) {
-            skips_entry = true;
+            is_in_dropped_entry = true;
         } else if let Some((flag, value)) = updates.iter().find(|(flag, _)| *flag == key) {
             lines.push(format!("{flag}: {}", json!(value)));
             updated_flags.push(*flag);
-            skips_entry = true;
+            is_in_dropped_entry = true;
         } else {
             lines.push(line.to_owned());
         }

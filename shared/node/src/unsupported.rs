@@ -32,10 +32,8 @@ fn refusal_for_candidate(
             remedy,
         )
     };
-    if let Some((distribution, procedure)) = candidate
-        .managed_by()
-        .zip(candidate.distribution_procedure())
-    {
+    let procedure = candidate.distribution_procedure();
+    if let Some((distribution, procedure)) = candidate.managed_by().zip(procedure) {
         let what = format!(
             "is managed by {}, so this tool does not change it",
             distribution.name()
@@ -59,6 +57,8 @@ fn refusal_for_candidate(
     let process = candidate
         .member()
         .and_then(|member| member.observed.process.as_ref());
+    // The node was reached, so a systemd unit would have been found. Except on RKE2 and k3s, only the
+    // process shows what runs the member, so `process?` returns `None` if there is none.
     if has_node_access && (is_rancher || process?.kind == ProcessKind::LocalProcess) {
         return Some(refusal(
             "is not run by a systemd unit, so this tool cannot keep it stopped",

@@ -113,6 +113,7 @@ pub struct DataView {
     pub wal_dir: Option<String>,
     /// The node's paths of the directories to set aside.
     pub paths_on_node: Vec<String>,
+    /// Whether the directory with the member's data exists.
     pub member_present: bool,
     /// Whether the separate WAL is there and not empty.
     pub wal_present: bool,
@@ -186,7 +187,7 @@ pub struct Leftover {
     pub what: String,
     /// The name of a definition, or a path on the node.
     pub name: String,
-    /// The path as the helper sees it; empty for a definition.
+    /// The path as the helper sees it; empty for a container.
     pub inner_path: String,
 }
 
@@ -215,7 +216,7 @@ impl LockHolder {
 }
 
 impl DataView {
-    /// Whether data that was set aside under `since` or later still has to be moved to `--aside-dir`.
+    /// Whether data set aside with the stamp `since` or later still has to be moved to `--aside-dir`.
     /// Stamps sort by time.
     pub fn has_data_to_move(&self, since: &str) -> bool {
         let is_of_run = |path: &String| {

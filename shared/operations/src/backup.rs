@@ -46,6 +46,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
                 .with_hint("name a new file, because a backup is never overwritten"),
         );
     }
+    // A context needs a run. This one is never written to a journal, so it has the default kind.
     let run = Run::new(Kind::default(), "snapshot");
     let context = environment.context(environment.cluster(), run);
     let observation = context.cluster.observe_without_hashes().await?;
@@ -57,6 +58,7 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     }
     let view = ClusterView::new(&observation);
     check_login(&view, &context)?;
+    // Prefer a healthy voter, and then the one that has applied the most entries.
     let source = view
         .responding_members()
         .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
@@ -91,7 +93,8 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         let client = context.cluster.client(source.endpoint()).await?;
         save_snapshot(&context, &client, source.label(), &partial.0, &path).await
     };
-    // The advice of these refusals concerns the operations, which keep a damaged file.
+    // Replace the advice in these refusals. It is written for operations that keep a damaged snapshot,
+    // whereas this command deletes it.
     let saved = saved.await.map_err(|failure| match failure {
         Failure::Refused(refusals) => {
             if let Some(denied) = refusals
@@ -137,9 +140,8 @@ fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownErr
     if let Some(refusal) = view.access_refusal() {
         return Err(ShownError::failed(refusal.sentence).with_hint(refusal.remedy));
     }
-    if view.quorum.healthy_voters > 0
-        || !view.members.iter().any(|m| m.observed.cannot_serve_login())
-    {
+    let is_login_blocked = view.members.iter().any(|m| m.observed.cannot_serve_login());
+    if view.quorum.healthy_voters > 0 || !is_login_blocked {
         return Ok(());
     }
     let error =

@@ -28,7 +28,7 @@ impl<'a> MaintenanceClient<'a> {
         context.check_before_change().await?;
         let route = match context.cluster.etcdctl() {
             Some(pods) => {
-                let endpoint = Endpoint::parse(endpoint, true);
+                let endpoint = Endpoint::parse(endpoint, /* default_tls */ true);
                 Route::Etcdctl(pods, endpoint?)
             }
             None => {
@@ -57,7 +57,8 @@ impl<'a> MaintenanceClient<'a> {
         }
     }
 
-    /// Compacts and waits for the member to finish, which also works if it rejects a repeated request.
+    /// Compacts and waits for the member to finish. If the revision is already compacted, the member still
+    /// waits before it rejects the request, so that error counts as success.
     pub async fn compact(&self, revision: i64) -> Result<(), ShownError> {
         let etcdctl_args = ["compact", "--physical", &revision.to_string()];
         let sent = self.send(&etcdctl_args, async |client| client.compact(revision).await);
@@ -89,12 +90,12 @@ impl<'a> MaintenanceClient<'a> {
     }
 }
 
-/// Shows that etcd accepts writes.
+/// Checks that etcd accepts a write through a healthy member.
 pub async fn test_write(context: &mut Context) -> Result<(), Failure> {
     let Some(pods) = context.cluster.etcdctl() else {
         return context.test_write().await;
     };
-    let endpoint = Endpoint::parse(context.survivor_endpoint()?, true)?;
+    let endpoint = Endpoint::parse(context.survivor_endpoint()?, /* default_tls */ true)?;
     let key = format!("{KEY}-write-test");
     for etcdctl_args in [&["put", &key, "1"][..], &["del", &key]] {
         let sent = pods

@@ -84,12 +84,12 @@ fn edit(
         environment,
     };
     change(&mut words)?;
-    let words = ProcessConfig {
+    let edited = ProcessConfig {
         entrypoint: words.entrypoint,
         command: words.command,
         environment: words.environment,
     };
-    set_process_config(source, &words);
+    set_process_config(source, &edited);
     Ok(())
 }
 
@@ -107,7 +107,7 @@ mod tests {
         }
     }
 
-    /// A container on the host's network whose image is gone, as in a journal.
+    /// A container on the host's network, without inspect data for its image.
     fn source(config: Value) -> InspectSource {
         InspectSource {
             container: json!({
@@ -120,9 +120,8 @@ mod tests {
     }
 
     fn body(source: &InspectSource) -> Value {
-        request_to_join(source, &join_settings())
-            .unwrap()
-            .body(true)
+        let request = request_to_join(source, &join_settings()).unwrap();
+        request.body(/* all_networks */ true)
     }
 
     #[test]

@@ -47,6 +47,7 @@ impl DockerNode {
             dependent_api_server: None,
             notes: Vec::new(),
         };
+        // The template is the current container, or else the newest one that was set aside.
         let Some(inspect) = containers.template().cloned() else {
             return Ok(view);
         };
@@ -76,7 +77,7 @@ impl DockerNode {
             view.runtime,
             RuntimeState::CrashLooping | RuntimeState::Stopped
         ) {
-            // How an earlier run ended does not explain a clean stop.
+            // If it is stopped, skip the lines before its last start. An older crash is not the reason.
             let since = process
                 .started_at
                 .filter(|_| view.runtime == RuntimeState::Stopped);
@@ -158,28 +159,19 @@ impl DockerNode {
                     }
                 }
             }
-            let inside = paths
-                .dirs_to_set_aside()
-                .into_iter()
-                .find(|path| all_mounts.iter().any(|mount| mount.is_inside(path)));
-            if let Some(path) = inside {
-                inspection
-                    .obstacles
-                    .push(data::nested_mount_obstacle(&self.display_name(), &path));
+            let dirs = paths.dirs_to_set_aside();
+            let contains_mount = |dir: &&String| all_mounts.iter().any(|m| m.is_inside(dir));
+            if let Some(path) = dirs.iter().find(contains_mount) {
+                let obstacle = data::nested_mount_obstacle(&self.display_name(), path);
+                inspection.obstacles.push(obstacle);
             }
-            // Before Linux 5.8, only Docker reports mount points.
-            let mut renamed = paths.dirs_to_set_aside().into_iter();
-            let is_reported = |inspection: &data::DataInspection| {
-                let mut obstacles = inspection.obstacles.iter();
-                obstacles.any(|obstacle| obstacle.refusal == RefusalId::DataMountPoint)
-            };
-            if let Some(path) =
-                renamed.find(|path| all_mounts.iter().any(|mount| mount.is_at(path)))
-                && !is_reported(&inspection)
-            {
-                inspection
-                    .obstacles
-                    .push(data::mount_point_obstacle(&self.display_name(), &path));
+            // Before Linux 5.8, the helper cannot detect a mount point, so check Docker's list too.
+            let is_mount_point = |dir: &&String| all_mounts.iter().any(|m| m.is_at(dir));
+            let mut obstacles = inspection.obstacles.iter();
+            let is_reported = obstacles.any(|known| known.refusal == RefusalId::DataMountPoint);
+            if !is_reported && let Some(path) = dirs.iter().find(is_mount_point) {
+                let obstacle = data::mount_point_obstacle(&self.display_name(), path);
+                inspection.obstacles.push(obstacle);
             }
         }
         inspection.view.paths_on_node = paths
@@ -219,7 +211,7 @@ impl DockerNode {
             return cached;
         }
         let program = self.helper_binary().await.ok()?;
-        let runner = self.runner_with(inspect, program, Vec::new());
+        let runner = self.runner_with(inspect, program, /* mounts */ Vec::new());
         let version = data::etcd_version(&runner, &view::etcd_program(inspect)).await;
         self.cache.borrow_mut().version = Some(version);
         version

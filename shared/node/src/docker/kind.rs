@@ -32,7 +32,7 @@ impl NodeKind for Docker {
             .process
             .ok_or_else(|| ShownError::failed("there is no container to open"))?;
         let engine = connect_engine(request.settings, process).await?;
-        // A container that was set aside is identified by its original name.
+        // An interrupted run may have renamed the container to `NAME-before-STAMP`.
         let container = names::original_name(&process.name);
         let node = DockerNode::new(engine, container, request);
         Ok(Box::new(node) as Box<dyn MemberManager>)
@@ -40,10 +40,8 @@ impl NodeKind for Docker {
 
     /// If every engine responds and one has no etcd container, the target's container was deleted.
     fn missing_process_refusal(&self, request: &NodeRequest<'_>) -> Option<Refusal> {
-        let (name, engine_notes) = (
-            request.target_name,
-            &request.observation.access.without_process,
-        );
+        let name = request.target_name;
+        let engine_notes = &request.observation.access.without_process;
         let reports_no_container = |note: &String| note.contains("has no etcd container");
         let note = engine_notes
             .iter()
@@ -82,6 +80,7 @@ async fn connect_engine(
             )
         });
     }
+    // Prefer the engine of the Docker context. The empty lists mean that no others are named.
     let by_context = settings.docker_context.as_deref();
     let targets = access::engine_targets(&[], by_context, &[], DEADLINE, DEADLINE)?;
     if let Some(target) = targets
@@ -90,6 +89,7 @@ async fn connect_engine(
     {
         return Ok(target.engine);
     }
+    // Otherwise connect to the address at which the process was seen.
     let options = EngineOptions {
         host: Some(process.seen_on.clone()),
         ..EngineOptions::default()

@@ -61,10 +61,10 @@ impl MemberManager for DockerNode {
     async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError> {
         let template = self.template().await?;
         let has_file = template.settings_file.is_some();
-        let template = template.inspect;
-        let process = process_from_inspect(&template, self.engine.host());
-        let policy = &template["HostConfig"]["RestartPolicy"];
-        let source = self.fetch_source(&template).await?;
+        let inspect = template.inspect;
+        let process = process_from_inspect(&inspect, self.engine.host());
+        let policy = &inspect["HostConfig"]["RestartPolicy"];
+        let source = self.fetch_source(&inspect).await?;
         let unchanged = definition::request_unchanged(&source);
         let before = unchanged.map_err(|error| self.unexpected(error))?;
         let after = if has_file {
@@ -86,7 +86,7 @@ impl MemberManager for DockerNode {
                 process.state,
                 ProcessState::Running | ProcessState::Restarting | ProcessState::Paused
             ),
-            definition: template,
+            definition: inspect,
         })
     }
 
@@ -140,37 +140,35 @@ impl MemberManager for DockerNode {
     }
 
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError> {
-        let full_template = self.template().await?;
-        let containers = &full_template.containers;
+        let template = self.template().await?;
+        let containers = &template.containers;
         self.unlock_database(containers).await?;
-        if full_template.settings_file.is_some() && containers.current.is_some() {
+        if template.settings_file.is_some() && containers.current.is_some() {
             self.invalidate_data_cache();
-            return self.write_settings(&full_template, join, stamp).await;
+            return self.write_settings(&template, join, stamp).await;
         }
-        let template = containers
+        let inspect = containers
             .template()
             .ok_or_else(|| self.unexpected("the container is gone"))?;
-        let process = process_from_inspect(template, self.engine.host());
-        // If the data is in the container's own layer, only a container that this run created is free of
-        // it, even if another one has the right settings.
-        let all = mounts::from_inspect(&full_template.inspect);
-        let is_data_in_layer = mounts::data_mounts(&all, &full_template.paths).is_empty();
-        let has_no_old_data = !is_data_in_layer
-            || containers
-                .set_aside_names
-                .contains(&names::set_aside_name(&self.container, stamp));
+        let process = process_from_inspect(inspect, self.engine.host());
+        // If the data is in the container's own layer, the right settings are not enough. The old data is
+        // gone only after this run has replaced the container.
+        let all_mounts = mounts::from_inspect(&template.inspect);
+        let is_data_in_layer = mounts::data_mounts(&all_mounts, &template.paths).is_empty();
+        let aside_name = names::set_aside_name(&self.container, stamp);
+        let has_no_old_data = !is_data_in_layer || containers.set_aside_names.contains(&aside_name);
         if containers.current.is_some()
             && has_no_old_data
             && command_line::has_join_settings(&process.config.flags, join)
         {
             return Ok(());
         }
-        if containers.current.is_some() && template["State"]["Running"].as_bool() == Some(true) {
+        if containers.current.is_some() && inspect["State"]["Running"].as_bool() == Some(true) {
             // After a rename it would keep running, on the same ports as the new one.
             return Err(self.unexpected("someone has started the stopped container again"));
         }
         // Build the request first, so that nothing has changed if that fails.
-        let source = self.fetch_source(template).await?;
+        let source = self.fetch_source(inspect).await?;
         let request =
             definition::request_to_join(&source, join).map_err(|error| self.unexpected(error))?;
         if let Some(current) = &containers.current {
@@ -184,18 +182,10 @@ impl MemberManager for DockerNode {
             );
             self.engine.rename_container(id, &backup_name).await?;
         }
-        let created = create(
-            &self.engine,
-            &self.container,
-            &request,
-            source.engine.supports_api(1, 44),
-        )
-        .await;
+        let all_networks = source.engine.supports_api(1, 44);
+        let created = create(&self.engine, &self.container, &request, all_networks).await;
         self.invalidate_data_cache();
-        match created {
-            Ok(_) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
+        created.map(drop).map_err(NodeError::from)
     }
 
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
@@ -257,10 +247,8 @@ impl MemberManager for DockerNode {
             // Restore the policy that the container had when the run began. An earlier rollback may have
             // disabled restarts.
             let current = self.engine.inspect_container(id).await?;
-            Ok(
-                ensure_restart_policy(&self.engine, &current, restart_policy(&saved.definition))
-                    .await?,
-            )
+            let policy = restart_policy(&saved.definition);
+            Ok(ensure_restart_policy(&self.engine, &current, policy).await?)
         }
     }
 
@@ -325,9 +313,8 @@ impl MemberManager for DockerNode {
     async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
         if leftover.kind == LeftoverKind::Definition {
             // Its anonymous volumes stay, because the new container uses them by name.
-            self.engine
-                .remove_container(&leftover.name, false, false)
-                .await?;
+            let (name, volumes, force) = (&leftover.name, false, false);
+            self.engine.remove_container(name, volumes, force).await?;
         } else if let Some(files) = self.member_data(DataAccess::OwnFiles).await? {
             data::remove_aside(&*files.runner, &leftover.inner_path).await?;
         }
@@ -383,7 +370,9 @@ impl DockerNode {
                 self.engine.post(&path).await?;
             }
             self.engine.stop_container(id, None).await?;
-            self.engine.wait_container(id, false, STOP_DEADLINE).await?;
+            self.engine
+                .wait_container(id, /* until_removed */ false, STOP_DEADLINE)
+                .await?;
             if has_restart_policy {
                 self.engine.set_restart_policy(id, "no", 0).await?;
             }
@@ -391,6 +380,7 @@ impl DockerNode {
         Ok(())
     }
 
+    /// Removes the helper container that holds the lock on the database, even if it has exited.
     pub(super) async fn unlock_database(
         &self,
         containers: &MemberContainers,

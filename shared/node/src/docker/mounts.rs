@@ -62,7 +62,7 @@ fn subpath(inspect: &Value, target: &Value) -> String {
 pub fn containing<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
     mounts
         .iter()
-        .filter(|mount| is_below(path, &mount.destination))
+        .filter(|mount| is_at_or_below(path, &mount.destination))
         .max_by_key(|mount| mount.destination.len())
 }
 
@@ -70,7 +70,7 @@ pub fn containing<'a>(mounts: &'a [Mount], path: &str) -> Option<&'a Mount> {
 pub(crate) fn data_mounts<'a>(mounts: &'a [Mount], paths: &DataPaths) -> Vec<&'a Mount> {
     let mut found: Vec<&Mount> = Vec::new();
     for path in paths.dirs_to_set_aside() {
-        // The parent is mounted too, so that the helper can detect a mount point at the path itself.
+        // Include the data directory's mount, so that the helper can tell whether `path` is a mount point.
         for candidate in [paths.data_dir.clone(), path] {
             if let Some(mount) = containing(mounts, &candidate)
                 && !found.contains(&mount)
@@ -95,9 +95,9 @@ pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) ->
 
 /// The helper's mounts: the data, the TLS files (read-only) and `--aside-dir`. They are the same for
 /// every request, so that one helper container is enough.
-pub fn helper_mount_specs(mounts: &[Mount], needed: &[&Mount], paths: &DataPaths) -> Vec<Value> {
-    let mut included = needed.to_vec();
-    let mut requests: Vec<Value> = needed.iter().map(|mount| mount.to_spec()).collect();
+pub fn helper_mount_specs(mounts: &[Mount], data: &[&Mount], paths: &DataPaths) -> Vec<Value> {
+    let mut included = data.to_vec();
+    let mut requests: Vec<Value> = data.iter().map(|mount| mount.to_spec()).collect();
     let certificates = paths.certificates.iter().map(|(_, path)| path);
     for path in certificates.chain(&paths.tls_files) {
         if let Some(mount) = for_helper(mounts, path, &paths.data_dir)
@@ -110,15 +110,14 @@ pub fn helper_mount_specs(mounts: &[Mount], needed: &[&Mount], paths: &DataPaths
         }
     }
     if let Some(aside) = &paths.aside_dir {
-        // With `Mounts`, a missing directory is an error and is never created.
+        // The engine rejects this mount if the directory is missing, and does not create it.
         let (from, to) = (&aside.node_path, &aside.helper_path);
         requests.push(json!({ "Type": "bind", "Source": from, "Target": to }));
     }
     requests
 }
 
-/// Whether `path` is `folder` or below it.
-pub fn is_below(path: &str, folder: &str) -> bool {
+fn is_at_or_below(path: &str, folder: &str) -> bool {
     let folder = folder.trim_end_matches('/');
     path.trim_end_matches('/')
         .strip_prefix(folder)
@@ -147,8 +146,7 @@ impl Mount {
     }
 
     pub(crate) fn is_inside(&self, folder: &str) -> bool {
-        is_below(&self.destination, folder)
-            && self.destination.trim_end_matches('/') != folder.trim_end_matches('/')
+        is_at_or_below(&self.destination, folder) && !self.is_at(folder)
     }
 
     pub fn is_at(&self, path: &str) -> bool {

@@ -29,7 +29,8 @@ pub fn is_set_aside_name(name: &str, container: &str) -> bool {
 /// The original name of a container that was set aside. Other names are returned unchanged.
 pub fn original_name(name: &str) -> &str {
     parse_final_old_name(name)
-        .and_then(|(base, _)| name.get(..base.len()))
+        // The parser returns a copy of the start of `name`. Borrow that part instead.
+        .and_then(|(original, _stamp)| name.get(..original.len()))
         .unwrap_or(name)
 }
 

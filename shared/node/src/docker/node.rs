@@ -34,7 +34,9 @@ pub struct DockerNode {
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) data: Option<DataInspection>,
+    /// The other containers that refer to the member's container.
     pub(super) dependents: Option<Vec<String>>,
+    /// `Some(None)` means that etcd's version was looked up and not found.
     pub(super) version: Option<Option<Version>>,
     /// The node's path of etcd's config file. This and the next two fields are for printed commands.
     pub(super) settings_file: Option<String>,
@@ -76,7 +78,8 @@ impl DockerNode {
 
     pub(super) async fn containers(&self) -> Result<MemberContainers, NodeError> {
         let cached = self.cache.borrow().dependents.clone();
-        let mut found = containers::find(&self.engine, &self.container, cached.is_none()).await?;
+        let with_references = cached.is_none();
+        let mut found = containers::find(&self.engine, &self.container, with_references).await?;
         match cached {
             Some(cached) => found.dependents = cached,
             None => self.cache.borrow_mut().dependents = Some(found.dependents.clone()),
@@ -93,6 +96,7 @@ impl DockerNode {
         Ok(self.build_template(containers, inspect).await)
     }
 
+    /// Reads the container's settings and data paths, and caches what the printed commands need.
     pub(super) async fn build_template(
         &self,
         containers: MemberContainers,

@@ -33,7 +33,7 @@ impl DockerNode {
             }
             None => QuotaChange::Container {
                 old: Box::new(MemberDefinition {
-                    // That script would join a cluster.
+                    // This script would apply the empty join settings below, so it is left out.
                     rescue_after: String::new(),
                     ..self.definition(&JoinSettings::default()).await?
                 }),
@@ -58,18 +58,15 @@ impl DockerNode {
             QuotaChange::File(edit) => {
                 return self.restart_with_file(&template, edit, direction).await;
             }
-            QuotaChange::Container {
-                old,
-                kept: backup_name,
-                bytes,
-            } => (old, backup_name, *bytes),
+            QuotaChange::Container { old, kept, bytes } => (old, kept, *bytes),
         };
+        // The container that has already taken the place of the old one, if there is one.
         let new_id = template
             .current_id()
             .filter(|id| Some(*id) != old.id.as_deref());
-        let is_created_by_this_run = template.containers.newest_set_aside_name.as_ref()
-            == Some(backup_name)
-            && template.config.get(FLAG) == Some(bytes.to_string().as_str());
+        let is_old_kept = template.containers.newest_set_aside_name.as_ref() == Some(backup_name);
+        let has_new_quota = template.config.get(FLAG) == Some(bytes.to_string().as_str());
+        let is_created_by_this_run = is_old_kept && has_new_quota;
         if new_id.is_some() && !is_created_by_this_run {
             return Err(quota_refusal(
                 &self.display_name(),
@@ -79,7 +76,8 @@ impl DockerNode {
         if direction == Direction::Undo {
             self.stop_container(&template).await?;
             if let Some(id) = new_id {
-                self.engine.remove_container(id, false, false).await?;
+                let (volumes, force) = (false, false);
+                self.engine.remove_container(id, volumes, force).await?;
             }
             return self.restore(old).await;
         }
@@ -91,14 +89,11 @@ impl DockerNode {
             if let Some(id) = template.current_id() {
                 self.engine.rename_container(id, backup_name).await?;
             }
-            create(
-                &self.engine,
-                &self.container,
-                &request,
-                source.engine.supports_api(1, 44),
-            )
-            .await?;
+            // Before API 1.44, a create request can name only one network.
+            let all_networks = source.engine.supports_api(1, 44);
+            create(&self.engine, &self.container, &request, all_networks).await?;
         }
+        // This starts the new container. `old` supplies its networks and its restart policy.
         self.start(old).await
     }
 

@@ -40,6 +40,7 @@ pub fn rescue_script(container: &str, request: &CreateRequest, all_networks: boo
 }
 
 /// Builds a `curl` command. Its JSON is on one line, so it cannot end the here-document.
+/// `\x20` is a space, which keeps the indentation that a continued Rust string would drop.
 fn post(path: &str, body: &Value) -> String {
     format!(
         "curl --fail --silent --show-error \\\n\
@@ -89,10 +90,9 @@ impl ManualCommands<'_> {
                     commands.push(format!("{docker} start {name}"));
                 }
                 // The stop disabled restarts, and the new container inherits that.
-                let restart = self.restart_policy;
-                let restart =
-                    restart.map(|policy| format!("{docker} update --restart={policy} {name}"));
-                commands.extend(restart);
+                if let Some(policy) = self.restart_policy {
+                    commands.push(format!("{docker} update --restart={policy} {name}"));
+                }
                 commands
             }
         }

@@ -27,7 +27,7 @@ pub(super) struct SettingsFile {
 }
 
 impl SettingsFile {
-    /// Reads the file that the settings name; `Err` says why it cannot be read.
+    /// Reads the config file. `None` means that etcd has none, and `Err` says why it cannot be read.
     pub(super) async fn read(
         engine: &Engine,
         inspect: &Value,
@@ -118,6 +118,7 @@ pub(super) fn edit_obstacle(
             "mount a directory of the node for the data first",
         ));
     }
+    // Try an edit with a placeholder value, to find out whether the file's layout allows one.
     let join = JoinSettings {
         initial_cluster: "a=b".to_owned(),
         removed: Vec::new(),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reverts the new definition of a container whose member never served.
+//! Undoes the settings for joining the cluster, when a Docker member's start is rolled back.
 
 use node_helper::{Kind, Outcome};
 
@@ -29,10 +29,8 @@ impl DockerNode {
                 .map_err(|why| self.unexpected(why))?;
             let runner = self.runner_with(&template.inspect, program, vec![mount.clone()]);
             let backup = set_aside_path(path, stamp);
-            let lines = ensure_success(
-                runner.description(),
-                runner.run(&["stat", &backup], None).await?,
-            )?;
+            let lines = runner.run(&["stat", &backup], None).await?;
+            let lines = ensure_success(runner.description(), lines)?;
             if matches!(lines.first(), Some(Outcome::Stat(stat)) if stat.kind == Kind::File) {
                 let lines = runner
                     .run(&["write", path, "--from", &backup], None)
@@ -47,7 +45,8 @@ impl DockerNode {
             && Some(id) != saved.id.as_deref()
             && template.containers.set_aside_names.contains(&backup)
         {
-            self.engine.remove_container(id, false, false).await?;
+            let (volumes, force) = (false, false);
+            self.engine.remove_container(id, volumes, force).await?;
             let old = saved.id.as_deref().unwrap_or(&backup);
             self.engine.rename_container(old, &self.container).await?;
         }

@@ -93,18 +93,17 @@ pub fn obstacles(containers: &MemberContainers, place: &str) -> Vec<Obstacle> {
     found
 }
 
-/// Whether a client may be attached that would re-create the container when it exits, as with `docker
-/// run` without `--detach`. kubespray's unit does that after 15 s
-/// (roles/etcd/templates/etcd-docker.service.j2).
+/// Whether a service may be waiting to re-create the container. Such a service uses `docker run` without
+/// `--detach`. kubespray's runs it again 15 s after an exit (roles/etcd/templates/etcd-docker.service.j2).
 fn may_be_run_by_service(inspect: &Value, now: Timestamp) -> bool {
     const RECREATE_WINDOW: SignedDuration = SignedDuration::from_secs(30);
     let is_true = |path: &str| inspect.pointer(path).and_then(Value::as_bool) == Some(true);
     let finished_at = inspect.pointer("/State/FinishedAt").and_then(Value::as_str);
     let finished_at = finished_at.and_then(|time| time.parse::<Timestamp>().ok());
     let is_alive = is_true("/State/Running") || is_true("/State/Restarting");
-    (is_true("/Config/AttachStdout") || is_true("/Config/AttachStderr"))
-        && (is_alive
-            || finished_at.is_some_and(|time| now.duration_since(time).abs() < RECREATE_WINDOW))
+    let is_attached = is_true("/Config/AttachStdout") || is_true("/Config/AttachStderr");
+    let is_recent = |time: Timestamp| now.duration_since(time).abs() < RECREATE_WINDOW;
+    is_attached && (is_alive || finished_at.is_some_and(is_recent))
 }
 
 /// The etcd binary in this container.

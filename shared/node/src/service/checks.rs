@@ -49,12 +49,10 @@ pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(
             return Err(UnitError::new(format!("{property}="), problem));
         }
     }
-    if let Some(later) = service
-        .unit
-        .files()
-        .skip(1)
-        .find(|path| path.rsplit('/').next() > Some(JOIN_DROP_IN) && path.starts_with("/etc/"))
-    {
+    // The first file is the unit itself. systemd applies its drop-ins in the order of their file names.
+    let mut drop_in_paths = service.unit.files().skip(1);
+    let sorts_later = |path: &str| path.rsplit('/').next() > Some(JOIN_DROP_IN);
+    if let Some(later) = drop_in_paths.find(|path| sorts_later(path) && path.starts_with("/etc/")) {
         return Err(UnitError::new(
             later,
             format!("sorts after {JOIN_DROP_IN} and could override it"),
@@ -90,7 +88,7 @@ fn check_etcd(
     if is_temporary && service.unit.get("PrivateTmp") != "no" {
         return Err(UnitError::new("PrivateTmp=", REMAPS_PATHS));
     }
-    // A drop-in could only hide it until the replacement ends.
+    // Overriding this flag would not help, because the tool removes its drop-in after the replacement.
     if etcd.config.is_true("force-new-cluster") {
         return Err(UnitError::new(
             "force-new-cluster",
@@ -106,6 +104,7 @@ fn check_etcd(
             ));
         }
     }
+    // Build the files for joining with empty settings, only to find out whether that is possible.
     drop_ins::join_files(service.unit.name(), etcd, &JoinSettings::default()).map(drop)
 }
 

@@ -24,10 +24,10 @@ pub(super) struct UnitControl {
 
 impl UnitControl {
     pub fn new(machine: Arc<dyn Machine>, name: String) -> Self {
-        let place = format!("{name} on {}", machine.name());
+        let description = format!("{name} on {}", machine.name());
         Self {
             runner: MachineRunner {
-                description: place,
+                description,
                 machine,
             },
             name,
@@ -77,10 +77,8 @@ impl UnitControl {
         lines: u32,
         since: Option<jiff::Timestamp>,
     ) -> Result<Vec<String>, NodeError> {
-        let (lines, since) = (
-            lines.to_string(),
-            since.map(|time| format!("--since=@{}", time.as_second())),
-        );
+        let lines = lines.to_string();
+        let since = since.map(|time| format!("--since=@{}", time.as_second()));
         let mut command = vec![
             "journalctl",
             "--quiet",
@@ -105,10 +103,11 @@ impl UnitControl {
             true => "sudo".to_owned(),
             false => join(["ssh", self.machine().name(), "sudo"]),
         };
-        if !command.contains(['\'', '>', '&']) {
+        let needs_shell = command.contains(['\'', '>', '&']);
+        if !needs_shell {
             return format!("{sudo} {command}");
         }
-        // A redirection at the end needs root only for the file.
+        // In `SOURCE >PATH`, only the write needs root. If a quote follows, the `>` may be quoted text.
         match command
             .rsplit_once(" >")
             .filter(|(_, path)| !path.contains('\''))
@@ -157,6 +156,7 @@ impl UnitControl {
 
     /// Removes files that the tool wrote, and their directory if it is then empty, and reloads systemd.
     pub async fn remove_and_reload(&self, paths: &[String]) -> Result<(), NodeError> {
+        // An empty file name gives the drop-in directory itself.
         let directory = quote(&super::drop_ins::path(&self.name, ""));
         let paths = join(paths.iter().map(String::as_str));
         // The subshell finishes even if this command is killed, so systemd is not left with files

@@ -64,8 +64,9 @@ pub(super) fn join_paths(unit: &str) -> Vec<String> {
         .to_vec()
 }
 
-/// Builds the drop-in that blocks the unit. Unlike a condition, an assertion makes `systemctl start`
-/// fail, so a playbook notices. Masking does not work for a unit file in `/etc/systemd/system`.
+/// Builds the drop-in that blocks the unit, by asserting that the drop-in itself does not exist. Unlike a
+/// condition, an assertion makes `systemctl start` fail, so automation such as Ansible notices.
+/// `systemctl mask` is not used, because it does not work for a unit file in `/etc/systemd/system`.
 pub(super) fn guard_drop_in(unit: &str) -> NewFile {
     let path = path(unit, GUARD_DROP_IN);
     let text = format!("[Unit]\nAssertPathExists=!{path}\n");
@@ -94,12 +95,7 @@ pub(super) fn join_files(
         command: service.arguments.clone(),
         environment: service.environment.clone(),
     };
-    if let Some((file, text)) = service
-        .config
-        .config_file
-        .as_ref()
-        .zip(service.config_text.as_ref())
-    {
+    if let (Some(file), Some(text)) = (&service.config.config_file, &service.config_text) {
         let text = settings_text::with_join_settings(text, settings).map_err(|_| {
             UnitError::new(
                 format!("--config-file={file}"),
@@ -130,7 +126,8 @@ pub(super) fn join_files(
             .map_err(|_| UnitError::new("ExecStart=", "has several flags in one argument"))?;
     }
 
-    // A later assignment wins, and etcd ignores an empty variable.
+    // Override the variables that differ. First give each changed or removed one an empty value, which etcd
+    // ignores. Then fill in the new values of those that were changed or added.
     let replaced = service
         .environment
         .iter()
@@ -162,9 +159,11 @@ pub(super) fn join_files(
             .iter()
             .chain([&service.binary])
             .chain(&command_line.command);
+        // systemd expands `%` and `$` unless they are doubled.
         let command: Vec<_> = command
             .map(|word| quoted(word).replace('%', "%%").replace('$', "$$"))
             .collect();
+        // The empty assignment discards the unit's own command.
         lines += &format!("ExecStart=\nExecStart={}\n", command.join(" "));
     }
     files.push(join_drop_in(unit, &lines));

@@ -6,10 +6,10 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::model::{Distribution, ProcessKind};
 use diagnosis::rules::member_health;
-use etcd_api::Endpoint;
 
 use super::control::UnitControl;
 use super::state::ServiceManager;
+use crate::kind::url_host;
 use crate::{MemberManager, NodeKind, NodeRequest};
 
 /// A member that a systemd unit runs, on a node reached with `--ssh` or `--via local`.
@@ -36,6 +36,7 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         .is_some_and(|process| process.kind != ProcessKind::LocalProcess);
     let rancher = match installation.distribution {
         rancher @ Some(Distribution::Rke2 | Distribution::K3s) => rancher,
+        // The unit runs etcd itself.
         None | Some(Distribution::Kubespray | Distribution::Etcdadm) if !is_container => None,
         _ => return None,
     };
@@ -46,7 +47,9 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         .filter(|(listed, _)| Some(*listed) != entry && !listed.is_learner)
         .filter(|(_, observed)| member_health(request.observation, observed).is_healthy())
         .flat_map(|(listed, _)| &listed.peer_urls)
-        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host));
+        .filter_map(|url| url_host(url));
+    // RKE2 and k3s have no etcd binary on the node to ask, so use the version that the member reported.
+    let version = rancher.and(observed).and_then(|member| member.version());
     Some(ServiceManager {
         control: UnitControl::new(node.machine.ok()?, installation.unit?),
         rancher,
@@ -54,10 +57,7 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         healthy_peers: healthy_peers.collect(),
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
-        version: rancher
-            .and(observed)
-            .and_then(|observed| observed.version())
-            .into(),
+        version: version.into(),
         initial_service: Default::default(),
     })
 }

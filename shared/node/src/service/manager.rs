@@ -83,7 +83,7 @@ impl MemberManager for ServiceManager {
             DataAccess::Archive => self.ensure_stopped().await?.paths,
             DataAccess::SetAside => {
                 let service = self.ensure_stopped().await?;
-                // First, so that the server is never without both its data and a peer to join.
+                // Name a peer before the data is moved. A server with neither would create a new cluster.
                 if let Program::Rancher(server) = &service.program {
                     self.write_join_config(server).await?;
                 }
@@ -91,7 +91,7 @@ impl MemberManager for ServiceManager {
             }
         };
         if access == DataAccess::Lock && !self.control.exists(&paths.data_dir).await? {
-            // Someone deleted it. etcd must be able to write to the one that holds our lock file.
+            // The lock file needs the deleted data directory. Re-create it so that etcd can write to it.
             let unit = self.control.unit().await?;
             let user = Some(unit.get("User"))
                 .filter(|user| !user.is_empty())
@@ -104,11 +104,12 @@ impl MemberManager for ServiceManager {
         Ok(Some(MemberData { runner, paths }))
     }
 
-    /// Removes the run's files but not a remaining guard drop-in. A rollback has then left the unit
-    /// without a member, and its own settings could start a new cluster.
+    /// Removes the run's files, except for the guard drop-in. If that is still there, a rollback has left the
+    /// unit without a member, and starting it with its own settings could create a new cluster.
     async fn release(&self) -> Result<(), NodeError> {
         let (service, ()) =
             futures_util::try_join!(self.load(), self.control.runner.stop_lock_holder())?;
+        // Once etcd has a write-ahead log, it no longer needs the settings for joining.
         if service.has_join_drop_in() && self.control.exists(&service.paths.wal()).await? {
             self.control
                 .remove_and_reload(&service.join_paths())
@@ -145,6 +146,7 @@ impl MemberManager for ServiceManager {
         let service = self.load().await?;
         let would_join = match &service.program {
             Program::Etcd(etcd) => has_join_settings(&etcd.config.flags, settings),
+            // `None` means that the server needs no further settings.
             Program::Rancher(server) => matches!(self.join_config(server).await, Ok(None)),
         };
         if !would_join || !service.has_join_drop_in() {
@@ -161,6 +163,7 @@ impl MemberManager for ServiceManager {
 
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.control.runner.stop_lock_holder().await?;
+        // A unit that was blocked before this run stays blocked.
         if saved.definition["guarded"] == true {
             return Ok(());
         }
@@ -189,7 +192,7 @@ impl MemberManager for ServiceManager {
             return self.control.journal(lines, None).await;
         }
         let (machine, mut messages) = (self.control.machine(), Vec::new());
-        // The newest run may only just have begun.
+        // Each start of etcd has its own log. Read the last two, because the newest may be nearly empty.
         for log in pod_logs(machine).await.iter().rev().take(2).rev() {
             let tail = file_tail(machine, &log.path).await.unwrap_or_default();
             // Each line begins with a time, a stream and a tag.
@@ -237,8 +240,10 @@ impl MemberManager for ServiceManager {
 
     /// A unit that runs etcd itself is ready when etcd is.
     async fn wait_ready(&self, stop: &StopFlag) -> Option<Result<String, String>> {
-        self.rancher?;
-        Some(self.wait_until_active(stop).await)
+        match self.rancher {
+            Some(_) => Some(self.wait_until_active(stop).await),
+            None => None,
+        }
     }
 
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
@@ -267,7 +272,7 @@ impl MemberManager for ServiceManager {
             NodeStep::SetAside { view, stamp } => {
                 commands = data::set_aside_commands(&view.data, stamp)
             }
-            // The files can repeat secrets from the operator's, so they are not printed.
+            // The join files can contain secrets from the unit's settings, so they are not printed.
             NodeStep::Recreate { .. } => {
                 let (shell, script) = (self.control.manual_command("sh"), crate::RESCUE_AFTER);
                 return vec![format!("{shell} <{script}  # in the journal of this run")];
@@ -321,10 +326,8 @@ impl ServiceManager {
         let Program::Rancher(server) = &self.initial_service.get()?.program else {
             return None;
         };
-        let (from, to) = (
-            quote(&server.data_path(MANIFEST)),
-            quote(&backup_manifest_path(server, stamp)),
-        );
+        let from = quote(&server.data_path(MANIFEST));
+        let to = quote(&backup_manifest_path(server, stamp));
         (server.distribution == Distribution::Rke2)
             .then(|| format!("[ ! -e {from} ] || mv {from} {to}"))
     }

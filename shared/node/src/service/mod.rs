@@ -2,10 +2,9 @@
 
 //! Members that systemd runs: the etcd binary itself, or an RKE2 or k3s server.
 //!
-//! A replacement edits none of the operator's files.
-//! A guard drop-in blocks the unit from the stop until the
-//! new start, and a join drop-in holds what that start needs. Both are in `/etc`, so they survive
-//! a reboot, and they show how far an interrupted replacement got.
+//! A replacement edits none of the operator's files, and adds two drop-ins instead. The *guard* keeps the
+//! stopped unit from starting, and the *join* drop-in holds the settings for joining the cluster. Both are
+//! in `/etc`, so they survive a reboot, and they show how far an interrupted replacement got.
 
 mod checks;
 mod control;

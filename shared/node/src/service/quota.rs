@@ -54,7 +54,7 @@ impl ServiceManager {
                 self.unchecked_settings_error(&format!("systemd's own environment sets {name}"))
             );
         }
-        // systemd does not ask for a reload if a drop-in directory is new.
+        // Look for drop-ins that are not loaded. systemd's `NeedDaemonReload` misses a new drop-in directory.
         for root in ["/etc", "/run", "/usr/lib"] {
             let directory = format!("{root}/systemd/system/{}.d", self.control.name);
             let names = self
@@ -134,10 +134,10 @@ impl ServiceManager {
     ) -> Result<Option<FileEdit>, NodeError> {
         let before = self.read_file(path).await?;
         // Text that is not UTF-8 could not be written back unchanged.
-        let after = before
+        let valid_text = before
             .as_deref()
             .filter(|text| !text.contains(char::REPLACEMENT_CHARACTER));
-        let Some(after) = after.and_then(edit) else {
+        let Some(after) = valid_text.and_then(edit) else {
             return Ok(None);
         };
         let path = self.control.runner.real_path(path).await?;
@@ -167,18 +167,20 @@ impl ServiceManager {
         let current = self.read_file(&path).await?;
         match edit.target_content(direction, current.as_deref(), &control.runner.description)? {
             Some(text) => {
-                let like = current.map(|_| path.clone());
+                // An existing file keeps its owner and mode.
+                let permissions_from = current.map(|_| path.clone());
                 control
                     .write(&[NewFile {
                         path,
                         text: text.to_owned(),
-                        permissions_from: like,
+                        permissions_from,
                     }])
                     .await?;
                 control.reload().await?;
             }
             None => control.remove_and_reload(&[path]).await?,
         }
+        // Apart from the quota, the flags must be the same as before the reload.
         let [before, after] = [checked, self.load().await?].map(|mut service| {
             service.config.flags.remove(FLAG);
             service.config.flags

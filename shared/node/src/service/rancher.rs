@@ -19,7 +19,8 @@ use super::state::{Service, ServiceManager};
 use crate::view::Obstacle;
 use crate::{NodeError, data};
 
-/// Supplies a missing `server`. It stays, or the next loss of data would create a new cluster.
+/// The file that supplies a missing `server` setting. It is kept after the replacement, because the node
+/// would otherwise create a new cluster the next time that it loses its data.
 pub(super) const PERMANENT_CONFIG: &str = "99-kubectl-etcd.yaml";
 const RESET_WARNING: &str = "While `server` is set, `--cluster-reset` fails on this node. To reset \
                             the cluster or restore a snapshot here, add `--server=` to that command.";
@@ -53,6 +54,7 @@ impl ServiceManager {
                     format!("Check that {} is running on the other servers, and that no firewall blocks that port.", self.control.name),
                 )
             })?;
+            // A greater source takes precedence, so the tool's file could not override this setting.
             if let Some((_, source)) = server
                 .setting("server")
                 .filter(|(_, source)| **source > SettingSource::File(temporary.clone()))
@@ -70,20 +72,15 @@ impl ServiceManager {
             let file = server
                 .get("token-file")
                 .map_or_else(|| server.data_path("server/token"), str::to_owned);
-            if !self
-                .control
-                .machine()
-                .metadata(&file)
-                .await
-                .is_ok_and(|file| file.size_bytes > 0)
-            {
+            let metadata = self.control.machine().metadata(&file).await;
+            if !metadata.is_ok_and(|file| file.size_bytes > 0) {
                 return Err(obstacle(
                     format!("no token is configured, and {file} is missing or empty"),
                     "Copy server/token from the data directory of a healthy server to that path."
                         .to_owned(),
                 ));
             }
-            // A new file can replace an earlier one of ours that named the token file.
+            // If a file is written anyway, repeat `token-file`, because it may replace the file that set it.
             if server.get("token-file").is_none() || !text.is_empty() {
                 text += &format!("token-file: {}\n", json!(file));
             }
@@ -127,7 +124,8 @@ impl ServiceManager {
     /// The hosts that a URL leads to from the node, if all are healthy members and it accepts
     /// connections.
     async fn resolve_healthy_peers(&self, url: &str) -> Option<Vec<String>> {
-        let Endpoint { host, port, .. } = Endpoint::parse(url, false).ok().filter(|url| url.tls)?;
+        let endpoint = Endpoint::parse(url, /* default_tls */ false).ok();
+        let Endpoint { host, port, .. } = endpoint.filter(|endpoint| endpoint.tls)?;
         let mut hosts = vec![host.clone()];
         if !self.healthy_peers.contains(&host) {
             let resolved = self.control.run(&["getent", "ahosts", "--", &host]).await;
@@ -152,6 +150,7 @@ impl ServiceManager {
     }
 
     /// Stops RKE2's etcd, which outlives the unit. The kubelet has stopped, so nothing restarts it.
+    /// etcd gets one grace period to exit after SIGTERM, and a second one after SIGKILL.
     pub(super) async fn stop_pod(&self, service: &Service) -> Result<(), NodeError> {
         let began = Instant::now();
         while let Some(process) = self.etcd_process(service).await? {
@@ -165,7 +164,7 @@ impl ServiceManager {
             } else {
                 "TERM"
             };
-            // This fails if it has just exited. The loop's condition decides.
+            // `kill` fails if etcd has just exited, which the next iteration detects.
             let _ = self
                 .control
                 .run(&["sh", "-c", &format!("kill -{signal} {}", process.pid)])
@@ -192,8 +191,10 @@ fn permanent_path(server: &RancherServer) -> String {
     format!("{}/{PERMANENT_CONFIG}", server.drop_in_directory)
 }
 
-/// Rancher leaves `server` out on the node on which it restores a snapshot, and that restore fails
-/// if another file sets it. Its nodes therefore get only the temporary file.
+/// Whether `server` is unset, or is empty in a source that [`PERMANENT_CONFIG`] overrides.
+///
+/// Nodes that Rancher provisions never get that file. Rancher omits `server` on the node on which it
+/// restores a snapshot, and that restore fails if another file sets it.
 fn needs_permanent_config(server: &RancherServer) -> bool {
     !server.is_provisioned_by_rancher
         && server.setting("server").is_none_or(|(value, source)| {

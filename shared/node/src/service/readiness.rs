@@ -10,7 +10,7 @@ use base::stop_flag::StopFlag;
 
 use super::state::ServiceManager;
 
-/// The server first defragments the new member's database.
+/// This is long because the server defragments the new member's database before it becomes active.
 const DEADLINE: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_LINES: u32 = 5;
@@ -41,7 +41,7 @@ impl ServiceManager {
     }
 }
 
-/// Indents log lines, without terminal control characters and without lines that may quote a malformed token.
+/// Indents and shortens log lines. Drops control characters, and lines that may reveal the cluster's token.
 fn format_log_lines(lines: &[String]) -> String {
     let shown = lines
         .iter()

@@ -15,7 +15,8 @@ use crate::data::{AsideDir, DataPaths};
 use crate::transport::HelperRunner as _;
 use crate::view::Obstacle;
 
-/// systemd can give a service its own files here, such as credentials, and removes them when it stops.
+/// TLS files in these directories are not checked, because they may exist only while the service runs.
+/// systemd puts a service's private files there, such as credentials.
 const PRIVATE_DIRECTORIES: [&str; 4] = ["/run/", "/var/run/", "/tmp/", "/var/tmp/"];
 
 /// The program that a unit runs, with its settings.
@@ -66,6 +67,7 @@ pub(super) struct ServiceManager {
     /// The nodes that were reached, on which the peers' settings are read.
     pub nodes: DiscoveredNodes,
     pub aside_dir: Option<String>,
+    /// etcd's version, once it is known.
     pub version: Cell<Option<Version>>,
     /// The service as it was first read.
     pub initial_service: OnceCell<Service>,
@@ -127,13 +129,8 @@ impl ServiceManager {
             config,
             paths,
         };
-        if self
-            .initial_service
-            .get_or_init(|| service.clone())
-            .paths
-            .dirs_to_set_aside()
-            != service.paths.dirs_to_set_aside()
-        {
+        let initial = self.initial_service.get_or_init(|| service.clone());
+        if initial.paths.dirs_to_set_aside() != service.paths.dirs_to_set_aside() {
             return Err(refuse(UnitError::new(
                 "data-dir or wal-dir",
                 "has changed since the plan was made",

@@ -29,7 +29,9 @@ impl ServiceManager {
             self.etcd_process(&service),
             async { Ok(self.etcd_version(&service).await) },
         )?;
-        let (process, now) = (service.unit.to_process_observation(""), Timestamp::now());
+        let process = service.unit.to_process_observation(/* seen_on */ "");
+        let now = Timestamp::now();
+        // RKE2 runs etcd in a pod, which can outlive the unit, or crash while the unit stays active.
         let is_pod = self.rancher == Some(Distribution::Rke2);
         let mut view = NodeView {
             place: self.description(),
@@ -67,7 +69,8 @@ impl ServiceManager {
             view.exit_log_line = self.exit_log_line().await;
         }
 
-        // `config-file` is still a flag if the file that the process was started with is gone.
+        // The settings of the running process are unknown if its config file is gone. Only then is
+        // `config-file` still among its flags.
         let running = etcd
             .map(|etcd| etcd.config)
             .filter(|config| config.get("config-file").is_none());
@@ -159,6 +162,7 @@ impl ServiceManager {
                         .await
                         .ok()?,
                 ],
+                // etcd logs its version when it starts, which can be far back in the log.
                 Program::Rancher(_) => self.log(10 * LOG_LINES).await.ok()?,
             };
             self.version.set(data::version_from_log(&lines));

@@ -5,7 +5,8 @@
 //! Since 1.33, kubeadm points the kubelet at its own node's API server, whose requests hang while the
 //! member is down. The kubelet deletes and creates the mirror pod before it acts on a changed manifest,
 //! and waits for each of those requests to time out. A restarted kubelet that has never reached an API
-//! server skips them. It has also forgotten the old pod and the API server's crash-loop back-off.
+//! server skips them. This module therefore restarts such a kubelet, which also makes it forget the old pod
+//! and the API server's crash-loop back-off.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,9 +40,13 @@ impl ControlPlane<'_> {
     pub async fn stop_etcd(&self) {
         let restarts_kubelet = self.servers.kubelet_depends_on_member(self.node).await;
         // etcd waits for its clients to disconnect, which the API server never does.
-        let disconnect = async { restarts_kubelet && self.stop(API_SERVER, Duration::ZERO).await };
-        let (has_stopped, _) = tokio::join!(self.stop("etcd", ETCD_GRACE), disconnect);
-        // Without CRI, only the current kubelet can stop the pod, so it must not be restarted.
+        let disconnect = async {
+            if restarts_kubelet {
+                self.stop(API_SERVER, Duration::ZERO).await;
+            }
+        };
+        let (has_stopped, ()) = tokio::join!(self.stop("etcd", ETCD_GRACE), disconnect);
+        // If no container runtime confirmed the stop, keep the kubelet, because only it can stop the pod.
         if has_stopped && restarts_kubelet {
             // If the API server has started again, it would serve the new kubelet from its cache.
             self.stop(API_SERVER, Duration::ZERO).await;
@@ -55,12 +60,8 @@ impl ControlPlane<'_> {
     pub(crate) async fn end_back_off(&self) {
         let pod = format!("{API_SERVER}-{}", self.node);
         for socket in cri::SOCKETS {
-            let is_running = cri::is_running(
-                self.machine.as_ref(),
-                socket,
-                &container_labels(&pod, API_SERVER),
-            )
-            .await;
+            let labels = container_labels(&pod, API_SERVER);
+            let is_running = cri::is_running(self.machine.as_ref(), socket, &labels).await;
             if is_running == Some(false) && self.servers.kubelet_depends_on_member(self.node).await
             {
                 return self.restart_kubelet().await;
@@ -73,14 +74,9 @@ impl ControlPlane<'_> {
         let pod = format!("{component}-{}", self.node);
         let mut confirmed = false;
         for socket in cri::SOCKETS {
-            confirmed |= cri::stop(
-                self.machine.as_ref(),
-                socket,
-                &container_labels(&pod, component),
-                grace,
-            )
-            .await
-            .is_some();
+            let labels = container_labels(&pod, component);
+            let response = cri::stop(self.machine.as_ref(), socket, &labels, grace).await;
+            confirmed |= response.is_some();
         }
         confirmed
     }
@@ -130,10 +126,9 @@ impl ControlPlane<'_> {
     async fn credentials(&self) -> Option<TlsMaterial> {
         let text = self.machine.read_text(names::KUBELET_CONFIG).await.ok()?;
         let config: Value = base::yaml::parse(&text).ok()?;
-        let (cluster, user) = (
-            &config["clusters"][0]["cluster"],
-            &config["users"][0]["user"],
-        );
+        let cluster = &config["clusters"][0]["cluster"];
+        let user = &config["users"][0]["user"];
+        // A kubeconfig has either base64 content in `FIELD-data` or a path in `FIELD`.
         let pem = async |entry: &Value, field: &str| {
             let text = match entry[format!("{field}-data")].as_str() {
                 Some(data) => base64::engine::general_purpose::STANDARD

@@ -86,18 +86,15 @@ impl StaticPodNode {
             }),
         }
         view.etcd_version = self.version(template).await;
-        if matches!(
-            view.runtime,
-            RuntimeState::CrashLooping | RuntimeState::Stopped
-        ) && pod.is_some()
-            && let Ok(lines) = self
-                .observer
-                .log(match view.runtime {
-                    // A SIGBUS prints a long stack trace.
-                    RuntimeState::CrashLooping => RESTART_LOG_LINES,
-                    _ => LOG_LINES,
-                })
-                .await
+        let is_crash_looping = view.runtime == RuntimeState::CrashLooping;
+        // A crash such as SIGBUS prints a long stack trace after its cause.
+        let line_count = match is_crash_looping {
+            true => RESTART_LOG_LINES,
+            false => LOG_LINES,
+        };
+        if (is_crash_looping || view.runtime == RuntimeState::Stopped)
+            && pod.is_some()
+            && let Ok(lines) = self.observer.log(line_count).await
         {
             view.exit_log_line = exit_log_line(lines.iter().map(String::as_str));
         } else if let Some(pod) = &pod
@@ -141,12 +138,12 @@ impl StaticPodNode {
         } else {
             None
         };
-        let logged = match binary_version {
+        let reported = match binary_version {
             Some(_) => binary_version,
             None => data::version_from_log(&self.observer.version_lines().await),
         };
         // The start of the log may have been rotated away.
-        let version = logged.or_else(|| data::version_from_image_tag(template.image()?));
+        let version = reported.or_else(|| data::version_from_image_tag(template.image()?));
         // A new pod may not have logged its version yet, so a failure is not cached.
         self.cache.borrow_mut().version = version.map(Some);
         version

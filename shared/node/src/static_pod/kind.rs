@@ -16,7 +16,6 @@ use diagnosis::model::{
     AlarmKind, Distribution, NodeObservation, ProcessKind, Refusal, RefusalId, Via,
 };
 use diagnosis::rules::Commands;
-use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
 use kubernetes::KubeTarget;
@@ -27,6 +26,7 @@ use super::manifest::Manifest;
 use super::names;
 use super::node::StaticPodNode;
 use super::pod_watch::MirrorPodObserver;
+use crate::kind::url_host;
 use crate::transport::pod::{self, PodRunner};
 use crate::transport::{Connections, MachineRunner};
 use crate::{MemberManager, NodeError, NodeKind, NodeRequest};
@@ -51,12 +51,11 @@ impl NodeKind for StaticPod {
         }
         let kubernetes = request.observation.kubernetes.as_ref();
         let deployment = kubernetes.and_then(|kubernetes| kubernetes.etcd.as_ref());
-        deployment.is_some_and(|deployment| {
+        let is_kubeadm = deployment.is_some_and(|deployment| {
             deployment.distribution == Some(Distribution::Kubeadm) && deployment.static_pods
-        }) && request
-            .process
-            .is_none_or(|process| process.is_kubelet_managed())
-            && find_node(request).is_some()
+        });
+        let is_pod_or_gone = request.process.is_none_or(|p| p.is_kubelet_managed());
+        is_kubeadm && is_pod_or_gone && find_node(request).is_some()
     }
 
     async fn open(&self, request: &NodeRequest<'_>) -> Result<Box<dyn MemberManager>, ShownError> {
@@ -65,17 +64,17 @@ impl NodeKind for StaticPod {
         }
         let node =
             find_node(request).ok_or_else(|| ShownError::failed("there is no node to open"))?;
-        let target = KubeTarget::load(&kube_options(request.settings)).await?;
+        let api = KubeTarget::load(&kube_options(request.settings)).await?;
         let observed = request.observation.kubernetes.as_ref();
-        if let Some(observed) = observed.filter(|observed| observed.server != target.server) {
+        if let Some(observed) = observed.filter(|observed| observed.server != api.server) {
             // Two clusters can have the same node names and addresses.
             return Err(ShownError::failed(format!(
                     "the members were checked through {}, and the kubeconfig leads to {} now",
-                    observed.server, target.server
+                    observed.server, api.server
                 ))
                 .with_hint("someone has changed its current context: name the one that you mean with `--context`"));
         }
-        let opened = open_through_api(request, node, Arc::new(target)).await?;
+        let opened = open_through_api(request, node, Arc::new(api)).await?;
         Ok(Box::new(opened) as Box<dyn MemberManager>)
     }
 }
@@ -88,6 +87,7 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
         process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
     });
     let advertised_urls = installation.config.get("initial-advertise-peer-urls")?;
+    // A target that was already removed has no URLs to compare.
     let urls = &request.target.peer_urls;
     let is_target = urls.is_empty()
         || advertised_urls
@@ -125,12 +125,8 @@ fn find_node<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
     if let Some(node) = process_node.and_then(by_name) {
         return Some(node);
     }
-    let hosts: Vec<String> = request
-        .target
-        .peer_urls
-        .iter()
-        .filter_map(|url| Some(Endpoint::parse(url, true).ok()?.host))
-        .collect();
+    let urls = request.target.peer_urls.iter();
+    let hosts: Vec<String> = urls.filter_map(|url| url_host(url)).collect();
     nodes
         .iter()
         .find(|node| node.addresses.iter().any(|address| hosts.contains(address)))
@@ -141,7 +137,9 @@ fn find_node<'a>(request: &NodeRequest<'a>) -> Option<&'a NodeObservation> {
 fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let members = request.observation.members.iter();
     let mut alarms = members.filter_map(|member| member.alarms.value()).flatten();
-    alarms.find(|alarm| alarm.kind == AlarmKind::NoSpace)?;
+    if !alarms.any(|alarm| alarm.kind == AlarmKind::NoSpace) {
+        return None;
+    }
     let refusal = Refusal::new(
         RefusalId::Nospace,
         "etcd rejects writes during a NOSPACE alarm, so no helper pod can be created",
@@ -155,12 +153,12 @@ fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
 async fn wait_for_ready_node(
     request: &NodeRequest<'_>,
     node: &NodeObservation,
-    target: &Arc<KubeTarget>,
+    api: &Arc<KubeTarget>,
 ) -> Result<NodeStatus, ShownError> {
-    let nodes: Api<Node> = Api::all(target.client.clone());
+    let nodes: Api<Node> = Api::all(api.client.clone());
     let mut retry = Retry::for_seconds(JUST_STARTED_SECONDS);
     loop {
-        let object = with_retries(target, "the node", || nodes.get(&node.name)).await?;
+        let object = with_retries(api, "the node", || nodes.get(&node.name)).await?;
         let status = object.status.unwrap_or_default();
         let mut conditions = status.conditions.iter().flatten();
         let ready = conditions.find(|condition| condition.type_ == "Ready");
@@ -184,12 +182,12 @@ async fn wait_for_ready_node(
 async fn open_through_api(
     request: &NodeRequest<'_>,
     node: &NodeObservation,
-    target: Arc<KubeTarget>,
+    api: Arc<KubeTarget>,
 ) -> Result<StaticPodNode, ShownError> {
     if let Some(refusal) = nospace_refusal(request) {
         return Err(NodeError::Refused(Box::new(refusal)).into_shown());
     }
-    let status = wait_for_ready_node(request, node, &target).await?;
+    let status = wait_for_ready_node(request, node, &api).await?;
     let architecture = status.node_info.map(|info| info.architecture);
     let architecture = architecture.unwrap_or_else(|| "amd64".to_owned());
     let program = request
@@ -201,7 +199,7 @@ async fn open_through_api(
                 .with_hint("pass a helper for that architecture with `--helper-binary FILE`")
         })?;
     // Killed runs leave pods behind. If they cannot be removed now, the next run tries again.
-    let _ = remove_ended(&target, NAMESPACE).await;
+    let _ = remove_ended(&api, NAMESPACE).await;
     let observed = request.observation.kubernetes.as_ref();
     let observer = MirrorPodObserver {
         namespace: NAMESPACE.to_owned(),
@@ -210,10 +208,10 @@ async fn open_through_api(
         nodes: observed.map_or_else(Vec::new, |kubernetes| kubernetes.nodes.clone()),
         obstacle: OnceCell::new(),
         run_id: RefCell::new(request.run_id.to_owned()),
-        target: Arc::clone(&target),
+        target: Arc::clone(&api),
     };
     let mirror = observer.get().await?;
-    let mirror = mirror.and_then(|pod| Manifest::from_pod(pod, String::new()));
+    let mirror = mirror.and_then(|pod| Manifest::from_pod(pod, /* text */ String::new()));
     let settings = request.settings;
     let others = request.observation.members.iter();
     let image = settings
@@ -250,7 +248,7 @@ async fn open_through_api(
         created: jiff::Timestamp::now(),
         mount_dirs: RefCell::new(folders),
         connections: Connections::new(),
-        target,
+        target: api,
     };
     Ok(StaticPodNode::new(
         &node.name,

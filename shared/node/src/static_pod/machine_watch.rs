@@ -93,10 +93,12 @@ impl MachinePodObserver {
     async fn has_kubelet(&self) -> std::io::Result<bool> {
         for pid in self.machine.process_ids(&["kubelet", "hyperkube"]).await? {
             let command = self.machine.process_strings(pid, "cmdline").await;
+            // The command starts with `kubelet` or with `hyperkube kubelet`.
             if command.iter().take(2).any(|word| word.ends_with("kubelet")) {
                 return Ok(true);
             }
         }
+        // A lost connection must not be mistaken for a missing kubelet.
         self.machine.check_connection().map(|()| false)
     }
 }
@@ -119,6 +121,7 @@ impl PodObserver for MachinePodObserver {
         let mut pod = manifest.etcd().clone();
         let process = &mut pod.process;
         process.restart_count = logs.last().map(|log| log.restarts);
+        // Each start of etcd has its own log. If etcd is running, the newest one is unfinished, so skip it.
         let last_finished = logs.iter().rev().nth(usize::from(is_running));
         process.finished_at = last_finished.map(|log| log.modified);
         (process.state, process.state_text) = if is_running {
@@ -158,6 +161,7 @@ impl PodObserver for MachinePodObserver {
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
         let mut messages = Vec::new();
+        // Read the logs of the last two starts, the older one first.
         for log in self.logs().await.iter().rev().take(2).rev() {
             let tail = file_tail(self.machine.as_ref(), &log.path).await;
             messages.extend(

@@ -65,14 +65,14 @@ impl MemberManager for StaticPodNode {
             .ok_or_else(|| self.unexpected("its manifest is gone"))?;
         let after = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
         let file = manifests.file_name().to_owned();
-        let member = template
+        let member_dir = template
             .host_paths()
             .ok()
             .map(|host_paths| host_paths.data.member_dir());
         Ok(MemberDefinition {
             id: None,
             definition: json!({ "path": names::active_manifest_path(&file), "manifest": template.text }),
-            rescue_before: script::rescue_script(&file, &template.text, member.as_deref()),
+            rescue_before: script::rescue_script(&file, &template.text, member_dir.as_deref()),
             rescue_after: script::rescue_script(&file, &after, None),
             restart_policy: String::new(),
             restart_maximum: 0,
@@ -118,10 +118,8 @@ impl MemberManager for StaticPodNode {
             if planned.is_some_and(|planned| planned != manifest.text) {
                 return Err(self.manifest_edited_refusal(file));
             }
-            let (from, to) = (
-                names::active_manifest_path(file),
-                names::stopped_manifest_path(),
-            );
+            let from = names::active_manifest_path(file);
+            let to = names::stopped_manifest_path();
             self.move_manifest(&from, &to).await?;
         }
         self.observer.stop(&manifests.api_servers).await;
@@ -140,6 +138,7 @@ impl MemberManager for StaticPodNode {
         self.runner.stop_lock_holder().await?;
         self.invalidate_data_cache();
         let manifests = self.manifests().await?;
+        // An interrupted run may already have activated the new manifest.
         if let Some((_, manifest)) = manifests.active.first() {
             if has_join_settings(&manifest.config().flags, join) {
                 return self.back_up_old_manifest(&manifests, stamp).await;
@@ -158,21 +157,12 @@ impl MemberManager for StaticPodNode {
                 .template()
                 .ok_or_else(|| self.unexpected("its manifest is gone"))?;
             let text = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
-            let (staged, like) = (
-                names::staged_manifest_path(),
-                names::stopped_manifest_path(),
-            );
-            let args = [
-                "mkdir",
-                names::BACKUP_DIR,
-                "--",
-                "write",
-                &staged,
-                "--from",
-                HELPER_INPUT,
-                "--like",
-                &like,
-            ];
+            let staged = names::staged_manifest_path();
+            let stopped = names::stopped_manifest_path();
+            // `--like` copies the owner and the mode, and `--` separates the helper's commands.
+            let mkdir = ["mkdir", names::BACKUP_DIR];
+            let write = ["write", &staged, "--from", HELPER_INPUT, "--like", &stopped];
+            let args = [&mkdir[..], &write[..]].join(&"--");
             let lines = self.runner.run(&args, Some(text.as_bytes())).await?;
             ensure_success(self.runner.description(), lines)?;
         }
@@ -441,6 +431,7 @@ impl StaticPodNode {
             return Err(self.unexpected(format!("cannot read the size of {from}")));
         };
         let length = stat.size_bytes.to_string();
+        // `same` compares `length` bytes from offset 0, and `release` deletes the file.
         let commands = [
             &["write", to, "--from", from, "--like", from, "--new"][..],
             &["rename", from, &original],

@@ -12,7 +12,7 @@ use crate::data::DataPaths;
 /// A manifest of a pod that runs etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
-    /// The file's content. Empty for a mirror pod.
+    /// The file's content. Empty if the pod was read from the Kubernetes API.
     pub text: String,
     pod: Pod,
     etcd: EtcdPod,
@@ -81,7 +81,6 @@ impl Manifest {
         &self.etcd.container
     }
 
-    /// The etcd binary.
     pub fn etcd_binary(&self) -> String {
         let words = self.command_line();
         let mut all = words.entrypoint.iter().chain(&words.command);
@@ -139,10 +138,11 @@ impl Manifest {
             path: path.to_owned(),
         };
         let mounts = self.container().and_then(|c| c.volume_mounts.as_ref());
+        // Use the innermost mount. A `subPathExpr` depends on the pod's variables, so it is not supported.
         let mount = mounts
             .into_iter()
             .flatten()
-            .filter(|mount| is_below(path, &mount.mount_path))
+            .filter(|mount| is_at_or_below(path, &mount.mount_path))
             .max_by_key(|mount| mount.mount_path.len())
             .filter(|mount| mount.sub_path_expr.is_none())
             .ok_or_else(not_on_host)?;
@@ -173,7 +173,7 @@ impl Manifest {
     }
 }
 
-fn is_below(path: &str, folder: &str) -> bool {
+fn is_at_or_below(path: &str, folder: &str) -> bool {
     let folder = folder.trim_end_matches('/');
     path == folder || path.starts_with(&format!("{folder}/"))
 }

@@ -23,7 +23,9 @@ pub fn edit_command_line(
 ) -> Result<String, ShellCommandError> {
     let before = manifest.command_line();
     let mut after = before.clone();
-    // If there is no `args`, new flags belong in `command`.
+    // `CommandLine` uses Docker's names: `entrypoint` is the pod's `command`, and `command` is its `args`.
+    // `change` adds flags to the latter. If the pod has no `args`, swap the two lists during the change, so
+    // that new flags go next to the existing ones.
     let has_no_args = before.command.is_empty();
     if has_no_args {
         std::mem::swap(&mut after.entrypoint, &mut after.command);
@@ -34,12 +36,12 @@ pub fn edit_command_line(
     }
     let read = |text: &str| base::yaml::parse(text).ok();
     let wanted = read(&manifest.text).map(|value| with_command_line(value, manifest, &after));
-    let (old, list) = if has_no_args {
+    let (old_items, new_items) = if has_no_args {
         (&before.entrypoint, &after.entrypoint)
     } else {
         (&before.command, &after.command)
     };
-    if let Some(text) = replace_list_items(&manifest.text, old, list)
+    if let Some(text) = replace_list_items(&manifest.text, old_items, new_items)
         && read(&text) == wanted
     {
         return Ok(text);
@@ -72,6 +74,7 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
         .filter_map(|pair| pair.split_once('='))
         .collect();
     if let Some(list) = container.get_mut("env").and_then(Value::as_array_mut) {
+        // Update or drop each variable, except those that use `valueFrom`. Only new ones remain in `pairs`.
         list.retain_mut(|variable| {
             if variable.get("value").is_none() {
                 return true;
@@ -96,6 +99,7 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
 fn replace_list_items(text: &str, before: &[String], after: &[String]) -> Option<String> {
     let lines: Vec<&str> = text.lines().collect();
     let items: Vec<Option<(&str, &str)>> = lines.iter().map(|line| parse_list_item(line)).collect();
+    // `windows` panics on a size of 0. An empty `before` matches nothing.
     let begin = items.windows(before.len().max(1)).position(|window| {
         window.len() == before.len()
             && window
@@ -106,6 +110,7 @@ fn replace_list_items(text: &str, before: &[String], after: &[String]) -> Option
     let (indent, _) = items.get(begin).copied().flatten()?;
     let mut new_lines: Vec<String> = lines.iter().take(begin).map(|l| (*l).to_owned()).collect();
     let mut remaining_words = after.iter().peekable();
+    // Keep an unchanged line, rewrite one whose flag has a new value, and drop any other.
     for (line, word) in lines.iter().skip(begin).zip(before) {
         if remaining_words.next_if(|next| *next == word).is_some() {
             new_lines.push((*line).to_owned());

@@ -44,7 +44,7 @@ impl Manifests {
         active.or(self.staged.as_ref()).or(self.stopped.as_ref())
     }
 
-    /// The manifest that a new one is based on. An old one is preferred to the staged one.
+    /// The manifest that a new one is based on. Unlike `current`, it prefers `stopped` to `staged`.
     pub fn template(&self) -> Option<&Manifest> {
         let active = self.active.first().map(|(_, manifest)| manifest);
         active
@@ -67,10 +67,8 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
         &["tree", names::BACKUP_DIR, "--flat", "--if-there"],
         &lock_holders::COUNT_COMMAND,
     ];
-    let lines = ensure_success(
-        runner.description(),
-        runner.run(&args.join(&"--"), None).await?,
-    )?;
+    let lines = runner.run(&args.join(&"--"), None).await?;
+    let lines = ensure_success(runner.description(), lines)?;
     let mut manifests = Manifests {
         is_database_locked: lock_holders::any_found(&lines),
         ..Manifests::default()
@@ -78,6 +76,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
     let mut paths_to_read: Vec<String> = Vec::new();
     for line in &lines {
         match line {
+            // This is the kubelet's directory. In a helper pod it is always a mount point, which is harmless.
             Outcome::Stat(stat)
                 if stat.kind != Kind::Folder
                     || (stat.mount_point == Some(true) && !runner.has_separate_mounts()) =>
@@ -96,6 +95,7 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
                     .push(symlink_obstacle(runner.description(), &stat.path));
             }
             Outcome::Entry(stat) if stat.kind == Kind::File && stat.size_bytes <= MAX_BYTES => {
+                // The kubelet ignores files whose names start with a dot.
                 if name_in_manifest_dir(&stat.path).is_some_and(|name| !name.starts_with('.'))
                     || stat.path == names::stopped_manifest_path()
                     || stat.path == names::staged_manifest_path()
@@ -136,10 +136,8 @@ async fn read_files(
         .iter()
         .map(|path| vec!["read", path, "--if-there"])
         .collect();
-    let lines = ensure_success(
-        runner.description(),
-        runner.run(&commands.join(&"--"), None).await?,
-    )?;
+    let lines = runner.run(&commands.join(&"--"), None).await?;
+    let lines = ensure_success(runner.description(), lines)?;
     Ok(paths
         .iter()
         .filter_map(|path| {
@@ -188,22 +186,22 @@ fn classify_files(manifests: &mut Manifests, place: &str, texts: Vec<(String, St
             }
         }
     }
-    // kubeadm's file comes first. Others count only if they have the same pod name or data directory.
+    // kubeadm's file comes first, because `false` sorts before `true`.
     manifests
         .active
         .sort_by_key(|(name, _)| (name != names::MANIFEST_FILE, name.clone()));
-    // Prefer the manifest that the tool moved out, because the remaining one may be a separate etcd for
-    // events.
+    // Keep only the manifests with the member's pod name or data directory. The one that the tool moved out
+    // identifies the member best, because the first active one may then be a separate etcd for events.
     let moved_out = manifests
         .stopped
         .as_ref()
         .or(manifests.staged.as_ref())
         .cloned();
     let first = manifests.active.first().map(|(_, first)| first.clone());
-    if let Some(first) = moved_out.or(first) {
+    if let Some(member) = moved_out.or(first) {
         let data = |manifest: &Manifest| manifest.config().get("data-dir").map(str::to_owned);
         manifests.active.retain(|(_, manifest)| {
-            manifest.etcd().name == first.etcd().name || data(manifest) == data(&first)
+            manifest.etcd().name == member.etcd().name || data(manifest) == data(&member)
         });
     }
     let extra: Vec<String> = manifests

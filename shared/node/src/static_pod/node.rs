@@ -27,6 +27,7 @@ pub struct StaticPodNode {
 #[derive(Default)]
 pub(super) struct Cache {
     pub(super) data: Option<DataInspection>,
+    /// etcd's version. A failed lookup is not cached, so this is never `Some(None)`.
     pub(super) version: Option<Option<Version>>,
     /// The manifest at the first inspection, on which the plan is based.
     pub(super) initial_manifest: Option<String>,

@@ -58,9 +58,9 @@ impl ApiServers {
     async fn kubelet_server_if_dependent(&self, node: &NodeObservation) -> Option<&str> {
         let server = self.kubelet_server.as_deref()?;
         let resolved = resolve_host(server, &self.hosts_file).await;
-        (self.local.depends_only_on(node)
-            && leads_only_to_node(server, &resolved, node, self.local.port, true))
-        .then_some(server)
+        let (port, is_client_on_node) = (self.local.port, true);
+        let uses_local = leads_only_to_node(server, &resolved, node, port, is_client_on_node);
+        (uses_local && self.local.depends_only_on(node)).then_some(server)
     }
 }
 
@@ -91,15 +91,15 @@ impl LocalApiServer {
     /// Returns `None` for the manifest of another pod.
     pub fn parse(manifest: &str) -> Option<Self> {
         let pod = pod_from_yaml(manifest)?;
-        let mut words = pod.spec?.containers.into_iter().map(|container| {
+        let mut commands = pod.spec?.containers.into_iter().map(|container| {
             let command = container.command.unwrap_or_default();
             [command, container.args.unwrap_or_default()].concat()
         });
-        let words = words.find(|words| {
+        let words = commands.find(|words| {
             let program = words.first().and_then(|word| word.rsplit('/').next());
             program == Some("kube-apiserver")
         })?;
-        // etcd's parser also understands the API server's flags.
+        // etcd's parser also understands the API server's flags. The empty list is the environment.
         let flags = EtcdConfig::from_command(words.iter().map(String::as_str), []);
         let defaults = Self::default();
         let etcd = flags.get("etcd-servers");
@@ -117,9 +117,10 @@ impl LocalApiServer {
 
     /// Whether the API server uses only the etcd on this node.
     fn depends_only_on(&self, node: &NodeObservation) -> bool {
-        let is_local =
-            |url: &String| host_of(url).is_some_and(|host| is_node(&host, &[], node, true));
-        self.etcd_servers.iter().all(is_local)
+        let (resolved, is_client_on_node) = (&[], true);
+        let is_local = |host: String| is_node(&host, resolved, node, is_client_on_node);
+        let mut urls = self.etcd_servers.iter();
+        urls.all(|url| host_of(url).is_some_and(is_local))
     }
 }
 
@@ -152,19 +153,20 @@ pub async fn obstacle(
     if let Some(kubelet_server) = node_servers.kubelet_server_if_dependent(target).await {
         return Some(kubelet_obstacle(kubelet_server, target));
     }
-    let resolved = resolve_host(server, "").await;
+    let resolved = resolve_host(server, /* hosts */ "").await;
     let is_client_on_node = machine_name().eq_ignore_ascii_case(&target.name);
     leads_only_to_node(server, &resolved, target, port, is_client_on_node)
         .then(|| kubeconfig_obstacle(server, port, target, nodes))
 }
 
-/// Whether another machine, whose hosts file is `hosts`, reaches only `port` of `node` at `url`.
+/// Whether `url` leads only to `port` of `node`, when it is used on another machine with this hosts file.
 pub async fn leads_to_node(url: &str, hosts: &str, node: &NodeObservation, port: u16) -> bool {
-    leads_only_to_node(url, &resolve_host(url, hosts).await, node, port, false)
+    let (resolved, is_client_on_node) = (resolve_host(url, hosts).await, false);
+    leads_only_to_node(url, &resolved, node, port, is_client_on_node)
 }
 
 /// Whether the URL, whose host resolves to `resolved`, leads only to the API server on `node`. A different
-/// port indicates a load balancer. If a name has several addresses, the client tries the next one.
+/// port indicates a load balancer. All addresses must be the node's, or the client could use another one.
 fn leads_only_to_node(
     url: &str,
     resolved: &[IpAddr],

@@ -58,7 +58,7 @@ pub trait PodObserver {
     }
 }
 
-/// Observes the pod through its mirror pod in the API.
+/// Observes the static pod through its mirror pod, the read-only copy that the kubelet creates in the API.
 pub struct MirrorPodObserver {
     pub target: Arc<KubeTarget>,
     pub namespace: String,
@@ -108,7 +108,7 @@ impl PodObserver for MirrorPodObserver {
         self.obstacle.get_or_init(|| found).clone()
     }
 
-    /// The API server may be unreachable from here, so this relies on its readiness probe.
+    /// The node's own API server may be unreachable from here, so this relies on its readiness probe.
     async fn readiness(&self, _: &ApiServers, _: &str) -> Result<(), String> {
         let pods: Api<Pod> = Api::namespaced(self.target.client.clone(), &self.namespace);
         let name = format!("kube-apiserver-{}", self.node.name);
@@ -117,12 +117,8 @@ impl PodObserver for MirrorPodObserver {
             .map_err(|error| error.to_string())?
             .status
             .unwrap_or_default();
-        if !status
-            .conditions
-            .iter()
-            .flatten()
-            .any(|condition| condition.type_ == "Ready" && condition.status == "True")
-        {
+        let mut conditions = status.conditions.iter().flatten();
+        if !conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
             return Err(format!("pod {name} is not ready"));
         }
         let nodes: Api<Node> = Api::all(self.target.client.clone());

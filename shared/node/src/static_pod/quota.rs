@@ -41,10 +41,8 @@ impl StaticPodNode {
         let wanted = edit.target_content(direction, current, &self.display_name())?;
         if let Some(text) = wanted.filter(|_| wanted != current) {
             let words = ["write", &edit.path, "--from", HELPER_INPUT];
-            ensure_success(
-                self.runner.description(),
-                self.runner.run(&words, Some(text.as_bytes())).await?,
-            )?;
+            let lines = self.runner.run(&words, Some(text.as_bytes())).await?;
+            ensure_success(self.runner.description(), lines)?;
         }
         Ok(())
     }

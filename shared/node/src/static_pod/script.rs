@@ -13,8 +13,8 @@ use crate::transport::lock_holders;
 /// A script that writes a manifest outside the kubelet's directory and then moves it in, so that the
 /// kubelet never reads a partial file.
 ///
-/// A manifest with the old settings requires the old data in `required_dir`. Without that, etcd would create a
-/// new cluster and the node's API server would serve it.
+/// A manifest with the old settings requires the old data in `required_dir`. Without that, etcd would
+/// create a new cluster and the node's API server would serve it.
 pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> String {
     let target = names::active_manifest_path(file);
     let check = required_dir.map_or_else(String::new, |folder| {
@@ -46,10 +46,8 @@ pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> 
 /// Returns the manual commands that are equivalent to a step.
 pub fn manual_commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
     let manifest = names::active_manifest_path(names::MANIFEST_FILE);
-    let (stopped, staged) = (
-        names::stopped_manifest_path(),
-        names::staged_manifest_path(),
-    );
+    let stopped = names::stopped_manifest_path();
+    let staged = names::staged_manifest_path();
     let heading = format!("# on node {node}");
     let mut lines = match step {
         NodeStep::Save => vec![format!("cp -p {manifest} ~/")],
@@ -60,6 +58,7 @@ pub fn manual_commands(node: &str, step: NodeStep<'_>) -> Vec<String> {
         ],
         NodeStep::SetAside { view, stamp } => set_aside_commands(&view.data, stamp),
         NodeStep::Recreate { new, stamp } => {
+            // `sed` deletes the old flags, and adds the new ones below `--name` with its indentation (`\1`).
             let deletions: String = new
                 .removed
                 .iter()

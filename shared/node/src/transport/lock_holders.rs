@@ -23,11 +23,8 @@ pub(crate) fn any_found(lines: &[Outcome]) -> bool {
 }
 
 pub async fn any_running(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
-    let lines = ensure_success(
-        runner.description(),
-        runner.run(&COUNT_COMMAND, None).await?,
-    )?;
-    Ok(any_found(&lines))
+    let lines = runner.run(&COUNT_COMMAND, None).await?;
+    Ok(any_found(&ensure_success(runner.description(), lines)?))
 }
 
 /// Kills all lock holders and waits until they have exited.

@@ -18,7 +18,7 @@ use crate::NodeError;
 /// Most commands take milliseconds, but walking a large directory on a slow disk does not.
 pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 
-/// The arguments that start an agent which finishes every request that it has begun.
+/// The arguments that make the helper serve requests, and finish every request that it has begun.
 ///
 /// In a helper container or pod, a lost connection must not interrupt a request. Moving a manifest
 /// between two mounts, for example, takes several commands.
@@ -62,7 +62,7 @@ impl MachineRunner {
         for candidate in candidates(program, path) {
             let args = ["exec", &candidate, "--version"];
             let output = self
-                .with_deadline(self.machine.run_helper(&args, &[]))
+                .with_deadline(self.machine.run_helper(&args, /* input */ &[]))
                 .await?;
             if output.code == Some(0) {
                 return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
@@ -105,7 +105,8 @@ impl HelperRunner for MachineRunner {
         self.parse_output(&self.with_deadline(helper).await?)
     }
 
-    /// The binary is inside an image, so the version is taken from the log instead.
+    /// Returns no output, because a pod's etcd binary is in its image and cannot be run on the machine. The
+    /// caller then reads the version from the log.
     async fn program_version(&self, _: &str) -> Result<String, NodeError> {
         Ok(String::new())
     }
@@ -131,7 +132,7 @@ fn candidates(program: &str, path: &str) -> Vec<String> {
     if program.contains('/') {
         return vec![program.to_owned()];
     }
-    // moby, oci/defaults.go
+    // Docker's default `PATH` (moby, oci/defaults.go).
     let default = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
     let path = if path.is_empty() { default } else { path };
     path.split(':')

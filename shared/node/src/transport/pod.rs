@@ -41,7 +41,6 @@ pub struct PodRunner {
     pub image: String,
     /// Whether the user named the image, in which case it may be pulled.
     pub may_pull: bool,
-    /// The helper binary.
     pub helper_binary: Vec<u8>,
     /// The directories of the node that are mounted.
     pub mount_dirs: RefCell<BTreeSet<String>>,
@@ -49,8 +48,9 @@ pub struct PodRunner {
     pub dirs_to_create: Vec<String>,
     /// The files of the node that are mounted read-only.
     pub files: Vec<String>,
-    /// Makes the pod's name unique to this command.
+    /// Makes the pod's name unique to this process.
     pub created: Timestamp,
+    /// All connections lead to the same pod, so they need no description.
     pub connections: Connections<()>,
 }
 
@@ -102,14 +102,11 @@ impl PodRunner {
             return Err(HelperPodError::NoResponse { node });
         };
         self.connections.put((), Arc::clone(&machine));
-        let place = self.description.clone();
-        Ok((
-            MachineRunner {
-                description: place,
-                machine,
-            },
-            output,
-        ))
+        let runner = MachineRunner {
+            description: self.description.clone(),
+            machine,
+        };
+        Ok((runner, output))
     }
 
     /// Sends a request that is safe to repeat. An API server that disappears never answers, so the
@@ -168,6 +165,7 @@ impl HelperRunner for PodRunner {
     }
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
+        // Find the image's `PATH` in the first 64 KiB of the helper's own environment.
         let (runner, output) = self
             .send_with_retries(&["cat", "/proc/self/environ", "0", "65536"])
             .await?;
@@ -185,14 +183,14 @@ impl HelperRunner for PodRunner {
             return Ok(Vec::new());
         }
         self.stop_lock_holder().await?;
-        let spec = self.spec(self.lock_holder_name(), args, None);
+        let spec = self.spec(self.lock_holder_name(), args, /* deadline */ None);
         match HelperPod::start(&self.target, &spec, &self.helper_binary).await {
             Ok(pod) => {
                 // The pod outlives this process, and a later one finds it by name.
                 pod.keep_after_exit();
                 Ok(pod.first_outcomes().await?)
             }
-            // The holder failed and exited. Repeating the attempt in the other pod gives the reason.
+            // The holder failed and exited. Test the lock in the pod that serves requests to learn why.
             Err(HelperPodError::Ended { .. }) => {
                 let mut test = args.to_vec();
                 test.push("--test");
@@ -217,8 +215,8 @@ impl HelperRunner for PodRunner {
     }
 }
 
-/// The name of a helper pod. Commands never share a pod, because each removes its own when it exits,
-/// and `plan` in a second terminal uses the id of the run in progress.
+/// The name of a helper pod. Processes must not share a pod, because each removes its own when it exits.
+/// The run ID alone is not unique: the `plan` command in a second terminal uses that of the run in progress.
 fn pod_name(run: &str, folders: &BTreeSet<String>, created: Timestamp) -> String {
     let mut hasher = DefaultHasher::new();
     (folders, created).hash(&mut hasher);

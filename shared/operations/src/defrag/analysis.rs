@@ -49,7 +49,7 @@ impl Step<Defrag> for Analyze {
         match report {
             Ok(report) => {
                 let contents = report.contents(&context.options.access_flags);
-                // A later step may fail, and then there is no report.
+                // Print this now, because there is no final report if a later step fails.
                 context.note(&format!("cause: {}", contents.text));
                 defrag.contents = Some(contents);
             }
@@ -66,12 +66,13 @@ impl Step<Defrag> for Analyze {
 async fn read_usage(defrag: &Defrag) -> Result<usage::Report, ShownError> {
     let Some(path) = defrag.context.run().snapshot else {
         let settings = defrag.context.cluster.settings().clone();
-        let read = cluster::top::read_cluster(settings, Duration::ZERO, &|_| {});
+        let (rate_sample, ignore_progress) = (Duration::ZERO, |_: u64| {});
+        let read = cluster::top::read_cluster(settings, rate_sample, &ignore_progress);
         let report = tokio::time::timeout(CLUSTER_TIMEOUT, read).await;
         return report
             .map_err(|_| ShownError::failed("reading the keys took more than a minute"))?;
     };
-    // In a resumed run, the snapshot is older than the members' new quota.
+    // Use the smallest quota. A resumed run may have raised some since the snapshot, so include the old ones.
     let old_quotas = defrag.quota.changes.iter().map(|change| change.old_bytes);
     let quota = defrag
         .view()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `defrag`: frees space in the members' databases, raises their quota on request, and clears a NOSPACE alarm.
+//! `defrag`: frees space in the databases, raises their quota on request, and clears a NOSPACE alarm.
 
 mod analysis;
 mod operation;

@@ -77,13 +77,14 @@ impl Defrag {
             ..Run::new(Kind::Defrag, name.unwrap_or("defrag"))
         };
         if let Some(name) = name {
-            let located = target::find(&observation, name, false)?;
+            let located = target::find(&observation, name, /* is_node */ false)?;
             let entry = ClusterView::new(&observation)
                 .member_of(&located.target)
                 .and_then(MemberView::listed);
             let voter = entry.filter(|entry| !entry.is_learner);
             let voter = voter
                 .ok_or_else(|| ShownError::usage(format!("\"{name}\" is not a voting member")))?;
+            // In a defragmentation, `old_id` is the member that the user named.
             (run.member, run.old_id) = (voter.name.clone(), Some(voter.id));
         }
         let context = environment.context(cluster, environment.resume_or_begin(run)?);
@@ -91,7 +92,8 @@ impl Defrag {
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
-        let (cluster, observation) = connect(&environment, run.old_id.is_some(), false).await?;
+        let (is_named, raises_quota) = (run.old_id.is_some(), false);
+        let (cluster, observation) = connect(&environment, is_named, raises_quota).await?;
         run.check_cluster(&observation)?;
         let context = environment.context(cluster, run.clone());
         Self::new(context, observation, Some(QuotaRecord::load(run)?.bytes)).await
@@ -102,12 +104,13 @@ impl Defrag {
         observation: Observation,
         quota_bytes: Option<u64>,
     ) -> Result<Self, ShownError> {
+        // The empty target excludes no member.
         context.set_peers(&observation, &Target::default());
         let (view, run) = (ClusterView::new(&observation), context.run());
         let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
         let is_raising = !quota.changes.is_empty();
         if !is_raising {
-            // An unfinished run may be days old, and the databases are still to be rewritten.
+            // Take a new snapshot before rewriting the databases. That of an unfinished run may be days old.
             context.run_mut().snapshot = None;
         }
         let had_alarm = view.has_nospace_alarm();
@@ -185,12 +188,11 @@ impl Defrag {
 
     /// Whether the member gets a larger quota, and a defragmentation would not be worth its pause.
     pub(super) fn only_needs_quota(&self, id: MemberId) -> bool {
-        self.quota.members.iter().any(|voter| voter.id == id)
-            && self.contents.as_ref().and_then(Contents::live_share) > Some(0.9)
-            && self
-                .view()
-                .member(id)
-                .is_some_and(|member| !member.may_shrink())
+        let view = self.view();
+        let gets_quota = self.quota.members.iter().any(|voter| voter.id == id);
+        let has_little_history = self.contents.as_ref().and_then(Contents::live_share) > Some(0.9);
+        let is_compact = view.member(id).is_some_and(|member| !member.may_shrink());
+        gets_quota && has_little_history && is_compact
     }
 
     /// Whether requests use the pods' etcdctl, which can neither hold the lock nor send a snapshot.
@@ -217,8 +219,9 @@ impl Defrag {
     }
 }
 
-/// Observes the cluster. Starts a helper pod only if it is needed for a certificate, etcd can store it,
-/// and there is work.
+/// Observes the cluster, at first without a helper pod. Such a pod reads a client certificate if only the
+/// pods' etcdctl reaches the members. It is started only if there is work and no NOSPACE alarm, because
+/// creating it is a write. `is_named` says that the user selected one member.
 async fn connect(
     environment: &Environment,
     is_named: bool,
@@ -228,6 +231,7 @@ async fn connect(
     let observation = cluster.observe_without_hashes().await?;
     let view = ClusterView::new(&observation);
     let has_work = match raises_quota {
+        // A quota change never starts a helper pod.
         true => cluster.etcdctl().is_none(),
         false => view
             .voters()
@@ -236,9 +240,9 @@ async fn connect(
     if view.has_nospace_alarm() || !has_work {
         return Ok((cluster, observation));
     }
-    // Nothing may be written to members whose data differs.
+    // Observe again with hashes, because nothing may be written to members whose data differs.
     if cluster.etcdctl().is_none() {
-        let observation = cluster.observe_members(true).await?;
+        let observation = cluster.observe_members(/* with_hashes */ true).await?;
         return Ok((cluster, observation));
     }
     let cluster = environment.cluster();
@@ -265,7 +269,7 @@ impl Operation for Defrag {
             return Vec::new();
         }
         let mut steps: Steps<Self> = Vec::new();
-        // The other steps need that member to be running.
+        // Finish an interrupted restart first, because the other steps need that member to be running.
         if let Some(member) = &self.interrupted {
             steps.push(Box::new(RaiseQuota(member.clone())));
         }
@@ -283,6 +287,7 @@ impl Operation for Defrag {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.members.iter().enumerate() {
+            // If the leader is selected, it is the last member.
             if position + 1 == self.members.len() && self.quota.members.is_empty() {
                 steps.push(Box::new(TransferLeadership(MoveLeader {
                     from: Some(member.id),
@@ -291,11 +296,8 @@ impl Operation for Defrag {
             steps.push(Box::new(Defragment(member.clone())));
         }
         for member in &self.quota.members {
-            if self
-                .interrupted
-                .as_ref()
-                .is_none_or(|voter| voter.id != member.id)
-            {
+            let interrupted_id = self.interrupted.as_ref().map(|voter| voter.id);
+            if interrupted_id != Some(member.id) {
                 steps.push(Box::new(RaiseQuota(member.clone())));
             }
         }
@@ -317,13 +319,13 @@ impl Operation for Defrag {
 
     fn rollback_refusal(&self) -> Option<Refusal> {
         let view = self.view();
-        let is_needed = self.quota.changes.iter().any(|change| {
+        let needs_new_quota = self.quota.changes.iter().any(|change| {
             let member = view.member(change.member.id);
             member.is_some_and(|member| member.database_bytes() >= change.old_bytes)
         });
         let sentence = "etcd accepts writes, and the previous quota would raise the NOSPACE alarm";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the run instead.");
-        (is_needed && view.quorum.healthy_voters > 0 && !view.has_nospace_alarm())
+        (needs_new_quota && view.quorum.healthy_voters > 0 && !view.has_nospace_alarm())
             .then_some(refusal)
     }
 
@@ -335,18 +337,17 @@ impl Operation for Defrag {
         Ok((Outcome::Withdrawn, sentence.to_owned()))
     }
 
-    /// Every member is complete between two steps, so a refused run is closed unless the members now
-    /// have different quotas.
+    /// Closes a refused run, because no member is left half changed between two steps. Returns `None` to keep
+    /// the run open if the members may now have different quotas.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
         if !self.quota.changes.is_empty() && self.context.run().furthest < Some(StepId::Disarm) {
             return Ok(None);
         }
-        Ok(Some(
-            match self.context.run().furthest > Some(StepId::Analyze) {
-                true => Outcome::Withdrawn,
-                false => Outcome::Refused,
-            },
-        ))
+        // The steps after the analysis change the databases, which cannot be undone.
+        match self.context.run().furthest > Some(StepId::Analyze) {
+            true => Ok(Some(Outcome::Withdrawn)),
+            false => Ok(Some(Outcome::Refused)),
+        }
     }
 
     fn report(&self) -> Result<Report, ShownError> {
@@ -368,7 +369,8 @@ impl ClusterOperation for Defrag {
         let mut blockers = view.defrag_blockers();
         blockers.extend(self.quota_refusals.clone());
         if !self.has_work() {
-            // The other blockers mean that the sizes behind the empty plan are unknown or too large.
+            // A defect in etcd's defragmentation does not matter if none is planned. The other blockers stay,
+            // because they mean that the database sizes are unknown or too large.
             blockers.retain(|refusal| refusal.id != RefusalId::DefragDefect);
             return blockers;
         }
@@ -393,8 +395,8 @@ impl ClusterOperation for Defrag {
     }
 
     /// A hash reads the whole database, so only the plan and the last step ask for one.
-    async fn observe(&mut self, _: bool) -> Result<(), Failure> {
-        self.observation = self.context.observe(false).await?;
+    async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
+        self.observation = self.context.observe(/* with_hashes */ false).await?;
         Ok(())
     }
 }

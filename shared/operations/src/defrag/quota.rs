@@ -21,7 +21,7 @@ use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// A kubelet reads its manifests at least every 20 s.
 const KUBELET_DELAY: Duration = Duration::from_secs(25);
-/// How often the node is asked whether a member that is not back has failed.
+/// While a restarted member is not healthy yet, its node is checked for a crash at this interval.
 const NODE_INTERVAL: Duration = Duration::from_secs(15);
 /// How long a member may keep running with its previous quota.
 const RESTART_DEADLINE: Duration = Duration::from_secs(150);
@@ -44,11 +44,9 @@ impl Step<Defrag> for RaiseQuota {
 
     fn is_done(&self, defrag: &Defrag) -> bool {
         let id = self.0.id;
-        defrag
-            .quota
-            .restarting_member()
-            .is_none_or(|voter| voter.id != id)
-            && (defrag.running_quota(id) == Some(defrag.quota.bytes) || defrag.was_removed(id))
+        let is_restarting = defrag.quota.restarting_member().map(|voter| voter.id) == Some(id);
+        let has_new_quota = defrag.running_quota(id) == Some(defrag.quota.bytes);
+        !is_restarting && (has_new_quota || defrag.was_removed(id))
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
@@ -76,10 +74,9 @@ impl Step<Defrag> for RaiseQuota {
         }
         let node = defrag.open_voter_node(&self.0).await?;
         defrag.recheck().await?;
-        defrag
-            .view()
-            .quota_blocker(defrag.quota.bytes)
-            .map_or(Ok(()), refuse)?;
+        if let Some(blocker) = defrag.view().quota_blocker(defrag.quota.bytes) {
+            return refuse(blocker);
+        }
         if self.is_done(defrag) {
             return Ok(());
         }
@@ -151,14 +148,14 @@ impl Defrag {
         };
         let id = change.member.id;
         self.context.lock_locally()?;
-        self.observe(false).await?;
+        self.observe(/* with_hashes */ false).await?;
         if self.view().quorum.healthy_voters > 0 {
             self.context.lock().await?;
         }
         if !self.was_removed(id) {
             let node = self.open_voter_node(&change.member).await?;
             self.check_safe_to_start(&change.member, &node).await?;
-            self.observe(false).await?;
+            self.observe(/* with_hashes */ false).await?;
             self.view().restart_blocker(id).map_or(Ok(()), refuse)?;
             self.transfer_leadership_from(id).await?;
             self.context.check_before_change().await?;
@@ -179,7 +176,7 @@ impl Defrag {
         self.quota.is_restarting = true;
         self.quota.save(&self.context)?;
         match node.manager.change_quota(&change.change, direction).await {
-            // The operator has finished this member by hand.
+            // Someone else changed the settings, but the member has the wanted quota, so that is accepted.
             Err(node::NodeError::Refused(refusal))
                 if seems_done && refusal.id == RefusalId::CannotRaiseQuota => {}
             Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
@@ -196,7 +193,7 @@ impl Defrag {
         let _progress = self
             .context
             .progress("waiting for the node's API server", None);
-        // Otherwise the next restart could take down the last API server that works.
+        // Without this wait, the next restart could take down the last API server that works.
         if let Some(Err(warning)) = node.manager.wait_ready(&self.context.stop).await {
             self.context.check_stop()?;
             self.context.warn(&warning);
@@ -214,7 +211,7 @@ impl Defrag {
     ) -> Result<(), Failure> {
         let (began, mut node_checked_at) = (Instant::now(), Instant::now());
         let cause = loop {
-            self.observe(false).await?;
+            self.observe(/* with_hashes */ false).await?;
             self.check_voters_remain()?;
             match self.running_quota(voter.id) {
                 Some(quota) if quota == bytes && began.elapsed() >= delay => return Ok(()),

@@ -8,7 +8,7 @@ use diagnosis::view::MemberView;
 use engine::target::{self, ResolvedTarget};
 use engine::{Failure, refuse};
 use node::NodeError;
-use node::view::{LockHolder, NodeView};
+use node::view::{NodeView, Obstacle};
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};
@@ -34,12 +34,10 @@ pub(super) struct CheckedChange {
 
 impl Defrag {
     pub(super) async fn open_voter_node(&self, voter: &Voter) -> Result<ReachedNode, Failure> {
-        // Without a quorum, there may be no member list.
-        let by_name = || {
-            target::find(&self.observation, &voter.target.name, true)
-                .ok()?
-                .process
-        };
+        let name = &voter.target.name;
+        // Without a quorum, there may be no member list, so the process is also looked up by name.
+        let is_node = true;
+        let by_name = || target::find(&self.observation, name, is_node).ok()?.process;
         let listed_process = self
             .view()
             .member(voter.id)
@@ -49,10 +47,10 @@ impl Defrag {
             process: listed_process.or_else(by_name),
         };
         let request = nodes::open_request(&self.context, &self.observation, &located);
-        if let Some(node) = nodes::try_open(&self.context, &request, false).await? {
+        let may_use_pod = false;
+        if let Some(node) = nodes::try_open(&self.context, &request, may_use_pod).await? {
             return Ok(node);
         }
-        let name = &voter.target.name;
         if located.process.is_some() {
             return self.refuse_quota_change(&format!(
                 "{name} runs neither in Docker, nor as a static pod, nor as a systemd service"
@@ -79,11 +77,9 @@ impl Defrag {
     ) -> Result<NodeView, Failure> {
         node.manager.clear_cache();
         let node_view = node.manager.observe().await?;
-        node_view
-            .lock
-            .as_ref()
-            .map(LockHolder::refusal)
-            .map_or(Ok(()), refuse)?;
+        if let Some(holder) = &node_view.lock {
+            return refuse(holder.refusal());
+        }
         let cluster = self.context.run().cluster;
         let has_own_data = node_view.data.identity.is_some_and(|identity| {
             identity.member == voter.id && identity.cluster.to_string() == cluster
@@ -95,7 +91,7 @@ impl Defrag {
         } else if has_own_data {
             return Ok(node_view);
         } else if let Some(obstacle) = node_view.obstacles.first() {
-            obstacle.sentence.replace(" cannot be replaced safely", "")
+            describe_obstacle(obstacle)
         } else {
             format!(
                 "its write-ahead log was not found in \"{}\"",
@@ -123,7 +119,7 @@ impl Defrag {
     ) -> Result<CheckedChange, Failure> {
         let (node_view, view) = (self.check_safe_to_start(voter, node).await?, self.view());
         let member = view.member(voter.id);
-        // Established connections outlive a certificate.
+        // A member with an expired certificate keeps its connections, but cannot reconnect after a restart.
         let mut certificates = node_view.data.certificates.iter();
         if let Some(fault) = certificates.find_map(|own_certificate| {
             certificate::validity_problem(own_certificate, &voter.target, view.now())
@@ -145,10 +141,11 @@ impl Defrag {
             .obstacles
             .iter()
             .filter(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
+        // Prefer an obstacle that also rules out a manual restart (`false` is the smaller key).
         if let Some(obstacle) =
             obstacles.min_by_key(|obstacle| MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal))
         {
-            let why = obstacle.sentence.replace(" cannot be replaced safely", "");
+            let why = describe_obstacle(obstacle);
             return match MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal) {
                 true => self.refuse_quota_change(&why),
                 false => self.refuse_unsafe_restart(voter, &why),
@@ -221,6 +218,11 @@ impl Defrag {
         }
         Ok(())
     }
+}
+
+/// The obstacle's sentence, without the words that only apply to a replacement.
+fn describe_obstacle(obstacle: &Obstacle) -> String {
+    obstacle.sentence.replace(" cannot be replaced safely", "")
 }
 
 async fn available_memory(node: &ReachedNode) -> Option<u64> {

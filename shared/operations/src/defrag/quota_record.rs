@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! `quota.json`, the file beside the journal from which a quota change is resumed or rolled back.
 
-//! What a run that raises the quota stores beside its journal.
-
 use base::error::ShownError;
 use diagnosis::model::MemberId;
 use diagnosis::view::{ClusterView, Target};
@@ -59,7 +57,9 @@ impl QuotaRecord {
         wanted: Option<u64>,
     ) -> Result<Self, ShownError> {
         let bytes = wanted.unwrap_or(0);
-        match Some(Self::load(&context.run())?).filter(|record| !record.changes.is_empty()) {
+        let record = Self::load(&context.run())?;
+        let unfinished = (!record.changes.is_empty()).then_some(record);
+        match unfinished {
             Some(stored) if stored.bytes == bytes => Ok(stored),
             Some(stored) => Err(ShownError::refused(format!(
                 "an unfinished run is raising the quota to {}",
@@ -76,6 +76,7 @@ impl QuotaRecord {
                     view.voters()
                         .filter(|voter| voter.reported_quota() != Some(bytes)),
                 );
+                // The leader restarts last.
                 voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
                 let members = voters.iter().map(|voter| Voter {
                     id: voter.id(),
@@ -92,6 +93,7 @@ impl QuotaRecord {
 
     pub(super) fn save(&self, context: &Context) -> Result<(), ShownError> {
         match self.bytes {
+            // A run without `--quota` only writes the file to clear an earlier plan.
             0 if !context.run().folder.join(FILE).exists() => Ok(()),
             _ => Ok(context.journal()?.save_json(FILE, self)?),
         }

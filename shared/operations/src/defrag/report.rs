@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Builds the plan summary and the final report of a defragmentation.
 
-//! What the plan and the report say about a defragmentation.
-
 use base::human::{human_bytes, pluralize};
 use diagnosis::quota::SUGGESTED_MAX_BYTES;
 use diagnosis::view::{MemberView, labels};
@@ -74,6 +72,7 @@ impl Defrag {
                 "disk_free_bytes": selected(member).and_then(|member| member.space.free_bytes),
             })
         };
+        // The names of the selected members that meet a condition, or `None` if there are none.
         let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
             Some(labels(
                 view.voters()
@@ -81,11 +80,12 @@ impl Defrag {
             ))
             .filter(|names| !names.is_empty())
         };
+        let has_selection = selected_names(&|_| true).is_some();
         let refusals = self.refusals();
         let notes = [
             (!self.has_work() && refusals.is_empty()).then(|| "There is nothing worth reclaiming, so nothing is changed.".to_owned()),
-            selected_names(&|_| view.quorum.voters < 3 && self.quota.members.is_empty()).map(|_| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
-            selected_names(&|_| self.uses_etcdctl()).map(|_| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
+            (has_selection && view.quorum.voters < 3 && self.quota.members.is_empty()).then(|| "With fewer than three voting members, the cluster serves nothing during each pause.".to_owned()),
+            (has_selection && self.uses_etcdctl()).then(|| "No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned()),
             selected_names(&|member| member.defrag_may_outlast_probe()).map(|names| format!(
                 "On a slow disk, the pause of {names} may outlast a liveness probe, and the kubelet would \
                  then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
@@ -236,24 +236,20 @@ impl Defrag {
                 voter.target.name
             )
         }));
-        if self
-            .context
-            .run()
-            .done
-            .iter()
-            .all(|step| step.0 != StepId::Defragment)
-        {
+        let done_steps = self.context.run().done;
+        if done_steps.iter().all(|(id, _)| *id != StepId::Defragment) {
             report.facts.retain(|(label, _)| *label != "size");
         }
         report.subject = format!("the quota to {}", format_size(bytes));
-        let (mut persistence_advice, mut cleanups, mut has_drop_in) =
-            (view.quota_persistence_note(bytes), Vec::new(), false);
+        let mut persistence_advice = view.quota_persistence_note(bytes);
+        let (mut cleanups, mut has_drop_in) = (Vec::new(), false);
         for done in &self.quota.changes {
             let name = &done.member.target.name;
             report
                 .facts
                 .push(("quota", format!("{name} in {}", done.change.location())));
             match &done.change {
+                // The only file that a quota change creates is a systemd drop-in.
                 QuotaChange::File(edit) => has_drop_in |= edit.before.is_none(),
                 QuotaChange::Container { .. } => {
                     cleanups.push(self.context.options.cleanup_command(name))

@@ -45,7 +45,8 @@ impl MemberDiskSpace {
             known => known,
         };
         let shared_free_bytes = before.zip(local_free_bytes()).and_then(|(before, after)| {
-            // Paths and device numbers cannot be compared across ssh and containers.
+            // Paths and device numbers cannot be compared across ssh and containers. The disks count as
+            // the same if the member's free space is close to the local readings before and after it.
             let same_disk_range = before.min(after).saturating_sub(DRIFT_BYTES)
                 ..before.max(after).saturating_add(DRIFT_BYTES);
             let is_shared = match free_bytes {
@@ -103,7 +104,8 @@ async fn free_on_node(
 ) -> Option<u64> {
     let located = nodes::resolve_member(member);
     let request = nodes::open_request(context, observation, &located);
-    let node = nodes::try_open(context, &request, false).await.ok()??;
+    let opened = nodes::try_open(context, &request, /* may_use_pod */ false).await;
+    let node = opened.ok()??;
     let data = node.manager.observe().await.ok()?.data;
     (data.total_bytes > 0).then_some(data.free_bytes)
 }
@@ -118,6 +120,7 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
             .iter()
             .all(|flag| server.config.get(flag) == process.config.get(flag))
     })?;
+    // An absolute data directory becomes `/proc/PID/root/DIR`, and a relative one `/proc/PID/cwd/DIR`.
     let path = node::DataPaths::from_config(&server.config, "cwd").data_dir;
     let root = if path.starts_with('/') { "root" } else { "" };
     let path = format!("/proc/{}/{root}{path}", server.pid);
@@ -138,6 +141,6 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
 /// Whether the member's address is on this machine, which is tested by binding a socket to it.
 fn has_local_address(member: &MemberView<'_>) -> bool {
     let is_local = |address: IpAddr| UdpSocket::bind((address, 0)).is_ok();
-    Endpoint::parse(member.endpoint(), true)
+    Endpoint::parse(member.endpoint(), /* default_tls */ true)
         .is_ok_and(|url| url.host == "localhost" || url.host.parse().is_ok_and(is_local))
 }

@@ -56,11 +56,11 @@ impl Step<Defrag> for Compact {
             let client = MaintenanceClient::connect(&defrag.context, member.endpoint()).await?;
             client.compact(revision).await?;
         }
-        defrag.observe(false).await
+        defrag.observe(/* with_hashes */ false).await
     }
 }
 
-/// The shared transfer of the leadership, which here also works through etcdctl.
+/// Wraps the [`MoveLeader`] step, so that it also works through the etcdctl in the members' pods.
 pub struct TransferLeadership(pub MoveLeader);
 
 #[async_trait(?Send)]
@@ -89,7 +89,7 @@ impl Step<Defrag> for TransferLeadership {
                 ));
             }
         }
-        defrag.observe(false).await
+        defrag.observe(/* with_hashes */ false).await
     }
 }
 
@@ -105,7 +105,8 @@ impl Step<Defrag> for Defragment {
         Some(self.0.name.clone())
     }
 
-    /// After a compaction, the reported free space is too small, so the journal must agree.
+    /// A member reports too little free space after a compaction, so it can look defragmented when it is
+    /// not. The journal must therefore also record this step as done.
     fn is_done(&self, defrag: &Defrag) -> bool {
         let (view, done) = (defrag.view(), defrag.context.run().done);
         let is_small = view
@@ -142,7 +143,8 @@ impl Step<Defrag> for Defragment {
             .member(*id)
             .ok_or_else(|| Failure::failed(format!("{name} is no longer a member")))?;
         let client = MaintenanceClient::connect(context, member.endpoint()).await?;
-        // The member continues after a client's timeout, so an error must never lead to the next one.
+        // The member keeps defragmenting after a timeout, so any error must end the run before the next
+        // member is paused.
         let failed = |error: ShownError| {
             ShownError::failed(format!("the defragmentation of {name} did not finish"))
                 .caused_by(error.message())
@@ -154,12 +156,10 @@ impl Step<Defrag> for Defragment {
         let progress = context.progress("rewriting the database", None);
         client.defragment().await.map_err(failed)?;
         drop(progress);
-        let (_progress, began) = (
-            context.progress("waiting for the member to catch up", None),
-            Instant::now(),
-        );
+        let _progress = context.progress("waiting for the member to catch up", None);
+        let began = Instant::now();
         loop {
-            defrag.observe(false).await?;
+            defrag.observe(/* with_hashes */ false).await?;
             let view = defrag.view();
             if view
                 .member(*id)
@@ -235,15 +235,16 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
     }
     for _ in 0..TEST_WRITE_COUNT {
         let written = test_write(&mut defrag.context).await;
-        // etcd commits every 100 ms.
+        // Wait until the write shows in the database size. etcd commits every 100 ms.
         defrag.context.pause().await?;
-        defrag.observe(false).await?;
+        defrag.observe(/* with_hashes */ false).await?;
         if defrag.had_alarm
             || defrag.view().voters().any(MemberView::is_at_quota)
             || defrag.view().has_nospace_alarm()
         {
             check_quota(defrag)?;
         }
+        // This comes last, because a full database explains a failed write better.
         written?;
     }
     Ok(())
@@ -273,7 +274,7 @@ impl Step<Defrag> for Verify {
         test_writes(defrag).await?;
         let mut retry = Retry::for_seconds(COMPARE_SECONDS);
         loop {
-            defrag.observation = defrag.context.observe(true).await?;
+            defrag.observation = defrag.context.observe(/* with_hashes */ true).await?;
             if !defrag.candidate().should_compare_again() || !retry.next_attempt() {
                 break;
             }
@@ -282,13 +283,10 @@ impl Step<Defrag> for Verify {
         defrag.check_voters_remain()?;
         let (candidate, health) = (defrag.candidate(), defrag.context.options.health_command());
         let hashes = candidate.survivor_hashes();
-        let problem = match candidate
-            .view
-            .defrag_blockers()
-            .into_iter()
-            .find(|blocker| {
-                ![RefusalId::DefragDefect, RefusalId::AnotherReplace].contains(&blocker.id)
-            }) {
+        // These prevent a new defragmentation, but do not mean that this one failed.
+        let ignored = [RefusalId::DefragDefect, RefusalId::AnotherReplace];
+        let mut blockers = candidate.view.defrag_blockers().into_iter();
+        let problem = match blockers.find(|blocker| !ignored.contains(&blocker.id)) {
             Some(blocker) => Some(blocker.sentence),
             None if hashes.differs() => Some(format!(
                 "the members hold different data: {}",

@@ -35,6 +35,7 @@ pub fn track(engine: &Engine, name: &str) {
     });
 }
 
+/// Records that the create request has returned, even if it failed.
 pub fn mark_created(name: &str) {
     TRACKED.with_borrow_mut(|tracked| {
         for container in tracked
@@ -60,10 +61,11 @@ pub async fn remove(engine: &Engine, name: &str) -> Result<(), EngineError> {
 /// Removes a helper container and waits until it is gone, even if its removal had already begun.
 pub async fn remove_and_wait(engine: &Engine, container: &str) -> Result<(), EngineError> {
     // Also remove the anonymous volumes that the image's `VOLUME` created.
-    let removed = match engine.remove_container(container, true, true).await {
+    let (volumes, force, until_removed) = (true, true, true);
+    let removed = match engine.remove_container(container, volumes, force).await {
         Err(EngineError::InConflict { .. }) => {
             let waited = engine
-                .wait_container(container, true, REMOVAL_DEADLINE)
+                .wait_container(container, until_removed, REMOVAL_DEADLINE)
                 .await;
             waited.map(drop)
         }

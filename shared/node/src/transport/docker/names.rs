@@ -12,6 +12,7 @@ pub fn lock_holder_name(container: &str) -> String {
 
 /// A unique name, by which the container can be removed even if the response to its creation is lost.
 pub fn unique_helper_name(container: &str) -> String {
+    // The low 32 bits of the time keep the name short.
     let now = jiff::Timestamp::now().as_nanosecond() & 0xffff_ffff;
     format!("{container}-kubectl-etcd-{:x}-{now:x}", std::process::id())
 }

@@ -19,11 +19,12 @@ use crate::transport::{Connections, HelperRunner, MachineRunner};
 
 /// The path of the helper binary in its container.
 const HELPER_PATH: &str = "/.kubectl-etcd-helper";
-/// How often the lock holder's log is polled, and the pause between two polls.
+/// How many times the log of the container that locks the database is polled, and the pause between polls.
 const HOLDER_POLLS: u32 = 500;
 const HOLDER_PAUSE: Duration = Duration::from_millis(20);
 
-/// A container in which the helper runs as an agent. The engine removes it when its connection closes.
+/// A container in which the helper runs as an *agent*, which serves requests from its standard input. The
+/// engine removes the container when that connection closes.
 pub struct HelperContainer {
     name: String,
     image: String,
@@ -110,7 +111,8 @@ enum Lifetime {
 impl DockerRunner<'_> {
     /// Starts a helper container for the caller alone. Dropping the machine stops everything in it.
     pub async fn start_dedicated_helper(&self) -> Result<Arc<dyn Machine>, NodeError> {
-        Ok(self.start_agent(&["agent"]).await?.1)
+        let (_container, machine) = self.start_agent(&["agent"]).await?;
+        Ok(machine)
     }
 
     /// Starts the container for the next request ahead of time.
@@ -123,7 +125,7 @@ impl DockerRunner<'_> {
     /// Waits for the result that the lock holder prints.
     async fn holder_result(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
         for _ in 0..HOLDER_POLLS {
-            let lines = self.engine.logs_tail(holder, 10, None).await?;
+            let lines = self.engine.logs_tail(holder, /* lines */ 10, None).await?;
             let text: String = lines
                 .iter()
                 .map(|line| format!("{}\n", line.text))
@@ -147,9 +149,8 @@ impl DockerRunner<'_> {
             Some(connection) => connection,
             None => self.start_agent(&REQUEST_AGENT_ARGS).await?,
         };
-        let place = self.description.clone();
         let runner = MachineRunner {
-            description: place,
+            description: self.description.clone(),
             machine,
         };
         let result = request(&runner).await;
@@ -179,8 +180,8 @@ impl DockerRunner<'_> {
             let id = created?;
             let (stdout, stdin) = self.engine.attach(&id).await?;
             self.engine.start_container(&id).await?;
-            let connect = machine::connect_to_agent(self.engine.host().to_owned(), stdout, stdin);
-            let connected = tokio::time::timeout(DEADLINE, connect).await;
+            let handshake = machine::connect_to_agent(self.engine.host().to_owned(), stdout, stdin);
+            let connected = tokio::time::timeout(DEADLINE, handshake).await;
             connected
                 .unwrap_or_else(|elapsed| Err(elapsed.into()))
                 .map_err(|error| self.unexpected(error))
